@@ -9,6 +9,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from textwrap import fill
 
+from config import tiered_storage, tiered_topics
 from config.definition import ConfigKey, Effect, Type
 from config.keys import (
     BROKER_KEYS,
@@ -36,6 +37,11 @@ _PYTHON_TYPES = {
 }
 
 _OTHER_TABLES = {"Topics' own keys": TOPIC_KEYS, "Groups": GROUP_KEYS, "Client metrics": CLIENT_METRICS_KEYS}
+
+_PREFIXED_TABLES = {
+    "Tiered storage: rsm.config": (tiered_storage.DEFAULT_PREFIX, tiered_storage.plugin_keys()),
+    "Tiered storage: rlmm.config": (tiered_topics.DEFAULT_PREFIX, tiered_topics.metadata_keys()),
+}
 
 _ATTRIBUTES_HEAD = '''"""Types of NodeConfig's attributes, one a key.
 
@@ -96,7 +102,7 @@ If these keys are set, the node does not start, because ignoring them would weak
 _WITHOUT_EFFECT_HEAD = """
 ## Keys without effect
 
-These keys are validated and shown, but change nothing. Most concern the JVM, its thread pools or remote storage. The
+These keys are validated and shown, but change nothing. Most concern the JVM or its thread pools. The
 node logs the ones that your file sets.
 """
 
@@ -116,13 +122,19 @@ def configuration_document() -> str:
     parts = [_DOCUMENT_HEAD]
     for title, names in broker_sections():
         parts.append(_section(title, (BROKER_KEYS[name] for name in names)))
+    for title, (prefix, table) in _PREFIXED_TABLES.items():
+        parts.append(_section(title, (key._replace(name=prefix + key.name) for key in table.values())))
     for title, table in _OTHER_TABLES.items():
         parts.append(_section(title, table.values()))
     parts.append(_REFUSED_HEAD)
     for reason, sentence in REFUSALS.items():
         parts.append(fill(f"- {_names(_refused_for(reason))}: {sentence}.", 120, subsequent_indent="  ") + "\n")
     parts.append(_WITHOUT_EFFECT_HEAD)
-    for title, table in {"Nodes": BROKER_KEYS, **_OTHER_TABLES}.items():
+    for title, table in {
+        "Nodes": BROKER_KEYS,
+        **_OTHER_TABLES,
+        "After `rsm.config`": tiered_storage.plugin_keys(),
+    }.items():
         idle = sorted(key.name for key in table.values() if key.effect is Effect.NONE and not key.internal)
         if idle:
             parts.append("\n" + fill(f"**{title}.** {_names(idle)}", 120) + "\n")
