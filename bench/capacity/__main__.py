@@ -29,7 +29,7 @@ from bench.capacity.rows import ROWS, Row
 from bench.results import Conditions
 from tests.support.node import ROOT
 
-ROW_OVERHEAD_S: Final = 1.8
+ROW_OVERHEAD_S: Final = 1.5
 """Setting a row up, checking its rounds and removing its topics, on average."""
 FOLLOWERS_START_S: Final = 15.0
 BASIC_WARM_UP_S: Final = 3.5
@@ -46,8 +46,8 @@ def _parse_arguments(arguments: Sequence[str] | None) -> argparse.Namespace:
     add("--rows", nargs="+", default=[], metavar="TEXT", help="only rows with this name, or else with this text in it")
     add("--list", action="store_true", help="print the names of the rows, and measure nothing")
     add("--peer", default=KAFKA, help="kafka (the default), none, or the directory of another checkout")
-    add("--rounds", type=int, default=5)
-    add("--seconds", type=float, default=0.4, help="the length of a round")
+    add("--rounds", type=int, default=7)
+    add("--seconds", type=float, default=0.3, help="the length of a round")
     add("--warm-up", type=float, default=25, metavar="SECONDS", help="the JVM's longest warm-up for one row")
     add("--minutes", type=float, default=8.5, help="warm-ups are cut short so that the run ends in this time")
     add("--no-floor", action="store_true", help="do not measure the floors")
