@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import itertools
 import logging
+import os
 import signal
 from collections.abc import Callable, Generator, Iterator
 from pathlib import Path
@@ -20,6 +21,11 @@ from tests.support.node import BarnabasNode, running_node
 # A noisy machine is not a failure: examples may take as long as they take.
 settings.register_profile("barnabas", deadline=None)
 settings.load_profile("barnabas")
+
+# A store URL without an endpoint would otherwise reach the real cloud, and the instance's metadata service.
+for variable in ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AZURE_STORAGE_ENDPOINT"):
+    os.environ.pop(variable, None)
+os.environ.update(dict.fromkeys(("AWS_ENDPOINT", "GOOGLE_BASE_URL", "AZURE_ENDPOINT"), "http://127.0.0.1:1"))
 
 
 @pytest.fixture(scope="session")

@@ -10,7 +10,7 @@ from dataclasses import replace
 import pytest
 
 from storage.files import DiskFiles
-from storage.remote.credentials import AwsKeys, choose_source
+from storage.remote.credentials import AwsKeys, choose_source, endpoint_of
 from storage.remote.errors import (
     CorruptObjectError,
     InvalidLocationError,
@@ -160,6 +160,15 @@ def test_create_works_without_hard_links(tmp_path, monkeypatch):
 
     monkeypatch.setattr(os, "link", refuse)
     check_contract(open_store(parse_url(tmp_path.as_uri())))
+
+
+@pytest.mark.parametrize("url", ["s3://b", "gs://b", "az://c?account=a"])
+def test_the_environment_of_tests_leads_to_no_cloud(url, tmp_path):
+    location = parse_url(url)
+    assert endpoint_of(location, os.environ) == ENDPOINT
+    endpoints = {name: value for name, value in os.environ.items() if value == ENDPOINT}
+    with pytest.raises(StoreAccessError, match="no credentials"):
+        choose_source(location, {**endpoints, "HOME": str(tmp_path)})
 
 
 def test_the_order_of_aws_credentials(tmp_path):
