@@ -31,7 +31,7 @@ from tests.support.node import ROOT
 
 ROW_OVERHEAD_S: Final = 1.5
 """Setting a row up, checking its rounds and removing its topics, on average."""
-FOLLOWERS_START_S: Final = 15.0
+FOLLOWERS_START_S: Final = 25.0
 BASIC_WARM_UP_S: Final = 3.5
 OTHER_WARM_UP_S: Final = 8.0
 """Kept back for the warm-up of each later row. The basic rows share more code."""
