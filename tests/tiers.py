@@ -55,6 +55,7 @@ EXCEPT = (
     "clients/test_start.py*",
     "clients/test_kafka_commands.py*",
     "registry/test_multiple_registries.py*",
+    "released/test_backups.py*",
     "restore/test_serve.py*",
     "rest/test_lossless.py*",
     "rest/test_isolation.py*",

@@ -6,5 +6,7 @@ clients saw then. When the files on disk change, one more is made from a checkou
     git worktree add --detach /tmp/before COMMIT
     .venv/bin/python -m tests.released.make /tmp/before
 
+`backups/` has a backup of each format version. `python -m tests.released.backup` adds the current one.
+
 `clusters/` has directories of several nodes, with metadata that a bug left behind (`stale_elr.py`).
 """

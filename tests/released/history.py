@@ -13,9 +13,15 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
     ResourceType,
 )
 
+from client.acls import EVERYTHING, Entry, Pattern, create_acls, describe_acls
 from client.addresses import parse_addresses
 from client.client import Client as ClusterClient
 from client.features import describe_features
+from client.quotas import ANYONE, alter_quotas, describe_quotas
+from client.users import NewPassword, alter_passwords, describe_passwords
+from protocol.acls import Operation, PatternType, Permission
+from protocol.acls import ResourceType as AclResourceType
+from protocol.sasl.scram import MECHANISMS_BY_TYPE
 from tests.conformance.client import Client
 from tests.conformance.inventory import codes
 from tests.support.librdkafka import DEADLINE_S, admin, create_topic, group_consumer, produce, read_topics
@@ -120,6 +126,25 @@ def _ask_registry(port: int, method: str, path: str, body: object = None) -> Any
         return answer.json if answer.status == 200 else None
 
     return wait_until(attempt, f"the registry serves {path}")
+
+
+def write_access(bootstrap: str) -> None:
+    """A user with an ACL and a quota. The node needs an authorizer."""
+    with ClusterClient(parse_addresses(bootstrap)) as client:
+        alter_passwords(client, "alice", {MECHANISMS_BY_TYPE[1]: NewPassword("password", 4096)})
+        entry = Entry("User:alice", "*", Operation.READ, Permission.ALLOW)
+        create_acls(client, Pattern(AclResourceType.TOPIC, "orders", PatternType.LITERAL), [entry])
+        alter_quotas(client, {"user": "alice"}, {"consumer_byte_rate": 1000.0})
+
+
+def access_seen(bootstrap: str) -> dict[str, Any]:
+    with ClusterClient(parse_addresses(bootstrap)) as client:
+        acls = describe_acls(client, EVERYTHING)
+        return {
+            "users": describe_passwords(client),
+            "acls": [[pattern.name, each.principal, each.operation.name] for pattern in acls for each in acls[pattern]],
+            "quotas": [list(each) for each in describe_quotas(client, {"user": ANYONE})],
+        }
 
 
 def seen(bootstrap: str) -> dict[str, Any]:

@@ -1,0 +1,30 @@
+"""A backup of each format version is verified, restored and continued."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from commands.main import main
+from tests.released.backup import FOLDER, SECURED, everything_seen
+from tests.released.test_directories import PROPERTIES
+from tests.support.archives import unpack
+from tests.support.node import running_node
+from tests.support.ports import free_ports
+
+
+@pytest.mark.parametrize("archive", sorted(FOLDER.iterdir()), ids=lambda path: path.name.partition(".")[0])
+def test_it_is_restored_whole(tmp_path, archive):
+    unpack(archive, tmp_path)
+    url, expected = f"file://{tmp_path}/backup", json.loads((tmp_path / "expected.json").read_text())
+    assert expected["read_committed"]["transfers"] and all(expected["access"].values()), "or it would prove nothing"
+    assert main(["backup", "verify", url, "--all"]) == 0
+    assert main(["restore", url, "--data", str(tmp_path / "data")]) == 0
+    settings = {"barnabas.backup.url": url, "gateway.registry.port": str(free_ports(1)[0])}
+    with running_node(tmp_path, {**PROPERTIES, **SECURED, **settings}) as node:
+        assert everything_seen(node) == expected
+        assert node.stop() == 0
+        node.check_files()
+    assert main(["backup", "verify", url, "--all"]) == 0
+    assert main(["restore", url, "--data", str(tmp_path / "again")]) == 0, "the node has recorded its clean stop"
