@@ -48,11 +48,11 @@ def aiven_settings(folder: Path) -> dict[str, str]:
     }
 
 
-def offset_at(bootstrap: str, topic: str, timestamp: int) -> int:
+def offset_at(bootstrap: str, topic: str, timestamp: int, *, version: int = 9) -> int:
     """Returns an offset of partition 0 from its leader; -1 if there is none, or after an error."""
     partition = ListOffsetsRequest.ListOffsetsPartition(partition_index=0, timestamp=timestamp)
     topics = [ListOffsetsRequest.ListOffsetsTopic(name=topic, partitions=[partition])]
-    response = ask(bootstrap, ListOffsetsRequest(replica_id=-1, topics=topics), 9, ListOffsetsResponse)
+    response = ask(bootstrap, ListOffsetsRequest(replica_id=-1, topics=topics), version, ListOffsetsResponse)
     found = response.topics[0].partitions[0]
     return -1 if found.error_code else found.offset
 
