@@ -65,6 +65,7 @@ class FlushJob:
         self._sync_parent = sync_parent
         self._sync_topic_id = sync_topic_id
         self._writing = threading.Lock()
+        self._writing_epochs = threading.Lock()
         self._left_out: set[Segment] = set()
 
     @property
@@ -78,6 +79,11 @@ class FlushJob:
         with self._writing:
             self._left_out.update(segments)
 
+    def leave_out_epochs(self) -> None:
+        """Like `leave_out`, for the file of the leader epochs. This may wait for a sync."""
+        with self._writing_epochs:
+            self._leader_epochs = None
+
     def run(self) -> None:
         """Syncs everything. Raises StorageError if anything could not be synced, and TransientStorageError if a file
         that is written whole found no space."""
@@ -89,9 +95,9 @@ class FlushJob:
 
     def _run(self) -> None:
         files = self._files
-        if self._leader_epochs is not None:
-            path = f"{self._directory}/{LEADER_EPOCH_CHECKPOINT}"
-            with self._rewriting():
+        path = f"{self._directory}/{LEADER_EPOCH_CHECKPOINT}"
+        with self._writing_epochs, self._rewriting():
+            if self._leader_epochs is not None:
                 _unless_gone(lambda data: files.write_atomically(path, data, sync_directory=False), self._leader_epochs)
         if self._sync_removals:
             # A truncated segment must not reappear beside its replacement.
@@ -160,6 +166,7 @@ class UnsyncedChanges:
         self._snapshots = snapshots
         self._active_at_open = weakref.ref(active)
         self._job: FlushJob | None = None
+        self._discarded: weakref.ref[FlushJob] | None = None
 
     @property
     def is_flushing(self) -> bool:
@@ -228,9 +235,15 @@ class UnsyncedChanges:
             sealed = self._job.sealed
             self.rolled_segments += sealed
             self._job.leave_out(sealed)
-            self._job = None
+            self._job, self._discarded = None, weakref.ref(self._job)
             self.names_changed = self.names_removed = True
             self._leader_epochs.dirty = True
+
+    def take_over_epochs(self) -> None:
+        """Keeps a discarded job that is still running from overwriting the leader epochs with older ones."""
+        job = None if self._discarded is None else self._discarded()
+        if job is not None:
+            job.leave_out_epochs()
 
     def sync_rest(self, directory: str, segments: Sequence[Segment]) -> None:
         """Syncs the indexes and names that the final flush of a clean shutdown skipped because there were no new

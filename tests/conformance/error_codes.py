@@ -246,7 +246,7 @@ UNPROVOKED: tuple[Unprovoked, ...] = (
     ),
     Unprovoked("LISTENER_NOT_FOUND", "Needs a second node whose listeners differ."),
     Unprovoked("TOPIC_DELETION_DISABLED", "Needs delete.topic.enable=false: tests/unit has it."),
-    Unprovoked("OFFSET_MOVED_TO_TIERED_STORAGE", "There is no tiered storage."),
+    Unprovoked("OFFSET_MOVED_TO_TIERED_STORAGE", "Needs tiered storage: tests/simulation has it."),
     Unprovoked(
         "UNSUPPORTED_FOR_MESSAGE_FORMAT",
         "There are no logs of the old message formats any more.",
@@ -289,7 +289,7 @@ UNPROVOKED: tuple[Unprovoked, ...] = (
         "One replica is all that there is to wait for, and it has answered by then.",
         "Produce DeleteRecords WriteTxnMarkers",
     ),
-    Unprovoked("REQUEST_TIMED_OUT", "Only offsets in tiered storage take time; there is none.", "ListOffsets"),
+    Unprovoked("REQUEST_TIMED_OUT", "Only offsets in tiered storage take time: tests/unit has it.", "ListOffsets"),
     Unprovoked(
         "REQUEST_TIMED_OUT",
         "The request has no time of its own, and the controller of one node answers well within the broker's.",
