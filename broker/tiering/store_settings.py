@@ -97,7 +97,7 @@ def tiered_location(config: NodeConfig) -> StoreLocation:
     plugin, url = PluginSettings(config), config.barnabas_tiered_url
     try:
         location = parse_url(url) if url else _plugin_location(plugin)
-        options = _OPTIONS[location.scheme](plugin)
+        options = {} if location.scheme == "file" else _OPTIONS[location.scheme](plugin)
         # The URL's own options win.
         unset = StoreLocation(location.scheme, location.bucket)
         return replace(
@@ -165,4 +165,4 @@ def _azure_options(plugin: PluginSettings) -> dict[str, Any]:
     }
 
 
-_OPTIONS: Final = {"s3": _s3_options, "gs": _gcs_options, "az": _azure_options, "file": lambda plugin: {}}
+_OPTIONS: Final = {"s3": _s3_options, "gs": _gcs_options, "az": _azure_options}

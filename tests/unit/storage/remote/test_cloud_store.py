@@ -1,0 +1,106 @@
+"""The requests of the cloud stores, and their errors, against a scripted HTTP server on the loopback interface."""
+
+import json
+import threading
+from dataclasses import replace
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+
+from storage.remote import cloud_store
+from storage.remote.errors import ObjectNotFoundError, StoreAccessError, StoreUnavailableError
+from storage.remote.location import parse_url
+from storage.remote.opening import open_store
+
+SILENCE = 0
+
+
+class Handler(BaseHTTPRequestHandler):
+    def do_PUT(self):
+        body = self.rfile.read(int(self.headers.get("content-length", 0)))
+        self.server.requests.append((self.command, self.path, self.headers.get("authorization", ""), body))
+        status, code = self.server.script.pop(0) if self.server.script else (200, "")
+        if status == SILENCE:
+            self.server.ended.wait()
+            return
+        content = f"<Error><Code>{code}</Code></Error>".encode() if code else b""
+        self.send_response(status)
+        self.send_header("content-length", str(len(content)))
+        self.send_header("etag", '"1"')
+        self.end_headers()
+        self.wfile.write(content)
+
+    do_GET = do_PUT
+
+    def log_message(self, *_):
+        pass
+
+
+@pytest.fixture
+def server():
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as made:
+        made.requests, made.script, made.ended = [], [], threading.Event()
+        thread = threading.Thread(target=made.serve_forever, args=(0.01,))
+        thread.start()
+        yield made
+        made.ended.set()
+        made.shutdown()
+        thread.join()
+
+
+def location_of(scheme, server, tmp_path):
+    location = parse_url(f"{scheme}://bucket/prefix?endpoint=http://127.0.0.1:{server.server_port}")
+    (tmp_path / "token.json").write_text(json.dumps({"access_token": "google"}))
+    credentials = {
+        "s3": {"access_key_id": "id", "secret_key": "secret"},
+        "gs": {"credentials_file": str(tmp_path / "token.json")},
+        "az": {"account": "account", "secret_key": "c2VjcmV0"},
+    }
+    return replace(location, **credentials[scheme])
+
+
+@pytest.mark.parametrize(
+    ("scheme", "authorization"),
+    [("s3", "AWS4-HMAC-SHA256 Credential=id/"), ("gs", "Bearer google"), ("az", "SharedKey account:")],
+)
+def test_a_throttled_write_is_repeated_and_errors_have_their_types(server, tmp_path, scheme, authorization):
+    store = open_store(location_of(scheme, server, tmp_path))
+    server.script = [(503, "SlowDown")]
+    store.put("key", [b"con", b"tent"])
+    assert [(method, path.replace("%2F", "/"), body) for method, path, _, body in server.requests] == [
+        ("PUT", "/bucket/prefix/key", b"content")
+    ] * 2
+    assert server.requests[-1][2].startswith(authorization)
+
+    for response, error, message in [
+        ((404, "NoSuchKey"), ObjectNotFoundError, "cannot read key: it does not exist"),
+        ((404, "ContainerNotFound"), StoreAccessError, "the bucket bucket does not exist at http://127.0.0.1"),
+        ((403, "AccessDenied"), StoreAccessError, "are not allowed to read key"),
+        ((403, "RequestTimeTooSkewed"), StoreAccessError, "clock differs"),
+        ((400, "RequestTimeout"), StoreUnavailableError, "responds with 400 RequestTimeout"),
+    ]:
+        server.script = [response]
+        with pytest.raises(error, match=message) as caught:
+            store.get("key")
+        assert "\n" not in str(caught.value)
+
+
+def test_a_silent_server_is_a_retriable_error(server, tmp_path):
+    server.script = [(SILENCE, "")] * 10
+    with pytest.raises(StoreUnavailableError, match="does not respond in time"):
+        open_store(replace(location_of("s3", server, tmp_path), timeout_s=0.05)).get("key")
+
+
+def test_a_changed_credentials_file_takes_effect(server, tmp_path, monkeypatch):
+    monkeypatch.setattr(cloud_store, "_RELOAD_KEYS_S", -1)
+    file = tmp_path / "keys"
+    location = replace(location_of("s3", server, tmp_path), access_key_id=None, credentials_file=str(file))
+    store = None
+    for key_id in ("old", "new"):
+        file.write_text(f"aws.access.key.id={key_id}\naws.secret.access.key=secret\n")
+        store = store or open_store(location)
+        store.put("key", [])
+        assert f"Credential={key_id}/" in server.requests[-1][2]
+    file.unlink()
+    with pytest.raises(StoreAccessError, match="cannot read the credentials in"):
+        store.put("key", [])
