@@ -6,7 +6,7 @@ import os
 import socket
 import subprocess
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -15,17 +15,19 @@ import barnabas
 ENTRY: Final = Path(barnabas.__file__).with_name("__main__.py")
 
 
-def start_child_process(command: str, channel: socket.socket, inherited: Sequence[int] = ()) -> subprocess.Popen[bytes]:
+def start_child_process(
+    command: str, channel: socket.socket, inherited: Sequence[int] = (), defaults: Mapping[str, str] | None = None
+) -> subprocess.Popen[bytes]:
     """Starts a child process for the internal `command`. Raises OSError.
 
     Its standard input is `channel`, through which it notices that the node has exited. It keeps the `inherited`
-    descriptors.
+    descriptors. `defaults` are environment variables that apply unless the node has them set.
     """
     # The child must be able to import the same modules, and the program may have extended sys.path.
     path = os.pathsep.join(os.path.abspath(each) for each in sys.path if each)
     return subprocess.Popen(
         [sys.executable, "-P", str(ENTRY), command],
-        env={**os.environ, "PYTHONPATH": path},
+        env={**(defaults or {}), **os.environ, "PYTHONPATH": path},
         stdin=channel.fileno(),
         stdout=subprocess.DEVNULL,
         pass_fds=inherited,

@@ -35,6 +35,8 @@ T = TypeVar("T")
 COMMAND: Final = "store-for-node"
 """The internal command that starts the I/O process."""
 IDLE_S: Final = 300.0
+_ENVIRONMENT: Final = {"MALLOC_ARENA_MAX": "1"}
+"""Otherwise glibc keeps the freed buffers of each thread apart."""
 
 logger: Final = logging.getLogger(__name__)
 
@@ -139,7 +141,7 @@ class ProcessStoreClient:
             ours, theirs = socket.socketpair()
             with theirs:
                 try:
-                    self._process = await self._executor.run(start_child_process, COMMAND, theirs)
+                    self._process = await self._executor.run(start_child_process, COMMAND, theirs, (), _ENVIRONMENT)
                 except BaseException:
                     ours.close()
                     raise

@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 import threading
 import time
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
@@ -15,7 +15,7 @@ from storage.files import File
 from storage.offset_index import CorruptIndexError, OffsetIndex
 from storage.remote.errors import CorruptObjectError, ObjectNotFoundError, StoreAccessError
 from storage.remote.folder_store import DiskFolderStore
-from storage.remote.jobs import read_range
+from storage.remote.jobs import READ_BYTES, read_range
 from storage.remote.manifest import INDEX_NAMES, ByteRange, Encryption, Manifest, decode_manifest, encode_manifest
 from storage.remote.object_store import ObjectStore
 from storage.remote.segment_format import (
@@ -37,6 +37,9 @@ _MAGIC_POSITION: Final = 16
 _CODEC_POSITIONS: Final = {0: 17, 1: 17, 2: 22}
 """The byte of a batch that has its codec, by magic."""
 _CODEC_MASK: Final = 7
+# Each step makes a copy of the chunk. One chunk at a time in each direction bounds the memory of the process.
+_ENCODING_LOCK: Final = threading.Lock()
+_DECODING_LOCK: Final = threading.Lock()
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,12 +59,11 @@ class CopySegment:
         compresses = options.compresses and not (options.skips_compressed_segments and _is_compressed(file))
         positions: Sequence[int]
         if cipher is None and not compresses:
-            parts: Iterator[bytes] = read_range(file, 0, self.size)
+            parts: Iterator[Buffer] = read_range(file, 0, self.size)
             positions = range(0, self.size, options.chunk_bytes)
         else:
             positions = []
-            chunks = read_range(file, 0, self.size, options.chunk_bytes)
-            parts = _noting_positions(_transform(chunks, compresses, cipher), positions)
+            parts = self._transformed_parts(file, compresses, cipher, positions)
         stored_size = store.put(self.name + LOG_SUFFIX, _limit_rate(parts, self.max_bytes_per_second))
 
         # As in Aiven's plug-in, an empty index stays empty.
@@ -75,27 +77,36 @@ class CopySegment:
         encoded = encode_manifest(manifest, self.segment_fields, overhead)
         return stored_size + indexes_size + store.put(self.name + MANIFEST_SUFFIX, (encoded,))
 
+    def _transformed_parts(
+        self, file: File, compresses: bool, cipher: SegmentCipher | None, positions: list[int]
+    ) -> Iterator[Buffer]:
+        """Yields the stored chunks in small parts, and appends the position of each chunk to `positions`."""
+        position, chunk_bytes = 0, self.format.chunk_bytes
+        for start in range(0, self.size, chunk_bytes):
+            with _ENCODING_LOCK:
+                size = min(chunk_bytes, self.size - start)
+                [chunk] = read_range(file, start, size, size)
+                if compresses:
+                    chunk = _compress(chunk)
+                if cipher is not None:
+                    chunk = cipher.encrypt(chunk)
+            positions.append(position)
+            position += len(chunk)
+            for part_start in range(0, len(chunk), READ_BYTES):
+                yield chunk[part_start : part_start + READ_BYTES]
+            del chunk
+
 
 def _is_compressed(file: File) -> bool:
     header = file.pread(max(_CODEC_POSITIONS.values()) + 1, 0).ljust(32, b"\0")
     return bool(header[_CODEC_POSITIONS.get(header[_MAGIC_POSITION], 0)] & _CODEC_MASK)
 
 
-def _transform(chunks: Iterator[bytes], compresses: bool, cipher: SegmentCipher | None) -> Iterator[bytes]:
-    if compresses:
-        import zstandard
+def _compress(chunk: bytes) -> bytes:
+    import zstandard
 
-        # Aiven's plug-in allocates by the content size in the frame.
-        chunks = map(zstandard.ZstdCompressor(write_content_size=True, write_checksum=True).compress, chunks)
-    return chunks if cipher is None else map(cipher.encrypt, chunks)
-
-
-def _noting_positions(chunks: Iterable[bytes], positions: list[int]) -> Iterator[bytes]:
-    position = 0
-    for chunk in chunks:
-        positions.append(position)
-        position += len(chunk)
-        yield chunk
+    # Aiven's plug-in allocates by the content size in the frame.
+    return zstandard.ZstdCompressor(write_content_size=True, write_checksum=True).compress(chunk)
 
 
 class _UploadPacer:
@@ -116,7 +127,7 @@ class _UploadPacer:
 _PACER: Final = _UploadPacer()
 
 
-def _limit_rate(parts: Iterator[bytes], bytes_per_second: int | None) -> Iterator[bytes]:
+def _limit_rate(parts: Iterator[Buffer], bytes_per_second: int | None) -> Iterator[Buffer]:
     for part in parts:
         if bytes_per_second is not None:
             _PACER.wait(len(part) / bytes_per_second)
@@ -218,17 +229,22 @@ class DownloadRange:
         if is_plain and isinstance(store, DiskFolderStore) and store.send_range(key, start, self.size, file):
             return
         stored = memoryview(store.get_range(key, start, sum(chunk.size for chunk in self.chunks)))
-        written = 0
-        for position, size in self.chunks:
-            expected = min(self.chunk_bytes, self.size - written)
-            data: Buffer = stored[position - start : position - start + size]
-            if cipher is not None:
-                data = cipher.decrypt(data, key)
-            if self.is_compressed:
-                data = _decompress(data, expected, key)
-            if len(data) != expected:
-                raise CorruptObjectError(f"the chunk at {position} of {key} has {len(data)} bytes, not {expected}")
-            written += file.pwritev((data,), written)
+        if is_plain:
+            file.pwritev((stored,), 0)
+            return
+        for (position, size), written in zip(self.chunks, range(0, self.size, self.chunk_bytes), strict=True):
+            chunk = stored[position - start : position - start + size]
+            with _DECODING_LOCK:
+                file.pwritev((self._decode(chunk, min(self.chunk_bytes, self.size - written), cipher, key),), written)
+
+    def _decode(self, chunk: Buffer, size: int, cipher: SegmentCipher | None, key: str) -> Buffer:
+        if cipher is not None:
+            chunk = cipher.decrypt(chunk, key)
+        if self.is_compressed:
+            chunk = _decompress(chunk, size, key)
+        if len(chunk) != size:
+            raise CorruptObjectError(f"a chunk of {key} has {len(chunk)} bytes instead of {size}")
+        return chunk
 
 
 def _decompress(frame: Buffer, size: int, key: str) -> bytes:
