@@ -54,6 +54,8 @@ class Commits:
         self.ends: list[int] = [0]
         self.moments: list[int] = [0]
         """For each of the ends, how many commits the whole cluster had made when the high watermark reached it."""
+        self.end_by_epoch: dict[int, int] = {}
+        """The last of the ends that each leader epoch has committed."""
 
 
 class BackupCheck(Check):
@@ -98,6 +100,7 @@ class BackupCheck(Check):
             self._moment += 1
             commits.ends.append(log.high_watermark)
             commits.moments.append(self._moment)
+            commits.end_by_epoch[log.leader_epochs.latest] = log.high_watermark
 
     def _on_change(self, name: str, data: bytes | None) -> None:
         if data is None:
@@ -123,17 +126,19 @@ class BackupCheck(Check):
             if kept_ms < window_ms and not self.world.counts["clock"]:
                 self.violation(f"point {header.number} keeps only {kept_ms} ms")
         if header.is_clean_stop:
-            ends = self._ends()
-            self.world.loop.at(self.world.loop.now, lambda: self._check_has_all(header, ends))
+            self.world.loop.at(self.world.loop.now, lambda: self._check_clean_stop(header))
 
-    def _check_has_all(self, header: PointHeader, ends: dict[PartitionKey, int]) -> None:
-        for problem in self._missing(header, ends):
-            self.violation(problem)
-
-    def _missing(self, header: PointHeader, ends: dict[PartitionKey, int]) -> Iterator[str]:
+    def _check_clean_stop(self, header: PointHeader) -> None:
+        """A broker may start and commit more, in a later epoch, while the last one still writes its point."""
         for key, backup in Chain(self._view).state(header.number).partitions.items():
-            if backup.end_offset < ends.get(key, 0):
-                yield f"point {header.number} ends at {backup.end_offset}, committed is {ends[key]}"
+            for epoch, end in self._commits[key].end_by_epoch.items():
+                if epoch <= backup.leader_epoch and end > backup.end_offset:
+                    self.violation(f"point {header.number} ends at {backup.end_offset}, epoch {epoch} committed {end}")
+
+    def _missing(self, header: PointHeader) -> Iterator[str]:
+        for key, backup in Chain(self._view).state(header.number).partitions.items():
+            if backup.end_offset < (end := self._commits[key].ends[-1]):
+                yield f"point {header.number} ends at {backup.end_offset}, committed is {end}"
 
     def _restore(self, numbers: range) -> None:
         self._is_restoring = True
@@ -151,10 +156,7 @@ class BackupCheck(Check):
                 return f"the backup of {machine} is {machine.is_started and node.broker.backup.status}"
         latest = self._latest
         assert latest is not None
-        return next(self._missing(latest, self._ends()), "") if latest.is_complete else f"{latest} is incomplete"
-
-    def _ends(self) -> dict[PartitionKey, int]:
-        return {key: commits.ends[-1] for key, commits in self._commits.items()}
+        return next(self._missing(latest), "") if latest.is_complete else f"{latest} is incomplete"
 
     def finish(self) -> None:
         latest = self._latest
