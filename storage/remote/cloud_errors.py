@@ -50,7 +50,7 @@ def translate(error: Exception, location: StoreLocation, action: str, source: st
         return ObjectExistsError(f"{prefix}cannot {action}: it already exists")
     if isinstance(error, FileNotFoundError) and action.startswith(("read", "copy")):
         return ObjectNotFoundError(f"{prefix}cannot {action}: it does not exist")
-    if status == 416:
+    if status == 416 or "but object was only" in text:
         return CorruptObjectError(f"{prefix}cannot {action}: it is too short")
     if status in (401, 403) or kind in ("PermissionDeniedError", "UnauthenticatedError"):
         return StoreAccessError(f"{prefix}the credentials from {source} are not allowed to {action}")
