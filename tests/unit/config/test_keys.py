@@ -88,6 +88,7 @@ def test_generated_files_are_fresh() -> None:
 
 # What config/ itself makes use of: it ends up in attributes of NodeConfig with other names.
 USED_BY_CONFIG = {
+    "barnabas.backup.generation",
     "group.streams.max.standby.replicas",
     "broker.id",
     "inter.broker.listener.name",
@@ -108,6 +109,10 @@ USED_BY_CONFIG = {
     "gateway.rest.config",
     "gateway.rest.port",
     "process.roles",
+    "remote.log.metadata.manager.impl.prefix",
+    "remote.log.storage.manager.class.name",
+    "remote.log.storage.manager.impl.prefix",
+    "remote.log.storage.system.enable",
     "security.inter.broker.protocol",
 }
 
@@ -125,6 +130,9 @@ def test_the_keys_with_effect_are_those_that_are_read() -> None:
     paths = [path for room in rooms for path in (ROOT / room).rglob("*.py")]
     # The broker takes the names of the keys of dead letters from this file, which it shares with the commands.
     sources = "\n".join(path.read_text() for path in (*paths, ROOT / "config/dead_letters.py"))
+    # The limits of tiered topics are read in pairs, as NAME.ms and NAME.bytes.
+    pairs = re.findall(r'values\[f"([a-z.]+)\{unit\}"\]', (ROOT / "config/tiered_topics.py").read_text())
+    sources += "".join(f'\n"{name}{unit}"' for name in pairs for unit in ("ms", "bytes"))
     words = set(re.findall(r"[a-z_]+", sources)) | set(re.findall(r'"([a-z.]+)"', sources))
     quoted = set(re.findall(r'"([a-z0-9.]+)"', sources))
     promised_to_topics = {key.name for key in TOPIC_KEYS.values() if key.effect is Effect.EFFECT}
