@@ -235,7 +235,8 @@ class UnsyncedChanges:
             sealed = self._job.sealed
             self.rolled_segments += sealed
             self._job.leave_out(sealed)
-            self._job, self._discarded = None, weakref.ref(self._job)
+            self._discarded = weakref.ref(self._job)
+            self._job = None
             self.names_changed = self.names_removed = True
             self._leader_epochs.dirty = True
 

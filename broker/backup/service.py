@@ -151,7 +151,7 @@ class BackupService:
         elif isinstance(error, BackupError | StoreError):
             self._report(error.state if isinstance(error, BackupError) else State.FAILING, str(error))
         else:
-            if self._warnings.is_due(type(error), self._clock.monotonic()):
+            if self._warnings.is_due(type(error).__name__, self._clock.monotonic()):
                 logger.error("The backup failed unexpectedly", exc_info=error)
             # The draft may be half updated.
             self._writer.close()

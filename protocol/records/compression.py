@@ -148,7 +148,7 @@ def _decompress_snappy(data: Buffer, max_bytes: int) -> bytes:
     import cramjam
 
     view = memoryview(data)
-    chunks = _xerial_chunks(view) if view[:8] == _XERIAL_MAGIC else [view]
+    chunks = _xerial_chunks(view) if bytes(view[:8]) == _XERIAL_MAGIC else [view]
     sizes = list(map(_snappy_size, chunks))
     if sum(sizes) > max_bytes:
         raise _too_large("snappy", max_bytes)
@@ -170,7 +170,7 @@ def _xerial_chunks(view: memoryview) -> list[memoryview]:
     position = 16
     chunks_max = _blocks_max(end)
     while position < end:
-        if end - position >= 16 and view[position : position + 8] == _XERIAL_MAGIC:
+        if end - position >= 16 and bytes(view[position : position + 8]) == _XERIAL_MAGIC:
             position += 16
             continue
         if end - position < 4:

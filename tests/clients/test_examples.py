@@ -18,6 +18,7 @@ ELSEWHERE = (
         "acl",
         "backup",
         "cluster add-controller",
+        "cluster can-stop",
         "cluster decommission",
         "cluster reassign",
         "cluster remove-controller",

@@ -56,6 +56,15 @@ NOT_SHOWN = {
         for name in BROKER_KEYS
         if name.startswith("barnabas.share.")
     },
+    **{
+        name: "needs a store: test_tiered_topics.py and test_dynamic_settings.py in tests/unit/broker/tiering"
+        for name in (*BROKER_KEYS, *TOPIC_KEYS)
+        if name.removeprefix("log.").startswith(("remote.", "local.retention."))
+    },
+    "follower.fetch.last.tiered.offset.enable": "is read whenever a follower starts after the remote segments",
+    "barnabas.tiered.failed.copy.delete.delay.ms": "is read in each round of deletions",
+    "barnabas.backup.generation": "is set by a restore: tests/unit/restore",
+    "barnabas.read.only": "is set by a restore: tests/unit/restore",
     "barnabas.compatible.release": "is for clusters from ZooKeeper: tests/unit/zookeeper/migration/test_old_cluster.py",
     "log.cleaner.backoff.ms": "how soon compaction begins shows in time alone",
     "log.cleaner.dedupe.buffer.size": _OF_PASSES,

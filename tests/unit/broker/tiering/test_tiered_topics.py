@@ -283,24 +283,6 @@ async def test_copy_lag_by_size_and_by_time(cluster):
     assert cluster.log.local_start_offset == 0
 
 
-@pytest.mark.parametrize("kind", ["copy", "fetch"])
-def test_quotas(kind):
-    settings = {"max.bytes.per.second": str(SEGMENT_BYTES // 2), "quota.window.num": "2"}
-    cluster = TieredCluster(1, {f"remote.log.manager.{kind}.{key}": value for key, value in settings.items()})
-
-    async def test():
-        await cluster.create()
-        started_s = cluster.loop.now
-        await cluster.write_remote(10)
-        written_s = cluster.loop.now
-        assert await cluster.read() == values(0, 31)
-        took_s = {"copy": written_s - started_s, "fetch": cluster.loop.now - written_s}
-        assert 15 < took_s.pop(kind) < 30
-        assert took_s.popitem()[1] < 6
-
-    cluster.run(test)
-
-
 @on_cluster()
 async def test_missing_producer_snapshots_are_rebuilt(cluster):
     await cluster.create()

@@ -92,16 +92,20 @@ class TieredCluster(VirtualCluster):
                     broker_ids=replicas or [each.id for each in self.machines]
                 )
             ],
-            configs=[CreateTopicsRequest.CreatableTopicConfig(name=key, value=configs[key]) for key in configs],
+            configs=[
+                CreateTopicsRequest.CreatableTopicConfig(name=key, value=value)
+                for key, value in configs.items()
+                if value
+            ],
         )
         client = await self.connect(self.machines[0])
         response = await client.ask(CreateTopicsRequest(topics=[topic]), 7, CreateTopicsResponse)
         assert response.topics[0].error_code == ErrorCode.NONE, response
 
-    async def configure(self, settings):
+    async def configure(self, settings, resource_type=requests.TOPIC_RESOURCE, name=TOPIC):
         configs = [IncrementalAlterConfigsRequest.AlterableConfig(name=key, value=settings[key]) for key in settings]
         resource = IncrementalAlterConfigsRequest.AlterConfigsResource(
-            resource_type=requests.TOPIC_RESOURCE, resource_name=TOPIC, configs=configs
+            resource_type=resource_type, resource_name=name, configs=configs
         )
         response = await self.ask(
             IncrementalAlterConfigsRequest(resources=[resource]), 1, IncrementalAlterConfigsResponse
