@@ -7,7 +7,7 @@ name: barnabas-tiered
 
 services:
   s3:
-    image: ${MINIO_IMAGE:-quay.io/minio/minio:RELEASE.2025-01-20T14-49-07Z}
+    image: ${MINIO_IMAGE:-minio/minio:RELEASE.2025-01-20T14-49-07Z}
     restart: unless-stopped
     # A folder in the data directory is a bucket.
     entrypoint: ["sh", "-c", "mkdir -p /data/tiered && exec minio server /data --console-address :9001"]
