@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from collections import OrderedDict
 from typing import Final
 
 from broker.environment.counters import DurationHistogram
@@ -23,6 +24,7 @@ logger = logging.getLogger(__name__)
 RESULT_EXPIRY_S: Final = 5.0
 TAKEN_EXPIRY_S: Final = 1.0
 """A fetch reads all its partitions again if one has to wait for the disk, so a result must survive its first use."""
+WAITING_MAX: Final = 20_000
 
 _ReadKey = tuple[Replica, int, bool]
 """With the offset, and whether the isolation level is read_committed."""
@@ -46,6 +48,9 @@ class PendingFetches:
         self._reader = reader
         self._reads: dict[_ReadKey, _Read] = {}
         self._taken: dict[_ReadKey, _Read] = {}
+        self._waiting: OrderedDict[_ReadKey, tuple[int, float]] = OrderedDict()
+        """Reads beyond the limit, with their size and the time of the latest request. They start in order of arrival,
+        so that a consumer of many partitions cannot starve the others."""
         self.running = 0
         self.durations = DurationHistogram()
 
@@ -62,9 +67,9 @@ class PendingFetches:
         key = replica, offset, is_read_committed
         read = self._reads.get(key) or self._taken.get(key)
         if read is None:
-            if len(self._reads) < self._limit:
-                task = asyncio.get_running_loop().create_task(self._run(key, max_bytes))
-                self._reads[key] = _Read(task, replica.log.truncations)
+            if key in self._waiting or len(self._waiting) < WAITING_MAX:
+                self._waiting[key] = max_bytes, self._context.clock.monotonic()
+            self._start_waiting()
             return None
         if read.result is not None and read.truncations != replica.log.truncations:
             read.result = ErrorCode.NOT_LEADER_OR_FOLLOWER
@@ -94,6 +99,15 @@ class PendingFetches:
         read = self._reads.pop(key, None) or self._taken.pop(key)
         if read.expiry is not None:
             read.expiry.cancel()
+        self._start_waiting()
+
+    def _start_waiting(self) -> None:
+        while self._waiting and len(self._reads) < self._limit:
+            key, (max_bytes, asked_s) = self._waiting.popitem(last=False)
+            replica = key[0]
+            if not replica.is_stopped and self._context.clock.monotonic() - asked_s < RESULT_EXPIRY_S:
+                task = asyncio.get_running_loop().create_task(self._run(key, max_bytes))
+                self._reads[key] = _Read(task, replica.log.truncations)
 
     async def _run(self, key: _ReadKey, max_bytes: int) -> None:
         replica, offset, is_read_committed = key
@@ -115,6 +129,7 @@ class PendingFetches:
         self._context.replicas.has_news(replica)
 
     async def close(self) -> None:
+        self._waiting.clear()
         reads = list(self._reads.values())
         for read in reads:
             read.task.cancel()

@@ -145,6 +145,9 @@ class RemoteLogManager:
         first = self.metadata.segments_of(replica).first_offset_from(log.log_start_offset, lineage_of(log))
         offset = log.local_start_offset if first is None else min(first, log.local_start_offset)
         if offset > log.log_start_offset:
-            message = "%s: starts at %d, because remote storage has no records from %d on"
-            logger.info(message, replica.topic_partition, offset, log.log_start_offset)
+            message = (
+                "%s: now starts at %d, because __remote_log_metadata names no segment from offset %d on. Either an "
+                "earlier leader has deleted these records, or that topic has lost data"
+            )
+            logger.warning(message, replica.topic_partition, offset, log.log_start_offset)
             await advance_log_start(replica, replica.state.leader_epoch, offset)

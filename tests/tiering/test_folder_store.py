@@ -85,6 +85,9 @@ def test_a_topic_from_its_creation_to_its_deletion(tmp_path):
         assert page["kafka_server_brokertopicmetrics_remotelogsizebytes"] == stored_bytes
         assert page["kafka_server_brokertopicmetrics_remotecopylagbytes"] == 0
         assert page["kafka_server_brokertopicmetrics_remotefetchbytes_total"] >= stored_bytes
+        assert page["kafka_log_remote_remotelogmanager_remotelogreaderfetchrateandtimems_count"] > 0
+        assert page["kafka_log_remote_remotestoragethreadpool_remotelogreadertaskqueuesize"] == 0
+        assert page["kafka_log_remote_remotestoragethreadpool_remotelogreaderavgidle_percent"] > 0
 
         with running_node(tmp_path / "other", settings_for(folder)) as other:
             own = objects_in(folder)

@@ -476,6 +476,8 @@ kafka_server_brokertopicmetrics_remotedeletelagsegments | gauge | topic? | Broke
     Remote segments whose deletion has started and not finished.
 kafka_server_brokertopicmetrics_remotelogsizebytes | gauge | topic? | BrokerTopicMetrics RemoteLogSizeBytes
     Bytes of remote segments, before compression, in the partitions that this broker leads.
+kafka_server_brokertopicmetrics_remotelogsizecomputationtime | gauge | topic? | BrokerTopicMetrics RemoteLogSizeComputationTime
+    Always 0, because the size is a running total.
 kafka_server_brokertopicmetrics_remotelogmetadatacount | gauge | topic? | BrokerTopicMetrics RemoteLogMetadataCount
     Remote segments in any state, in the partitions that this broker leads.
 barnabas_tiered_copy_stalled_seconds | gauge | topic? | Barnabas
@@ -494,6 +496,12 @@ kafka_log_remote_remotelogmanager_localretentionsizeinpercent | gauge | topic, p
     Its local size as a percentage of local.retention.bytes; 0 without that limit.
 kafka_log_remote_remotelogmanager_remotelogmanagertasksavgidle_percent | gauge | | RemoteLogManager RemoteLogManagerTasksAvgIdlePercent
     The unused fraction of remote.log.manager.copier.thread.pool.size, from 0 to 1.
+kafka_log_remote_remotestoragethreadpool_remotelogreadertaskqueuesize | gauge | | RemoteStorageThreadPool RemoteLogReaderTaskQueueSize
+    Remote reads in progress beyond remote.log.reader.threads.
+kafka_log_remote_remotestoragethreadpool_remotelogreaderavgidle_percent | gauge | | RemoteStorageThreadPool RemoteLogReaderAvgIdlePercent
+    The unused fraction of remote.log.reader.threads, from 0 to 1.
+kafka_log_remote_remotelogmanager_remotelogreaderfetchrateandtimems_count | untyped | | RemoteLogManager RemoteLogReaderFetchRateAndTimeMs
+    Finished remote reads of fetches. barnabas_tiered_read_seconds has their durations.
 kafka_server_remotelogmanager_remote_copy_throttle_time_avg | gauge | | RemoteLogManager remote-copy-throttle-time-avg
     The average milliseconds by which the quota delayed copies in the last minute; NaN if it delayed none.
 kafka_server_remotelogmanager_remote_fetch_throttle_time_avg | gauge | | RemoteLogManager remote-fetch-throttle-time-avg

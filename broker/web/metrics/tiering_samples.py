@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from broker.tiering.manager import RemoteLogManager
 
 _TOPICS: Final = "kafka_server_brokertopicmetrics_"
+_READERS: Final = "kafka_log_remote_remotestoragethreadpool_"
 _COUNTERS: Final = {
     "remotecopyrequests_total": "copy_requests",
     "remotecopyerrors_total": "copy_errors",
@@ -30,6 +31,7 @@ _GAUGES: Final = (
     "remotedeletelagbytes",
     "remotedeletelagsegments",
     "remotelogsizebytes",
+    "remotelogsizecomputationtime",
     "remotelogmetadatacount",
 )
 
@@ -87,7 +89,13 @@ def _node_samples(tiering: RemoteLogManager, samples: Samples) -> None:
     samples.add(
         "kafka_log_remote_remotelogmanager_remotelogmanagertasksavgidle_percent", tiering.copier.queue.idle_ratio
     )
-    samples.add("barnabas_tiered_reads_in_progress", tiering.fetches.running)
+    reads, threads = tiering.fetches.running, tiering.context.config.remote_log_reader_threads
+    samples.add("barnabas_tiered_reads_in_progress", reads)
+    samples.add(_READERS + "remotelogreadertaskqueuesize", max(reads - threads, 0))
+    samples.add(_READERS + "remotelogreaderavgidle_percent", max(1 - reads / threads, 0))
+    samples.add(
+        "kafka_log_remote_remotelogmanager_remotelogreaderfetchrateandtimems_count", tiering.fetches.durations.count
+    )
     samples.add("kafka_server_remotelogmanager_remote_copy_throttle_time_avg", tiering.copier.quota.average_throttle_ms)
     samples.add(
         "kafka_server_remotelogmanager_remote_fetch_throttle_time_avg", tiering.reader.quota.average_throttle_ms

@@ -11,7 +11,7 @@ import pytest
 from config.dynamic import ConfigLayers
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
-from protocol.messages.fetch import FetchRequest
+from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.records.batch import iter_batches
 from storage.producer_snapshot import decode_snapshot
 from tests.simulation.object_store import StoreFaults
@@ -360,3 +360,42 @@ async def test_records_that_an_unclean_election_discarded_are_never_read(cluster
     await cluster.until(lambda: cluster.leader() is first)
     assert await cluster.read() == expected
     assert [batch.base_offset for batch in iter_batches((await cluster.fetch(3)).records)] in ([3], [3, 4, 5])
+
+
+@on_cluster(settings={"remote.log.reader.threads": "1", "remote.log.reader.max.pending.tasks": "3"})
+async def test_a_consumer_of_more_partitions_than_concurrent_reads_starves_nobody(cluster):
+    count, machine = 12, cluster.machines[0]
+    await cluster.create()
+    await cluster.write_remote(1)
+    client = await cluster.connect(machine)
+    await requests.create(client, "wide", {"remote.storage.enable": "true", "retention.ms": "-1"}, count)
+    logs = []
+    for index in range(count):
+        replica = machine.node.broker.replicas.find("wide", index)
+        logs.append(replica.log)
+        for offset in range(10):
+            await requests.produce(client, "wide", index, requests.Batch(0, [value_at(offset)]))
+            replica.log.roll(cluster.clock.wall_ms())
+            machine.node.broker.replicas.maybe_flush(replica)
+    assert await cluster.configure({"local.retention.bytes": "0"}, name="wide") == ErrorCode.NONE
+    await cluster.until(lambda: all(log.local_start_offset == 10 for log in logs))
+    cluster.store.faults = StoreFaults(latency_s=1.0)
+    offsets = [0] * count
+
+    async def consume():
+        while min(offsets) < 10:
+            partitions = [
+                FetchRequest.FetchPartition(partition=index, fetch_offset=offset, partition_max_bytes=BATCH_BYTES)
+                for index, offset in enumerate(offsets)
+            ]
+            topics = [FetchRequest.FetchTopic(topic="wide", partitions=partitions)]
+            response = await client.ask(FetchRequest(min_bytes=1, max_wait_ms=500, topics=topics), 12, FetchResponse)
+            for each in response.responses[0].partitions:
+                offsets[each.partition_index] += len(each.records) // BATCH_BYTES
+
+    wide = asyncio.create_task(consume())
+    await cluster.until(lambda: any(offsets))
+    assert await cluster.read() == values(0, 4)
+    assert sum(offsets) < 5 * count
+    await cluster.until(wide.done)
+    assert offsets == [10] * count
