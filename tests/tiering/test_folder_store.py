@@ -1,6 +1,8 @@
 """Real nodes and librdkafka on a folder store: transactions, queues, deletion, and leaders that are killed."""
 
 import random
+import subprocess
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -16,7 +18,7 @@ from tests.support.cluster import Cluster, running_cluster
 from tests.support.librdkafka import DEADLINE_S, admin, cluster_of, create_topic, group_consumer, producer, read_all
 from tests.support.lines import run_line
 from tests.support.metrics_page import samples_of, scrape
-from tests.support.node import running_node
+from tests.support.node import ROOT, running_node
 from tests.support.queues import PATIENT, holding, new_queue, queue_with_dead_letters
 from tests.support.tiering import (
     EARLIEST,
@@ -105,6 +107,25 @@ def test_a_topic_from_its_creation_to_its_deletion(tmp_path):
             assert [each.value for each in read_all(other.bootstrap, TOPIC)] == [b"of the other cluster"]
             assert run_line(f"topic delete {TOPIC} -y", other.bootstrap).code == 0
             wait_until(lambda: not objects_in(folder), "the deleted topic's objects are removed")
+
+
+@pytest.mark.extended
+def test_fsck_recreates_a_topic_as_tiered_after_the_loss_of_its_metadata(tmp_path):
+    with running_node(tmp_path / "node", settings_for(tmp_path / "store")) as node:
+        create_topic(node.bootstrap, TOPIC, config={**TIERED_TOPIC, "retention.ms": "-1"})
+        writer = producer(node.bootstrap)
+        writer.produce(TOPIC, b"remote")
+        assert writer.flush(DEADLINE_S) == 0
+        wait_until_remote(node.bootstrap, TOPIC, 1)
+        node.stop()
+        (segment,) = (node.data / "__cluster_metadata-0").glob("*.log")
+        segment.write_bytes(segment.read_bytes().replace(TOPIC.encode(), b"?" * len(TOPIC)))
+        (node.data / "log-start-offset-checkpoint").unlink(missing_ok=True)
+        command = [sys.executable, "-m", "barnabas", "fsck", "--repair", "--yes", str(node.data)]
+        done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, timeout=DEADLINE_S)
+        assert done.returncode == 0, done
+        node.start()
+        assert [each.value for each in read_all(node.bootstrap, TOPIC)] == [b"remote"], done
 
 
 def unfinished_copies(folder):
