@@ -25,6 +25,7 @@ from tests.support.compacted_logs import QUICK_CLEANER, SMALL_SEGMENTS, await_cl
 from tests.support.kafka_peer import java_command
 from tests.support.kafka_tools import run_java
 from tests.support.librdkafka import cluster_of
+from tests.support.lines import run_line
 from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
 
@@ -240,6 +241,20 @@ class Table:
 
     def is_held_by(self, data: Path) -> bool:
         return {each.key: each.value for each in records_of(segments_of(data, self.TOPIC))} == self.latest
+
+
+@pytest.mark.long
+def test_the_backup_status_names_a_broker_of_kafka(tmp_path: Path) -> None:
+    (tmp_path / "backup").mkdir()
+    properties = {**PROPERTIES, "barnabas.backup.url": (tmp_path / "backup").as_uri()}
+    with running_cluster(Cluster(tmp_path / "ours", [CONTROLLER, BROKER], properties)) as cluster:
+        status = partial(run_line, "backup status", cluster.nodes[2].bootstrap)
+        wait_until(lambda: status().code == 0, "the backup works")
+        with running(KafkaNode(tmp_path / "kafka", BROKER, cluster.bootstrap_controllers, PROPERTIES)):
+            reason = f"broker {KAFKA_ID} takes no part in backups: it is Apache Kafka"
+            wait_until(lambda: reason in str(status()), "the status names Kafka's broker")
+            assert status().code == 1
+        wait_until(lambda: status().code == 0, "the backup works again")
 
 
 def test_we_follow_a_broker_of_kafka_and_it_follows_us(tmp_path: Path) -> None:
