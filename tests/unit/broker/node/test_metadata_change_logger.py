@@ -55,14 +55,14 @@ def policy(name: str, value: str) -> ConfigRecord:
 
 def test_settings_that_are_kept_for_apache_kafka(caplog: pytest.LogCaptureFixture) -> None:
     settings = [
-        config(ResourceType.TOPIC, "a", "remote.copy.lag.ms", "5"),
-        config(ResourceType.TOPIC, "b", "remote.copy.lag.ms", "0"),
+        config(ResourceType.TOPIC, "a", "preallocate", "true"),
+        config(ResourceType.TOPIC, "b", "preallocate", "false"),
         config(ResourceType.TOPIC, "b", "retention.ms", "5"),
         config(ResourceType.GROUP, "g", "share.delivery.count.limit", "9"),
         config(ResourceType.GROUP, "g", "streams.assignor.name", "sticky"),
     ]
     assert Teller(caplog, [*topic(1, "a"), *topic(2, "b"), *settings]).first == [
-        "remote.copy.lag.ms is set, but without effect, for topic a",
+        "preallocate is set, but without effect, for topic a",
         "streams.assignor.name is set, but without effect, for group g",
     ]
 
