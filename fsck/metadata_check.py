@@ -62,6 +62,7 @@ class _MetadataCheck:
         state = LogState(
             recovery_point=recovery_point(self._files, self._directory, snapshots),
             log_start_offset=min((each.offset for each in snapshots), default=0),
+            completes_all_indexes=True,
         )
         log = LogCheck(self._files, self._directory, state, self._findings, look_at=self._look_at).run()
         if log.start_offset > 0 and not any(each.offset >= log.start_offset for each in snapshots):

@@ -107,6 +107,7 @@ class KafkaMetadataLog:
             recovery_point=recovery_point(files, directory, found),
             topic_id=METADATA_TOPIC_ID,
         )
+        _complete_old_indexes(log)
         if log.log_end_offset == 0:
             # Votes are kept in this directory, and must outlive a power failure before the log itself is synced for the
             # first time.
@@ -305,6 +306,18 @@ def _sync_files(files: Files, directory: str, paths: Sequence[str]) -> None:
     except OSError as error:
         # This applies to a full disk too: data that a sync could not write may be lost.
         raise StorageError(directory.rpartition("/")[0], f"syncing {directory}: {error}") from error
+
+
+def _complete_old_indexes(log: Log) -> None:
+    """The inferred recovery point covers only batches. After a power failure, any segment below it may still have the
+    index files of an earlier start."""
+    for segment in log.segments[:-1]:
+        if segment.awaits_seal:
+            continue
+        if segment.complete_old_indexes():
+            logger.warning("%r had old indexes, which are complete now", segment)
+            segment.seal(sync=True)
+        segment.release()
 
 
 def recovery_point(files: ReadableFiles, directory: str, snapshots: Sequence[OffsetAndEpoch]) -> int:

@@ -132,6 +132,8 @@ class LogState(NamedTuple):
     """Whether the node was stopped cleanly."""
     recovery_point: int = 0
     log_start_offset: int = 0
+    completes_all_indexes: bool = False
+    """Whether the next start completes old indexes of every segment, as it does for the metadata log."""
 
 
 class LogReport(NamedTuple):
@@ -247,7 +249,8 @@ class LogCheck:
             end_offset,
             self._findings,
             is_scanned=is_scanned,
-            is_completed=not self._state.is_clean and self._number == self._scanned_from - 1,
+            is_completed=self._state.completes_all_indexes
+            or (not self._state.is_clean and self._number == self._scanned_from - 1),
         )
         next_offset = check.run(self, self._on_progress)
         self._next_offset = max(self._next_offset, next_offset)

@@ -7,6 +7,8 @@ from pathlib import Path
 import pytest
 
 from broker.metadata.raft_log import DIRECTORY_NAME, KafkaMetadataLog, MetadataLogConfig
+from fsck.checks.findings import FindingKind, Findings
+from fsck.metadata_check import check_metadata_log
 from protocol.errors import StorageError
 from protocol.ids import OffsetAndEpoch
 from protocol.metadata.configs import FeatureLevelRecord
@@ -353,3 +355,30 @@ def install(log: KafkaMetadataLog, snapshot_id: OffsetAndEpoch) -> None:
     raw.freeze()
     log.add_snapshot(snapshot_id)
     log.truncate_to_snapshot(snapshot_id)
+
+
+def test_old_indexes_far_below_the_recovery_point_are_completed(on_disk: Fixture) -> None:
+    on_disk.append()
+    on_disk.log.close()
+    path = on_disk.directory / f"{0:020d}.timeindex"
+    old = path.read_bytes()
+    on_disk.open()
+    for _ in range(2):
+        on_disk.clock.ms += 1000
+        on_disk.append()
+        on_disk.sync()
+        on_disk.snapshot(on_disk.log.end_offset)
+    on_disk.append()
+    on_disk.sync()
+    complete = path.read_bytes()
+    path.write_bytes(old)
+
+    def kinds():
+        found = []
+        check_metadata_log(DiskFiles(), str(on_disk.directory), Findings(found.append))
+        return [each.kind for each in found if each.path == str(path)]
+
+    assert kinds() == [FindingKind.REPAIR]
+    on_disk.crash()
+    assert old != complete and path.read_bytes().endswith(complete[-12:])
+    assert kinds() == []
