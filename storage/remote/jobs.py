@@ -12,7 +12,7 @@ from typing import Final, Protocol, TypeVar
 
 from storage.files import File
 from storage.remote.errors import LocalFileError, StoreError
-from storage.remote.object_store import ObjectInfo, ObjectStore
+from storage.remote.object_store import ObjectStore
 
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
@@ -67,30 +67,11 @@ class PutObject:
 
 
 @dataclass(frozen=True, slots=True)
-class CreateObject:
-    key: str
-    data: bytes
-
-    def run(self, store: ObjectStore, files: Sequence[File]) -> None:
-        store.create(self.key, self.data)
-
-
-@dataclass(frozen=True, slots=True)
 class GetObject:
     key: str
 
     def run(self, store: ObjectStore, files: Sequence[File]) -> bytes:
         return store.get(self.key)
-
-
-@dataclass(frozen=True, slots=True)
-class ListObjects:
-    prefix: str = ""
-    start_after: str = ""
-
-    def run(self, store: ObjectStore, files: Sequence[File]) -> list[ObjectInfo]:
-        """Returns the objects, sorted by key."""
-        return sorted(store.list(self.prefix, self.start_after))
 
 
 @dataclass(frozen=True, slots=True)
