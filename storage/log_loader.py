@@ -134,11 +134,10 @@ class LogLoader:
         sealed = segments if self._clean_shutdown else segments[: self._first_to_scan(segments)]
         for segment in sealed:
             self._load_indexes(segment, found[segment.base_offset], segments)
-        if sealed and not self._clean_shutdown and sealed[-1].complete_old_indexes():
+        if sealed and not self._clean_shutdown:
             # The indexes of a segment that was rolled are synced a moment after it. A power failure in between may have
             # left those of an earlier start.
-            logger.warning("%r had old indexes, which are complete now", sealed[-1])
-            sealed[-1].seal(sync=True)
+            sealed[-1].complete_old_indexes()
         return segments
 
     def _load_segment(self, base_offset: int) -> Segment:

@@ -312,12 +312,9 @@ def _complete_old_indexes(log: Log) -> None:
     """The inferred recovery point covers only batches. After a power failure, any segment below it may still have the
     index files of an earlier start."""
     for segment in log.segments[:-1]:
-        if segment.awaits_seal:
-            continue
-        if segment.complete_old_indexes():
-            logger.warning("%r had old indexes, which are complete now", segment)
-            segment.seal(sync=True)
-        segment.release()
+        if not segment.awaits_seal:
+            segment.complete_old_indexes()
+            segment.release()
 
 
 def recovery_point(files: ReadableFiles, directory: str, snapshots: Sequence[OffsetAndEpoch]) -> int:
