@@ -357,17 +357,9 @@ def _read_remote(
     except ApiError as error:
         result.is_urgent = True
         return error_partition_data(requested, error.code), 0
-    data = PartitionData(
-        partition_index=requested.partition,
-        high_watermark=log.high_watermark,
-        last_stable_offset=log.last_stable_offset,
-        log_start_offset=log.log_start_offset,
-        diverging_epoch=_NO_DIVERGENCE,
-        current_leader=_NO_LEADER,
-        snapshot_id=_NO_SNAPSHOT,
-        aborted_transactions=[] if params.is_read_committed else None,
-        records=b"",
-    )
+    data = _without_records(log, requested)
+    if params.is_read_committed:
+        data.aborted_transactions = []
     size = 0
     if found is not None and (min_one_batch or found.first_batch_size <= max_bytes):
         size = min(found.size, max(max_bytes, found.first_batch_size))
@@ -384,6 +376,12 @@ def _read_remote(
 
 def _redirect_to_replica(log: Log, requested: FetchPartition, broker_id: int) -> PartitionData:
     """Returns a response that redirects the consumer to a preferred read replica."""
+    data = _without_records(log, requested)
+    data.preferred_read_replica = broker_id
+    return data
+
+
+def _without_records(log: Log, requested: FetchPartition) -> PartitionData:
     return PartitionData(
         partition_index=requested.partition,
         high_watermark=log.high_watermark,
@@ -393,7 +391,6 @@ def _redirect_to_replica(log: Log, requested: FetchPartition, broker_id: int) ->
         current_leader=_NO_LEADER,
         snapshot_id=_NO_SNAPSHOT,
         aborted_transactions=None,
-        preferred_read_replica=broker_id,
         records=b"",
     )
 
