@@ -423,7 +423,7 @@ Generated from `tests/conformance/differences.py` by `make docs`; edit that tabl
 
 `make conformance` sends the same requests to Apache Kafka 4.4.0 and to Barnabas, and compares the responses field by
 field. These differences are intended; ids, ports, times and the wording of messages differ too.
-[Compaction](compaction.md) has differences of its own.
+[Compaction](compaction.md) and [tiered storage](tiering.md) have differences of their own.
 
 | API | here | why |
 |---|---|---|
