@@ -11,6 +11,8 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
+import msgspec
+
 from admin.backup_status import STATUS_KEYS
 from admin.balance.observe import largest_sizes
 from admin.dead_letters.topics import check_topic, topics_of_groups
@@ -49,6 +51,7 @@ from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.describe_quorum import DescribeQuorumResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
+from protocol.safeguards import SAFEGUARDS_KEY, Safeguard
 from protocol.tiering_status import STORE_ERROR_KEY
 
 RETRY_TIMEOUT_S: Final = 8.0
@@ -178,6 +181,11 @@ class SnapshotCollector:
             broker.default_keys = [
                 each.name for each in entries if each.name in broker.configs and each.config_source == DEFAULT
             ]
+            listed = next((each.value for each in entries if each.name == SAFEGUARDS_KEY), None)
+            try:
+                broker.safeguards = msgspec.json.decode(listed or "[]", type=list[Safeguard])
+            except msgspec.DecodeError as error:
+                self.snapshot.unknown[f"safeguards of broker {broker.id}"] = str(error)
 
     def _ask_log_dirs(self, client: Client) -> None:
         brokers = {broker.id: broker for broker in reachable(self.snapshot)}

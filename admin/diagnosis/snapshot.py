@@ -11,6 +11,7 @@ from typing import Final
 
 import msgspec
 
+from protocol.safeguards import Safeguard
 from protocol.tiering_status import TieredPartition
 
 FORMAT: Final = 1
@@ -103,6 +104,7 @@ class Broker(Struct):
     log_dirs: list[LogDir] = []
     tiered_with_lag: list[TieredPartition] = []
     """The tiered partitions that it leads and that have segments to copy."""
+    safeguards: list[Safeguard] = []
 
 
 class Partition(Struct):

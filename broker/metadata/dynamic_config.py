@@ -12,6 +12,7 @@ import logging
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Final
 
+from broker.environment.safeguards import Safeguards
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import CLUSTER_DEFAULT, ConfigResource, MetadataImage, ResourceType
 from broker.metadata.publishers import LoaderManifest
@@ -34,6 +35,8 @@ class DynamicConfig:
         """`check_stores` raises ConfigError if this node cannot use the keys and certificates of a configuration."""
         self._check_stores = check_stores
         self.layers = ConfigLayers(static)
+        self.safeguards = Safeguards()
+        """Those of the whole node. They start here, because unusable settings are found before any other cause."""
         self._own = ConfigResource(ResourceType.BROKER, str(static.node_id))
         self._listeners: list[Listener] = []
         self._unknown: set[str] = set()

@@ -211,6 +211,21 @@ tests:
               summary: "Remote segments of t cannot be read"
               description: "Consumers of old records are waiting; the leader's log names the reason."
 
+  - name: "a safeguard stays active"
+    interval: 1m
+    input_series:
+      - {series: 'barnabas_safeguards_active{job="barnabas", instance="n1", reason="setting-unusable"}', values: "1x20"}
+      - {series: 'barnabas_safeguards_active{job="barnabas", instance="n2", reason="setting-unusable"}', values: "0x20"}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: DataSafeguardActive}
+      - eval_time: 20m
+        alertname: DataSafeguardActive
+        exp_alerts:
+          - exp_labels: {severity: warning, job: barnabas, reason: setting-unusable}
+            exp_annotations:
+              summary: "A broker keeps data because it is in doubt"
+              description: "The safeguard setting-unusable is active; `barnabas doctor` names the command that resolves it."
+
   - name: "a node of three is gone: each fault is one alert, and another cluster is well"
     interval: 1m
     input_series:

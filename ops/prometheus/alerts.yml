@@ -123,6 +123,13 @@ groups:
         annotations:
           summary: "The cluster makes no backup"
           description: "The backup is {{ $labels.state }}, and will not recover by itself; `barnabas doctor` names the reason."
+      - alert: DataSafeguardActive
+        expr: max without (instance, pod) (barnabas_safeguards_active) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A broker keeps data because it is in doubt"
+          description: "The safeguard {{ $labels.reason }} is active; `barnabas doctor` names the command that resolves it."
       - alert: MetricsDropped
         expr: max without (instance, pod) (barnabas_metrics_dropped_samples) > 0
         for: 5m

@@ -24,6 +24,7 @@ from config.dynamic import ConfigEntry, ConfigSource
 from protocol.acls import Operation
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
+from protocol.safeguards import SAFEGUARDS_KEY
 from protocol.tiering_status import PARTITIONS_KEY, STORE_ERROR_KEY
 from protocol.topic_names import topic_name_problem
 
@@ -144,11 +145,13 @@ def _config(entry: ConfigEntry, request: DescribeConfigsRequest) -> Config:
 
 
 def _status(resource: Resource, context: AnyContext) -> list[Config]:
-    """Returns the state of the backup and of tiered storage as read-only entries, which any Kafka client can read."""
+    """Returns the state of the backup, tiered storage and safeguards as read-only entries for any Kafka client."""
     backup = context.node.backup
     entries = backup.status.as_entries() if backup is not None and backup.is_started else {}
     if (tier := _remote_tier(context)) is not None:
         entries = {**entries, STORE_ERROR_KEY: tier.status.store_error}
+    if isinstance(context.node, NodeServices) and (active := context.node.replicas.safeguards.listed()):
+        entries = {**entries, SAFEGUARDS_KEY: msgspec.json.encode(active).decode()}
     return [
         _status_entry(name, value)
         for name, value in entries.items()

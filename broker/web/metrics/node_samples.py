@@ -30,6 +30,7 @@ from broker.web.metrics.recent import ScrapeHistory
 from broker.web.metrics.request_samples import connection_samples, request_samples
 from broker.web.metrics.tiering_samples import tiering_samples
 from config.authorizer import CLASS, STANDARD
+from protocol.safeguards import Reason
 from storage.directory import LogDirectories
 
 if TYPE_CHECKING:
@@ -155,6 +156,8 @@ class NodeSamples:
     def _broker_samples(self, samples: Samples) -> None:
         node = self._node
         offline = node.directories.offline
+        for reason in Reason:
+            samples.add("barnabas_safeguards_active", node.broker.replicas.safeguards.count(reason), reason.value)
         samples.add("kafka_server_kafkaserver_brokerstate", node.broker.lifecycle.state.value)
         samples.add("kafka_log_logmanager_offlinelogdirectorycount", len(offline))
         for path, directory in node.directories.directories.items():

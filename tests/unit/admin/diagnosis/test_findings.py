@@ -27,6 +27,7 @@ from admin.diagnosis.snapshot import (
     UnusableLog,
 )
 from client.advice import advising_for
+from protocol.safeguards import Safeguard
 from protocol.tiering_status import STORE_ERROR_KEY, TieredPartition
 from tests.support.cluster_snapshots import from_json, to_json
 from tests.unit.admin.diagnosis.healthy import DAY, GB, NOW_MS, SECOND, broker, healthy, probe, topic
@@ -51,6 +52,10 @@ def away(snapshot: Snapshot, number: int) -> None:
     for each in (part for found in snapshot.topics for part in found.partitions):
         each.isr = [replica for replica in each.isr if replica != number]
         each.leader = each.isr[0]
+
+
+def safeguard(reason: str, subject: str) -> Break:
+    return lambda snapshot: at(snapshot, 2).safeguards.append(Safeguard(reason=reason, subject=subject, detail="why"))
 
 
 def bootstrap_fails(outcome: Outcome, protocol: str = "PLAINTEXT") -> Break:
@@ -212,6 +217,7 @@ BROKEN: Final[dict[str, Break]] = {
     "tiered-store-unusable": tiering({1: "the bucket b does not exist", 2: "", 3: ""}, stalled_ms=DAY),
     "tiered-storage-on-some-brokers": tiering({1: "", 2: ""}),
     "tiered-copy-stalled": tiering({1: "", 2: "", 3: ""}, stalled_ms=DAY),
+    "setting-unusable": safeguard("setting-unusable", "broker 2 cordoned.log.dirs"),
     "clocks-differ": lambda snapshot: snapshot.clocks.append(Clock(of="broker 2", ahead_ms=-90_000, precision_ms=5)),
     "transaction-hangs": open_transaction(state="CompleteAbort"),
     "transaction-overdue": open_transaction(started_ms=NOW_MS - 600 * SECOND),

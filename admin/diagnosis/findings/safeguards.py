@@ -1,0 +1,52 @@
+"""Reports the brokers' active data safeguards (`protocol/safeguards.py`), each with the command that resolves it."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from typing import Final, NamedTuple
+
+from admin.diagnosis.finding import Finding, Severity, some
+from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.snapshot import Snapshot
+from protocol.safeguards import Reason, Safeguard
+
+
+class Case(NamedTuple):
+    """The first subject of a finding, for which the remedy is written out."""
+
+    snapshot: Snapshot
+    broker: int
+    subject: str
+
+    def command(self, *words: str, names: tuple[str, ...] = ()) -> str:
+        return suggest_command(self.snapshot, *words, names=names)
+
+
+def _unset_setting(case: Case) -> str:
+    """The subject is `cluster KEY`, `broker ID KEY` or `topic NAME KEY`."""
+    kind, *names = case.subject.split(" ")
+    return f"set a valid value, or remove it: {case.command('config', 'unset', kind, names=tuple(names))}"
+
+
+_REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
+    Reason.SETTING_UNUSABLE: (Severity.WARNING, _unset_setting),
+}
+assert _REMEDIES.keys() == set(Reason)
+_OF_LATER_RELEASE: Final = (Severity.WARNING, lambda case: f"search the log of broker {case.broker} for 'Safeguard'")
+
+
+def find(snapshot: Snapshot) -> Iterator[Finding]:
+    by_reason: defaultdict[str, list[tuple[int, Safeguard]]] = defaultdict(list)
+    for broker in snapshot.brokers:
+        for each in broker.safeguards:
+            by_reason[each.reason].append((broker.id, each))
+    for reason, active in by_reason.items():
+        severity, remedy = _REMEDIES.get(reason, _OF_LATER_RELEASE)
+        broker_id, first = active[0]
+        brokers = dict.fromkeys(number for number, each in active if each.subject == first.subject)
+        text = f"{first.subject} on broker {some(brokers)}: {first.detail}"
+        if others := dict.fromkeys(each.subject for _, each in active if each.subject != first.subject):
+            more = ", and further ones" if any(each.others for _, each in active) else ""
+            text += f". The same applies to {some(others)}{more}"
+        yield Finding(reason, severity, text, remedy(Case(snapshot, broker_id, first.subject)))

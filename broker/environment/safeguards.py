@@ -1,0 +1,56 @@
+"""Keeps the node's active data safeguards (`protocol/safeguards.py`) for the log, the metric and `doctor`."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Mapping
+from itertools import islice
+from typing import Final
+
+from protocol.safeguards import Reason, Safeguard
+
+logger = logging.getLogger(__name__)
+
+LISTED_PER_REASON: Final = 3
+DETAIL_CHARACTERS_MAX: Final = 400
+
+
+class Safeguards:
+    """Logs one line when a safeguard becomes active, and one when it ends. Callers may repeat the current state."""
+
+    def __init__(self) -> None:
+        self._active: dict[Reason, dict[str, str]] = {reason: {} for reason in Reason}
+
+    def update(self, reason: Reason, subject: str, detail: str | None) -> None:
+        """Activates the safeguard, or ends it if `detail` is None."""
+        active = self._active[reason]
+        if detail is None:
+            if active.pop(subject, None) is not None:
+                logger.info("Safeguard %s has ended for %s", reason, subject)
+            return
+        if subject not in active:
+            logger.warning("Safeguard %s is active for %s: %s", reason, subject, detail)
+        active[subject] = detail
+
+    def replace(self, reason: Reason, details: Mapping[str, str]) -> None:
+        """Sets all subjects of a reason."""
+        for subject in [each for each in self._active[reason] if each not in details]:
+            self.update(reason, subject, None)
+        for subject, detail in details.items():
+            self.update(reason, subject, detail)
+
+    def count(self, reason: Reason) -> int:
+        return len(self._active[reason])
+
+    def listed(self) -> list[Safeguard]:
+        """Returns the first few of each reason, so that the list fits into one string of Kafka's protocol."""
+        return [
+            Safeguard(
+                reason=reason.value,
+                subject=subject[:DETAIL_CHARACTERS_MAX],
+                detail=detail[:DETAIL_CHARACTERS_MAX],
+                others=max(len(active) - LISTED_PER_REASON, 0),
+            )
+            for reason, active in self._active.items()
+            for subject, detail in islice(active.items(), LISTED_PER_REASON)
+        ]

@@ -1,0 +1,33 @@
+"""The data safeguards of a broker, which Kafka's protocol has no fields for.
+
+A node destroys or skips data only on positive evidence. If the evidence is missing, damaged or contradictory, it keeps
+the data and stops only that activity: a *safeguard* is active. A broker reports its active safeguards as a read-only
+entry of DescribeConfigs for itself, which any Kafka client can read. Apache Kafka ignores the key.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Final
+
+import msgspec
+
+SAFEGUARDS_KEY: Final = "barnabas.safeguards.status"
+"""A JSON list of `Safeguard`. The entry exists only while one is active."""
+
+
+class Reason(StrEnum):
+    """Each has a remedy in admin/diagnosis/findings/safeguards.py, and a row in docs/safeguards.md."""
+
+    SETTING_UNUSABLE = "setting-unusable"
+
+
+class Safeguard(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    reason: str
+    """A `Reason`, possibly of a later release."""
+    subject: str
+    """The partition, folder or setting that it concerns."""
+    detail: str
+    """What is missing or contradictory, and which activity has stopped."""
+    others: int = 0
+    """The number of further subjects with this reason that the list omits."""
