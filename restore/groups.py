@@ -14,13 +14,17 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from broker.coordinator.groups.offset_records import OFFSET_COMMIT_VALUE_VERSION
+from broker.coordinator.groups.offsets import is_valid_for
 from broker.coordinator.share_state.stored_state import StoredStates, snapshot_record
 from broker.coordinator.share_state.values import complete_count_from
 from protocol.coordinator import group, share_group, streams_group
 from protocol.coordinator.serde import GROUP_RECORDS, SHARE_RECORDS, CoordinatorRecord, record_types_of
-from protocol.ids import TopicPartition, Uuid
+from protocol.coordinator.topic_id_header import topic_id_in, with_topic_id
+from protocol.ids import ZERO_UUID, TopicIdPartition, TopicPartition, Uuid
 from protocol.records.batch import RecordBatch
 from protocol.records.control import decode_end_transaction_marker
+from protocol.records.record import Record
 from protocol.schema import Message
 from restore.plan import EPOCH_GAP
 
@@ -48,12 +52,11 @@ _MEMBERSHIP_TYPES: Final = record_types_of(
     *_MEMBER_KEYS, *_GROUP_KEYS, group.GroupMetadataKey, group.ConsumerGroupRegularExpressionKey
 )
 _OFFSET_TYPES: Final = record_types_of(group.LegacyOffsetCommitKey, group.OffsetCommitKey)
-_OFFSET_VERSION: Final = 4
 
 
 def membership_records(batches: Iterable[RecordBatch], now_ms: int) -> Iterator[CoordinatorRecord]:
     """Yields the records that empty the groups in a partition of `__consumer_offsets`."""
-    latest = dict(_committed(batches, _MEMBERSHIP_TYPES))
+    latest = {key: record.value for key, record in _committed(batches, _MEMBERSHIP_TYPES)}
     records = [GROUP_RECORDS.decode(key, value) for key, value in latest.items() if value is not None]
     for record in records:
         if type(record.key) in _MEMBER_KEYS:
@@ -79,17 +82,23 @@ def membership_records(batches: Iterable[RecordBatch], now_ms: int) -> Iterator[
             yield CoordinatorRecord(record.key, empty, max(record.value_version, 3))
 
 
-def lowered_offsets(batches: Iterable[RecordBatch], ends: Mapping[TopicPartition, int]) -> Iterator[CoordinatorRecord]:
+def lowered_offsets(
+    batches: Iterable[RecordBatch], ends: Mapping[TopicIdPartition, int]
+) -> Iterator[CoordinatorRecord]:
     """Yields new commits for the offsets in a partition of `__consumer_offsets` that lie beyond `ends`."""
-    latest = {data[2:]: (data, value) for data, value in _committed(batches, _OFFSET_TYPES)}  # Two types, one key.
-    for data, value in latest.values():
-        record: Any = GROUP_RECORDS.decode(data, value)
+    logs = {log.topic_partition: log for log in ends}
+    latest = {data[2:]: (data, record) for data, record in _committed(batches, _OFFSET_TYPES)}  # Two types, one key.
+    for data, stored in latest.values():
+        record: Any = with_topic_id(GROUP_RECORDS.decode(data, stored.value), topic_id_in(stored.headers))
         key, old = record.key, record.value
-        end = ends.get(TopicPartition(key.topic, key.partition))
-        if old is not None and end is not None and old.offset > end:
-            lowered = group.OffsetCommitValue(offset=end, metadata=old.metadata, commit_timestamp=old.commit_timestamp)
+        log = logs.get(TopicPartition(key.topic, key.partition))
+        topic_id = old.topic_id if isinstance(old, group.OffsetCommitValue) else ZERO_UUID
+        if old is not None and log is not None and is_valid_for(topic_id, log.topic_id) and old.offset > ends[log]:
+            lowered = group.OffsetCommitValue(
+                offset=ends[log], metadata=old.metadata, commit_timestamp=old.commit_timestamp, topic_id=topic_id
+            )
             new_key = group.OffsetCommitKey(group=key.group, topic=key.topic, partition=key.partition)
-            yield CoordinatorRecord(new_key, lowered, _OFFSET_VERSION)
+            yield CoordinatorRecord(new_key, lowered, OFFSET_COMMIT_VALUE_VERSION)
 
 
 def lowered_share_states(
@@ -117,10 +126,10 @@ def lowered_share_states(
         yield snapshot_record(key, lowered)
 
 
-def _committed(batches: Iterable[RecordBatch], types: frozenset[int]) -> Iterator[tuple[bytes, bytes | None]]:
-    """Yields the keys and values of these record types that take effect, in order. As in a coordinator, a record of a
+def _committed(batches: Iterable[RecordBatch], types: frozenset[int]) -> Iterator[tuple[bytes, Record]]:
+    """Yields the keys and records of these types that take effect, in order. As in a coordinator, a record of a
     transaction does not replace one that was written after it."""
-    pending: dict[int, dict[bytes, bytes | None]] = {}
+    pending: dict[int, dict[bytes, Record]] = {}
     for batch in batches:
         for record in batch.records():
             if batch.is_control:
@@ -129,8 +138,8 @@ def _committed(batches: Iterable[RecordBatch], types: frozenset[int]) -> Iterato
                     yield from written.items()
             elif record.key is not None and int.from_bytes(record.key[:2], "big") in types:
                 if batch.is_transactional:
-                    pending.setdefault(batch.producer_id, {})[record.key] = record.value
+                    pending.setdefault(batch.producer_id, {})[record.key] = record
                     continue
                 for written in pending.values():
                     written.pop(record.key, None)
-                yield record.key, record.value
+                yield record.key, record

@@ -15,10 +15,12 @@ from msgspec.structs import replace
 
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.coordinator.serde import CoordinatorRecord, encode_key, encode_value
+from protocol.coordinator.topic_id_header import headers_of
 from protocol.ids import TopicIdPartition
 from protocol.records.batch import RecordBatch
 from protocol.records.builder import RecordsBuilder, build_end_transaction_marker
 from protocol.records.control import EndTransactionMarker
+from protocol.records.record import Header
 from restore.errors import DamagedLogError
 from restore.groups import lowered_offsets, lowered_share_states, membership_records
 from restore.layout import LogLayout
@@ -34,6 +36,12 @@ from storage.segment import file_name as segment_file_name
 
 _RECORDS_PER_BATCH: Final = 100
 _DOWNLOAD: Final = ".download"
+
+
+class _ClosingRecord(NamedTuple):
+    key: bytes
+    value: bytes | None
+    headers: list[Header] | None = None
 
 
 class BuiltLog(NamedTuple):
@@ -123,28 +131,32 @@ def _end_transactions(log: Log, plan: RestorePlan) -> None:
         log.append_as_follower(batch, leader_epoch=plan.leader_epoch, now_ms=plan.time_ms)
 
 
-def _closing_records(
-    log: Log, plan: RestorePlan, stale_ends: Mapping[TopicIdPartition, int]
-) -> list[tuple[bytes, bytes | None]]:
-    """Returns the keys and values that keep surviving clients from doing harm, if the log is of an internal topic."""
+def _closing_records(log: Log, plan: RestorePlan, stale_ends: Mapping[TopicIdPartition, int]) -> list[_ClosingRecord]:
+    """Returns the records that keep surviving clients from doing harm, if the log is of an internal topic."""
     topic = log.topic_partition.topic
     if topic == TRANSACTION_STATE_TOPIC:
-        return [(key, None) for key in latest_values(each for batch in _batches(log) for each in batch.records())]
+        return [
+            _ClosingRecord(key, None)
+            for key in latest_values(each for batch in _batches(log) for each in batch.records())
+        ]
     if topic in plan.highest_schema_ids and log.topic_partition.partition == 0:
         from restore.schema_ids import highest_ids_record  # The registry is slow to import.
 
-        return [highest_ids_record(plan.highest_schema_ids[topic])]
+        return [_ClosingRecord(*highest_ids_record(plan.highest_schema_ids[topic]))]
     records: list[CoordinatorRecord] = []
     if topic == GROUP_METADATA_TOPIC:
         records += membership_records(_batches(log), plan.time_ms)
         if stale_ends:
-            records += lowered_offsets(_batches(log), {name.topic_partition: end for name, end in stale_ends.items()})
+            records += lowered_offsets(_batches(log), stale_ends)
     elif topic == SHARE_STATE_TOPIC and stale_ends:
         ends = {(name.topic_id, name.partition): end for name, end in stale_ends.items()}
         records += lowered_share_states(_batches(log), ends)
-    return [
-        (encode_key(key), None if value is None else encode_value(value, version)) for key, value, version in records
-    ]
+    return [_encoded(record) for record in records]
+
+
+def _encoded(record: CoordinatorRecord) -> _ClosingRecord:
+    key, value, version = record
+    return _ClosingRecord(encode_key(key), None if value is None else encode_value(value, version), headers_of(record))
 
 
 def _batches(log: Log) -> Iterator[RecordBatch]:
@@ -152,10 +164,10 @@ def _batches(log: Log) -> Iterator[RecordBatch]:
         yield from segment.batches(0)
 
 
-def _append_records(log: Log, plan: RestorePlan, records: Iterable[tuple[bytes, bytes | None]]) -> None:
+def _append_records(log: Log, plan: RestorePlan, records: Iterable[_ClosingRecord]) -> None:
     remaining = iter(records)
     while some := list(islice(remaining, _RECORDS_PER_BATCH)):
         builder = RecordsBuilder(log.log_end_offset, partition_leader_epoch=plan.leader_epoch)
-        for key, value in some:
-            builder.append(plan.time_ms, key, value)
+        for record in some:
+            builder.append(plan.time_ms, *record)
         log.append_as_follower(builder.build(), leader_epoch=plan.leader_epoch, now_ms=plan.time_ms)

@@ -89,6 +89,7 @@ typedef struct {
     const uint8_t *end;
     const uint8_t *key;
     const uint8_t *value;
+    const uint8_t *headers;
     int64_t key_length;
     int64_t value_length;
     int64_t timestamp_delta;
@@ -108,9 +109,12 @@ static inline int see_record(Cursor *payload, const Batch *batch, int64_t last_d
     if (!take_varint(&record, 64, &seen->timestamp_delta))
         return 0;
     seen->after_timestamp = record.at;
-    return take_varint(&record, 32, &seen->offset_delta) && seen->offset_delta > last_delta &&
-           seen->offset_delta <= batch->last_offset_delta && take_nullable(&record, &seen->key, &seen->key_length) &&
-           take_nullable(&record, &seen->value, &seen->value_length) && walk_headers(&record) == SOUND;
+    if (!take_varint(&record, 32, &seen->offset_delta) || seen->offset_delta <= last_delta ||
+        seen->offset_delta > batch->last_offset_delta || !take_nullable(&record, &seen->key, &seen->key_length) ||
+        !take_nullable(&record, &seen->value, &seen->value_length))
+        return 0;
+    seen->headers = record.at;
+    return walk_headers(&record) == SOUND;
 }
 
 /* Records are processed in blocks, so that all their map entries can be prefetched. */

@@ -291,10 +291,15 @@ static int begin_record(Writer *record, int64_t offset_delta)
     return put_number(record, 2, 0) && put_unsigned(record, 2 * (uint64_t)offset_delta);
 }
 
-/* Ends a record without headers, and adds it to the batch. */
-static int end_record(Writer *batch, Writer *record)
+/* Ends a record, and adds it to the batch. It gets a header with the topic id, unless that is zero. */
+static int end_record(Writer *batch, Writer *record, const uint8_t *topic_id)
 {
-    return put_number(record, 1, 0) && put_with_length(batch, record);
+    static const uint8_t zero[TOPIC_ID_BYTES];
+    if (memcmp(topic_id, zero, TOPIC_ID_BYTES) == 0)
+        return put_number(record, 1, 0) && put_with_length(batch, record);
+    return put_unsigned(record, 2 * 1) && put_unsigned(record, 2 * TOPIC_ID_HEADER_BYTES) &&
+           put_raw(record, TOPIC_ID_HEADER, TOPIC_ID_HEADER_BYTES) && put_unsigned(record, 2 * TOPIC_ID_BYTES) &&
+           put_raw(record, topic_id, TOPIC_ID_BYTES) && put_with_length(batch, record);
 }
 
 /* Writes the key or the value of a coordinator record, after its length. A key begins with its record type, and a
@@ -313,25 +318,30 @@ static int put_record_field(Writer *record, Writer *scratch, PyObject *tables, P
 }
 
 PyDoc_STRVAR(encode_records_doc,
-             "encode_records(tables, records) -> bytes | None\n\n"
+             "encode_records(tables, records, offset_class) -> bytes | None\n\n"
              "Returns the uncompressed payload of a batch whose records have the same timestamp. Each record is a\n"
-             "tuple of key, value and value version. `tables` maps a class and then a version to a table.");
+             "tuple of key, value and value version. `tables` maps a class and then a version to a table.\n"
+             "A value of `offset_class` gets a header with its topic id, if its version has no field for that.");
 
 static PyObject *encode_records(PyObject *module, PyObject *arguments)
 {
     (void)module;
-    PyObject *tables, *sequence;
-    if (!PyArg_UnpackTuple(arguments, "encode_records", 2, 2, &tables, &sequence))
+    PyObject *tables, *sequence, *offset_class;
+    if (!PyArg_UnpackTuple(arguments, "encode_records", 3, 3, &tables, &sequence, &offset_class))
         return NULL;
     PyObject *records = PySequence_Tuple(sequence), *zero = PyLong_FromLong(0);
     Writer batch = {.bytes_max = INT32_MAX}, record = batch, scratch = batch;
     int is_good = records != NULL;
     for (Py_ssize_t i = 0; is_good && i < PyTuple_Size(records); i++) {
         PyObject *item = PyTuple_GetItem(records, i), *version = PyTuple_GetItem(item, 2);
-        is_good = version != NULL && begin_record(&record, i) &&
+        PyObject *value = version == NULL ? NULL : PyTuple_GetItem(item, 1);
+        uint8_t topic_id[TOPIC_ID_BYTES] = {0};
+        is_good = value != NULL && begin_record(&record, i) &&
                   put_record_field(&record, &scratch, tables, PyTuple_GetItem(item, 0), zero, 1) &&
-                  put_record_field(&record, &scratch, tables, PyTuple_GetItem(item, 1), version, 0) &&
-                  end_record(&batch, &record);
+                  put_record_field(&record, &scratch, tables, value, version, 0);
+        if (is_good && (PyObject *)Py_TYPE(value) == offset_class && PyLong_AsLong(version) < TOPIC_ID_VALUE_VERSION)
+            is_good = copy_topic_id(value, topic_id);
+        is_good = is_good && end_record(&batch, &record, topic_id);
     }
     Py_XDECREF(records);
     Py_XDECREF(zero);

@@ -10,6 +10,7 @@ typedef struct {
     int64_t count;
     int64_t now_ms;
     size_t metadata_bytes_max;
+    uint8_t topic_id[TOPIC_ID_BYTES];
 } Commit;
 
 /* Returns a borrowed reference to a field's value, or NULL. No Python code runs while the records are encoded. */
@@ -49,7 +50,7 @@ static int put_offset(Commit *commit, const Table *table, PyObject *partition)
     is_good = is_good && (is_null ? put_number(value, 2, 0) : put_field_at(value, table, partition, METADATA_AT)) &&
               value->out.used - metadata_at <= commit->metadata_bytes_max && put_number(value, 8, commit->now_ms) &&
               begin_record(record, commit->count++) && put_with_length(record, key) && put_with_length(record, value) &&
-              end_record(&commit->batch, record);
+              end_record(&commit->batch, record, commit->topic_id);
     key->out.used = shared_bytes;
     return is_good;
 }
@@ -58,7 +59,7 @@ static int put_offset(Commit *commit, const Table *table, PyObject *partition)
 static int put_offsets_of_topic(Commit *commit, const Table *table, PyObject *topic)
 {
     size_t shared_bytes = commit->key.out.used;
-    int is_good = put_field_at(&commit->key, table, topic, TOPIC_NAME_AT) &&
+    int is_good = put_field_at(&commit->key, table, topic, TOPIC_NAME_AT) && copy_topic_id(topic, commit->topic_id) &&
                   put_each(commit, table, topic, PARTITIONS_AT, put_offset);
     commit->key.out.used = shared_bytes;
     return is_good;
@@ -75,7 +76,7 @@ static PyObject *encode_offsets(PyObject *module, PyObject *const *arguments, Py
     if (table == NULL)
         return NULL;
     Writer empty = {.bytes_max = INT32_MAX};
-    Commit commit = {empty, empty, empty, empty, 0, PyLong_AsLongLong(arguments[2]), PyLong_AsSize_t(arguments[3])};
+    Commit commit = {empty, empty, empty, empty, 0, PyLong_AsLongLong(arguments[2]), PyLong_AsSize_t(arguments[3]), {0}};
     int is_good = !PyErr_Occurred() && put_number(&commit.key, 2, OFFSET_KEY_TYPE) &&
                   put_field_at(&commit.key, table, arguments[1], GROUP_ID_AT) &&
                   put_each(&commit, table, arguments[1], TOPICS_AT, put_offsets_of_topic);

@@ -29,6 +29,7 @@ from protocol.apis import request_header_version
 from protocol.compiler import holds_records
 from protocol.coordinator.group import OffsetCommitKey, OffsetCommitValue
 from protocol.coordinator.serde import encode_key, encode_value
+from protocol.coordinator.topic_id_header import TOPIC_ID_HEADER
 from protocol.decoder import compile_decoder
 from protocol.ids import Uuid
 from protocol.messages.fetch import FetchRequest
@@ -213,7 +214,7 @@ def read_message(native: Any, data: array[int]) -> None:
     response = native.encode_response(table, found[0], 1, False, len(data))
     assert response is None or b"".join(response[0])[8:] == expected
     records = [(found[0], found[0], version), (found[0], None, 0)]
-    assert native.encode_records({cls: {0: table, version: table}}, records).count(expected) >= 3
+    assert native.encode_records({cls: {0: table, version: table}}, records, OffsetCommitValue).count(expected) >= 3
 
 
 def commits() -> list[bytes]:
@@ -228,6 +229,8 @@ def commits() -> list[bytes]:
 def read_commit(native: Any, data: array[int]) -> None:
     table = sanitized_table(native, OffsetCommitRequest, 7)
     request, _ = native.decode_message(table, data, 0, 1000) or (OffsetCommitRequest(), 0)
+    for topic in request.topics[::2]:
+        topic.topic_id = Uuid(b"i" * 16)
     payload = native.encode_offsets(table, request, 5, 150)
     expected = [
         (
@@ -241,11 +244,12 @@ def read_commit(native: Any, data: array[int]) -> None:
                 ),
                 3,
             ),
+            [(TOPIC_ID_HEADER, topic.topic_id)] if any(topic.topic_id) else [],
         )
         for topic in request.topics
         for each in topic.partitions
     ]
-    assert payload in (None, b"".join(encode_record(index, 0, *each, []) for index, each in enumerate(expected)))
+    assert payload in (None, b"".join(encode_record(index, 0, *each) for index, each in enumerate(expected)))
 
 
 generated_decoder = cache(compile_decoder)

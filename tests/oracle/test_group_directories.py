@@ -181,6 +181,8 @@ def test_groups_of_the_newer_protocols_there_and_back(tmp_path: Path) -> None:
         consumer.commit(offsets=[TopicPartition(TOPIC, 0, 5)], asynchronous=False)
         consumer.close()
         assert node.stop() == 0
+        segments = kafka.data.glob("__consumer_offsets-*/*.log")
+        assert any(b"topicId" in each.read_bytes() for each in segments), "Kafka has to ignore this header"
 
         kafka.start()
         members = Members(kafka.port)

@@ -30,7 +30,7 @@ TopicResult = TypeVar(
 def split_committable(
     topics: Sequence[Topic], context: RequestContext, *, by_id: bool
 ) -> tuple[list[Topic], list[tuple[Topic, ErrorCode]]]:
-    """Splits topics into committable ones, with their names resolved, and error results for the rest."""
+    """Splits topics into committable ones, with both name and id, and error results for the rest."""
     image = context.node.metadata.image.topics
     hidden: Container[str] = ()
     if context.node.authorizer is not None:
@@ -46,13 +46,14 @@ def split_committable(
             refused.append((topic, ErrorCode.UNKNOWN_TOPIC_ID if by_id else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
         elif _has_all(known, topic):
             if topic.partitions:
-                accepted.append(replace(topic, name=name) if by_id else topic)
+                accepted.append(replace(topic, name=name, topic_id=known.id))
         else:
+            resolved = replace(topic, name=name, topic_id=known.id)
             there = [each for each in topic.partitions if each.partition_index in known.partitions]
             if there:
-                accepted.append(replace(topic, name=name, partitions=there))
+                accepted.append(replace(resolved, partitions=there))
             missing = [each for each in topic.partitions if each.partition_index not in known.partitions]
-            refused.append((replace(topic, name=name, partitions=missing), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
+            refused.append((replace(resolved, partitions=missing), ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
     return accepted, refused
 
 

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import logging
 from collections import deque
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain
 from typing import Final
@@ -24,7 +24,7 @@ from typing import Final
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.group import Group, Groups
 from broker.coordinator.groups.offset_records import offset_tombstone
-from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, OffsetKey, OffsetStore, is_same_topic
+from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, OffsetKey, OffsetStore
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers
 from broker.coordinator.runtime.sweep import Sweep
@@ -137,8 +137,9 @@ class DeletedTopics:
         self._timers = timers
         self._count = 0
 
-    def remove(self, topics: Mapping[str, Sequence[Uuid]], end_offset: int) -> None:
-        """Removes the offsets of deleted topics, by name with their ids, that were recorded before `end_offset`."""
+    def remove(self, topics: Mapping[str, Container[Uuid]], end_offset: int) -> None:
+        """Removes the offsets that have one of these names, one of its ids, and a record before `end_offset`. The zero
+        id stands for offsets without one."""
         self._count += 1
         _Removal(self._topic_partition, self._store, self._timers, self._count, topics, end_offset)
 
@@ -152,7 +153,7 @@ class _Removal:
         store: OffsetStore,
         timers: ShardTimers,
         number: int,
-        topics: Mapping[str, Sequence[Uuid]],
+        topics: Mapping[str, Container[Uuid]],
         end_offset: int,
     ) -> None:
         self._topic_partition = topic_partition
@@ -195,8 +196,7 @@ class _Removal:
     def _are_gone(self, place: OffsetKey) -> set[bool]:
         """Says of all offsets at a place, committed and pending, whether they are of a deleted topic."""
         return {
-            offset.record_offset < self._end_offset
-            and any(is_same_topic(offset.topic_id, topic_id) for topic_id in self._ids[place.topic])
+            offset.record_offset < self._end_offset and offset.topic_id in self._ids[place.topic]
             for offset in self._store.all_of(*place)
         }
 

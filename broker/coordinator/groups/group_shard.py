@@ -21,7 +21,7 @@ from broker.coordinator.groups.group import STREAMS_RECORD_TYPES, Group, Groups,
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.offset_records import offset_tombstones
 from broker.coordinator.groups.offset_requests import OffsetRequests
-from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, OffsetStore
+from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, OffsetStore, is_valid_for
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers
 from protocol.coordinator.group import (
@@ -94,7 +94,9 @@ class GroupShard:
         self._decoded_record_types = OFFSET_RECORD_TYPES.union(
             *(kind.decoded_record_types for kind in self.groups.kinds)
         )
-        self.offsets = OffsetRequests(self.groups, self.store, self.classic.rebalances.on_commit, settings, counters)
+        self.offsets = OffsetRequests(
+            self.groups, self.store, topics, self.classic.rebalances.on_commit, settings, counters
+        )
         self._expiry = OffsetExpiry(topic_partition, self.groups, self.store, settings, timers, counters)
         self._deleted_topics = DeletedTopics(topic_partition, self.store, timers)
 
@@ -161,7 +163,7 @@ class GroupShard:
                     each.committed_metadata or "",
                     now_ms,
                     NO_EXPIRY,
-                    ZERO_UUID,
+                    topic.topic_id,
                     offset,
                 )
                 offset += 1
@@ -194,21 +196,27 @@ class GroupShard:
         self._expiry.schedule()
 
     def _remove_orphans(self) -> Iterator[None]:
-        """Removes offsets of topics that were deleted while no node had this shard, or before its node got to them. A
-        later topic of the name would be read from there on."""
-        topics: set[str] = set()
+        """Removes offsets of topics that were deleted while no node had this shard, or before its node got to them.
+
+        The metadata is at least as new as this node's election, so it has every topic that an earlier coordinator
+        accepted an offset for, unless that topic was deleted."""
+        topics: set[tuple[str, Uuid]] = set()
         for offsets in (self.store.committed, *self.store.pending.values()):
             for of_group in offsets.by_group.values():
-                topics.update(of_group)
+                topics.update((name, each.topic_id) for name, stored in of_group.items() for each in stored.values())
                 yield
-        known = self._topics.image.by_name
-        gone = {topic: [ZERO_UUID] for topic in sorted(topics) if topic not in known}
+        gone: dict[str, set[Uuid]] = {}
+        for name, stored_id in sorted(topics):
+            topic_id = self._topics.id_of(name)
+            if topic_id is None or not is_valid_for(stored_id, topic_id):
+                gone.setdefault(name, set()).add(stored_id)
         if gone:
-            self.on_topics_deleted(gone)
+            self._deleted_topics.remove(gone, self._end_offset)
+            self.share.drop_deleted_topics()
 
     def on_topics_deleted(self, topics: Mapping[str, Sequence[Uuid]]) -> None:
         """Removes the offsets of topics that exist no more. Each name comes with the ids that it had."""
-        self._deleted_topics.remove(topics, self._end_offset)
+        self._deleted_topics.remove({name: {*ids, ZERO_UUID} for name, ids in topics.items()}, self._end_offset)
         self.share.drop_deleted_topics()
 
     def on_unloaded(self) -> None:

@@ -11,8 +11,9 @@ from typing import Final, TypeVar
 
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.group import ClientInfo, Groups, MemberIdentity
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.offset_records import offset_tombstone, value_version
-from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, OffsetStore, is_same_topic
+from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, OffsetStore, is_valid_for
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.runtime.shard import CoordinatorResult, EncodedRecords
 from protocol.coordinator.group import OffsetCommitKey, OffsetCommitValue
@@ -35,6 +36,7 @@ ENCODED_LIKE_RECORDS_VERSION: Final = 7
 CommittedTopic = OffsetCommitRequest.OffsetCommitRequestTopic | TxnOffsetCommitRequest.TxnOffsetCommitRequestTopic
 CommitResult = OffsetCommitResponse.OffsetCommitResponsePartition
 TxnCommitResult = TxnOffsetCommitResponse.TxnOffsetCommitResponsePartition
+FetchedTopic = OffsetFetchResponse.OffsetFetchResponseTopics
 FetchResult = OffsetFetchResponse.OffsetFetchResponsePartitions
 R = TypeVar("R", CommitResult, TxnCommitResult)
 
@@ -43,6 +45,7 @@ R = TypeVar("R", CommitResult, TxnCommitResult)
 class OffsetRequests:
     _groups: Groups
     _store: OffsetStore
+    _topics: TopicMetadataCache
     _on_commit: Callable[[str, str], None]
     """Called with (group id, member id) for each accepted sender."""
     _settings: GroupSettings
@@ -118,6 +121,7 @@ class OffsetRequests:
                 metadata=metadata or "",
                 commit_timestamp=now_ms,
                 expire_timestamp=expiry_ms,
+                topic_id=topic.topic_id,
             )
             records.append(
                 CoordinatorRecord(OffsetCommitKey(group=group_id, topic=name, partition=index), value, version)
@@ -168,7 +172,8 @@ class OffsetRequests:
     def fetch(
         self, request: OffsetFetchRequest.OffsetFetchRequestGroup, require_stable: bool
     ) -> CoordinatorResult[OffsetFetchResponse.OffsetFetchResponseGroup]:
-        """Fetches the offsets of the given topics, or all of the group if the topics are null."""
+        """Fetches the offsets of the given topics, or all of the group if the topics are null. An offset that was
+        committed for an earlier topic of the same name counts as none, even before its tombstone is written."""
         group_id = request.group_id
         group = self._groups.get(group_id)
         if group is not None:
@@ -176,17 +181,18 @@ class OffsetRequests:
         offsets = {} if group is None else self._store.committed.by_group.get(group_id, {})
         unstable = self._store.open_producers.get(group_id, {}) if require_stable else {}
         if request.topics is None:
-            topics = [
-                _fetched_topic(topic, ZERO_UUID, partitions, partitions, unstable)
-                for topic, partitions in offsets.items()
-            ]
+            topics = []
+            for name, stored in offsets.items():
+                topic_id = self._topics.id_of(name)
+                if valid := [index for index, offset in stored.items() if is_valid_for(offset.topic_id, topic_id)]:
+                    topics.append(FetchedTopic(name=name, partitions=_fetched(name, topic_id, valid, stored, unstable)))
         else:
-            topics = [
-                _fetched_topic(
-                    topic.name, topic.topic_id, topic.partition_indexes, offsets.get(topic.name, {}), unstable
-                )
-                for topic in request.topics
-            ]
+            topics = []
+            for topic in request.topics:
+                name = topic.name
+                topic_id = self._topics.id_of(name) if topic.topic_id == ZERO_UUID else topic.topic_id
+                partitions = _fetched(name, topic_id, topic.partition_indexes, offsets.get(name, {}), unstable)
+                topics.append(FetchedTopic(name=name, topic_id=topic.topic_id, partitions=partitions))
         response = OffsetFetchResponse.OffsetFetchResponseGroup(group_id=group_id, topics=topics)
         return CoordinatorResult(response, saw=(group_id,))
 
@@ -226,24 +232,24 @@ def _partitions(topics: Iterable[CommittedTopic]) -> Iterator[TopicPartition]:
             yield TopicPartition(topic.name, partition.partition_index)
 
 
-def _fetched_topic(
+def _fetched(
     name: str,
-    topic_id: Uuid,
+    topic_id: Uuid | None,
     indexes: Collection[int],
     offsets: Mapping[int, OffsetAndMetadata],
     unstable: Collection[tuple[str, int]],
-) -> OffsetFetchResponse.OffsetFetchResponseTopics:
+) -> list[FetchResult]:
     partitions = []
     for index in indexes:
         offset = offsets.get(index)
         if unstable and (name, index) in unstable:
             partition = _no_offset(index, ErrorCode.UNSTABLE_OFFSET_COMMIT)
-        elif offset is None or (topic_id != ZERO_UUID and not is_same_topic(offset.topic_id, topic_id)):
+        elif offset is None or not is_valid_for(offset.topic_id, topic_id):
             partition = _no_offset(index, ErrorCode.NONE)
         else:
             partition = FetchResult(index, offset.committed_offset, offset.leader_epoch, offset.metadata)
         partitions.append(partition)
-    return OffsetFetchResponse.OffsetFetchResponseTopics(name=name, topic_id=topic_id, partitions=partitions)
+    return partitions
 
 
 def _no_offset(index: int, error: ErrorCode) -> FetchResult:

@@ -167,5 +167,7 @@ class OffsetStore:
                 del self.open_producers[group_id]
 
 
-def is_same_topic(stored: Uuid, requested: Uuid) -> bool:
-    return ZERO_UUID in (stored, requested) or stored == requested
+def is_valid_for(stored: Uuid, topic_id: Uuid | None) -> bool:
+    """Whether an offset that is stored with an id applies to a topic, or to None if no topic has the name. Older
+    releases stored no id."""
+    return stored in (topic_id, ZERO_UUID)

@@ -6,7 +6,9 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, TypeAlias
 
 from broker.coordinator.runtime.shard import TransactionContext
+from protocol.coordinator.group import OffsetCommitValue
 from protocol.coordinator.serde import CoordinatorRecord, encode_key, encode_value
+from protocol.coordinator.topic_id_header import TOPIC_ID_HEADER_BYTES, headers_of
 from protocol.records.batch import (
     HEADER_BYTES,
     NO_PARTITION_LEADER_EPOCH,
@@ -35,7 +37,7 @@ def batches_of(
     """Returns the records in batches, each with its part of `records`. No batch is larger than `size_max` before
     compression, unless it has a single record that is. Iterating may raise EncodeError."""
     # The fast path, for one batch. The first record of each type takes the general path, which builds its table.
-    payload = native.encode_records(TABLES, records) if native is not None else None
+    payload = native.encode_records(TABLES, records, OffsetCommitValue) if native is not None else None
     if payload and (size_max is None or HEADER_BYTES + len(payload) + len(records) * RECORD_OVERHEAD_BYTES <= size_max):
         return ((records, batch_of(payload, len(records), now_ms, compression, transaction)),)
     return build_batches(records, now_ms, compression, size_max, transaction)
@@ -80,11 +82,12 @@ def build_batches(
     for index, record in enumerate(records):
         key = encode_key(record.key)
         value = None if record.value is None else encode_value(record.value, record.value_version)
-        record_size = RECORD_OVERHEAD_BYTES + len(key) + (0 if value is None else len(value))
+        headers = headers_of(record)
+        record_size = RECORD_OVERHEAD_BYTES + len(key) + len(value or b"") + len(headers) * TOPIC_ID_HEADER_BYTES
         if size_max is not None and index > start and size + record_size > size_max:
             yield records[start:index], builder.build()
             builder = new_builder()
             start, size = index, HEADER_BYTES
-        builder.append(now_ms, key, value)
+        builder.append(now_ms, key, value, headers)
         size += record_size
     yield records[start:], builder.build()

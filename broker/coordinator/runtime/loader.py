@@ -19,11 +19,13 @@ from broker.coordinator.runtime.shard import CoordinatorShard
 from broker.environment.environment import Clock
 from broker.environment.time_slicing import TimeSlicer
 from protocol.coordinator.serde import UnknownRecordTypeError
+from protocol.coordinator.topic_id_header import topic_id_in, with_topic_id
 from protocol.errors import DecodeError
 from protocol.ids import TopicPartition
 from protocol.records.batch import NO_PRODUCER_ID, RecordBatch, iter_batches, read_batch
 from protocol.records.crc import crc32c
 from protocol.records.native import native as _native
+from protocol.records.record import Record
 from protocol.schema import Buffer
 from storage.transaction_index import AbortedTransaction
 
@@ -35,8 +37,8 @@ WINDOW_BYTES: Final = 128 * 1024
 KEYS_MAX: Final = 50_000
 """With this many keys, their records are replayed before the search continues. They take some 20 MB."""
 
-LatestRecord: TypeAlias = tuple[int, int, bytes | None]
-"""offset, timestamp, value"""
+LatestRecord: TypeAlias = tuple[int, int, bytes | None, bytes | None]
+"""offset, timestamp, value, and the topic id in its header"""
 
 IS_COMPILED: Final = hasattr(_native, "latest_records")
 OFFSET_MAX: Final = 2**63 - 1
@@ -128,7 +130,7 @@ class LatestRecords:
                 raise DecodeError(f"the record at offset {record.offset} has no key")
             if record.offset < first_offset:
                 continue
-            latest = record.offset, record.timestamp, record.value
+            latest = _latest(record)
             if is_pending:
                 self._pending.setdefault(record.key, {})[batch.producer_id] = latest
                 continue
@@ -219,7 +221,7 @@ class ShardLoader:
                 if record.key is None:
                     raise DecodeError(f"the record at offset {record.offset} has no key")
                 if record.offset >= self.next_offset:
-                    self._replay_record(NO_PRODUCER_ID, record.key, (record.offset, record.timestamp, record.value))
+                    self._replay_record(NO_PRODUCER_ID, record.key, _latest(record))
             self.next_offset = batch.next_offset
             self.bytes_count += batch.size
             self.records_count += batch.records_count
@@ -243,10 +245,14 @@ class ShardLoader:
                 await self._slices.pause()
 
     def _replay_record(self, producer_id: int, key: bytes, record: LatestRecord) -> None:
-        offset, timestamp_ms, value = record
+        offset, timestamp_ms, value, topic_id = record
         try:
             decoded = self._shard.decode(key, value)
         except UnknownRecordTypeError as error:
             self._unknown_types[error.record_type] = self._unknown_types.get(error.record_type, 0) + 1
         else:
-            self._shard.replay(offset, timestamp_ms, producer_id, decoded)
+            self._shard.replay(offset, timestamp_ms, producer_id, with_topic_id(decoded, topic_id))
+
+
+def _latest(record: Record) -> LatestRecord:
+    return record.offset, record.timestamp, record.value, topic_id_in(record.headers)

@@ -6,7 +6,8 @@ from msgspec.structs import replace
 
 from broker.metadata.bootstrap import BootstrapMetadata
 from config.properties import load_node_config
-from protocol.coordinator.serde import encode_key, encode_value
+from protocol.coordinator.serde import CoordinatorRecord, encode_key, encode_value
+from protocol.coordinator.topic_id_header import headers_of
 from protocol.features import FEATURES, LATEST_METADATA_VERSION, METADATA_VERSION
 from protocol.ids import TopicPartition, derived_id
 from protocol.metadata.brokers import RegisterBrokerRecord
@@ -82,7 +83,7 @@ class BackupBuilder:
         self.partitions[name, partition] = replace(self.partitions[name, partition], **fields)
 
     def append(self, name, values, partition=0, **fields):
-        """`values` are bytes, or pairs of a key and a value."""
+        """`values` are bytes, or tuples of a key, a value and perhaps headers."""
         end = self.partitions[name, partition].end_offset
         pairs = [each if isinstance(each, tuple) else (None, each) for each in values]
         records = [Record(end + number, START_MS, *pair) for number, pair in enumerate(pairs)]
@@ -93,7 +94,8 @@ class BackupBuilder:
         self.append(name, values, partition, **fields)
 
     def append_state(self, name, key, value, version=0, **fields):
-        self.append(name, [(encode_key(key), None if value is None else encode_value(value, version))], **fields)
+        headers = headers_of(CoordinatorRecord(key, value, version))
+        self.append(name, [(encode_key(key), value and encode_value(value, version), headers)], **fields)
 
     def end_transaction(self, name, producer_id, is_commit, partition=0, epoch=0):
         marker = build_end_transaction_marker(

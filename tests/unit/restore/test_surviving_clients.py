@@ -120,6 +120,25 @@ def test_after_an_incomplete_point_no_position_is_beyond_a_log():
     assert [(each.start_offset, each.batches) for each in states.values()] == [(5, []), (0, [(3, 4, 2, 1)])]
 
 
+def test_a_lowered_offset_keeps_its_topic_id_and_one_of_an_earlier_topic_is_not_lowered():
+    backup = BackupBuilder()
+    backup.topic("stale")
+    backup.topic(OFFSETS)
+    backup.append("stale", [b"x"] * 5)
+    for name in ("stale", "earlier"):
+        value = group.OffsetCommitValue(offset=9, topic_id=topic_id(name))
+        backup.append_state(OFFSETS, group.OffsetCommitKey(group=name, topic="stale"), value, 3)
+    files, _ = restore_node(backup.store, force=True, point=backup.point(stale=((topic_id("stale"), 0),)))
+    found = {}
+    for record in records_of(open_log(files, OFFSETS)):
+        key, value, version = GROUP_RECORDS.decode(record.key, record.value)
+        found[key.group] = value.offset, version, record.headers
+    assert found == {
+        "stale": (5, 3, [("topicId", topic_id("stale"))]),
+        "earlier": (9, 3, [("topicId", topic_id("earlier"))]),
+    }
+
+
 def register(backup, topic, subject, schema_id):
     version = Version(subject=subject, version=1, id=schema_id, schema='"string"')
     backup.append(topic, [tuple(change(schema_key(version), version))])

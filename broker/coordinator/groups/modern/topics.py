@@ -52,6 +52,10 @@ class TopicMetadataCache:
         by_name = self.image.by_name
         return frozenset(by_name[name].id for name in names if name in by_name)
 
+    def id_of(self, name: str) -> Uuid | None:
+        topic = self._image().topics.by_name.get(name)
+        return None if topic is None else topic.id
+
     def name_of(self, topic_id: Uuid) -> str | None:
         topic = self.image.by_id.get(topic_id)
         return None if topic is None else topic.name

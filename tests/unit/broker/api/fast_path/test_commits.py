@@ -11,6 +11,7 @@ from broker.environment.environment import SystemClock
 from broker.node.coordinator_log import CoordinatorLog
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
 from protocol.errors import ErrorCode
+from protocol.ids import Uuid
 from protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
 from protocol.metadata.configs import ConfigRecord
 from protocol.records.native import native
@@ -64,6 +65,7 @@ async def history(directory, codec, use_general_path):
     }
     async with mini_node(directory, properties) as node, connected(node) as client:
         for name, partitions in ("a", 3), ("b", 3), (GROUP_METADATA_TOPIC, 1):
+            node.random.uuid = lambda name=name: Uuid(name.encode()[:16].ljust(16))  # The records have the ids.
             await node.create_topic(name, partitions)
         groups, replica = node.services.groups, node.replicas.find(GROUP_METADATA_TOPIC, 0)
         while not groups.active_shards():
@@ -79,6 +81,8 @@ async def history(directory, codec, use_general_path):
                 )
                 for _ in range(20):
                     responses.append(await client.ask(*random_commit(random), OffsetCommitResponse))
+        stored = {(name, offset.topic_id) for _, name, _, offset in shard.store.committed}
+        assert stored == {(name, node.metadata.image.topics.by_name[name].id) for name in "ab"}
         files = [bytes(segment.file().pread(segment.size, 0)) for segment in replica.log.segments]
         counts = shard.store.committed.count, shard._end_offset, groups.counters.offset_commits
         stats = replica.stats.messages_in, replica.stats.bytes_in, replica.stats.total_produce_requests

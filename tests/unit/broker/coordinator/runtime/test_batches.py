@@ -10,6 +10,8 @@ from broker.coordinator.runtime.batches import batches_of, build_batches
 from broker.coordinator.runtime.shard import TransactionContext
 from protocol.coordinator.group import OffsetCommitKey, OffsetCommitValue
 from protocol.coordinator.serde import GROUP_RECORDS, SHARE_RECORDS, TRANSACTION_RECORDS, CoordinatorRecord
+from protocol.ids import Uuid
+from protocol.records.batch import iter_batches
 from protocol.records.native import native
 from protocol.schema import EncodeError
 from tests.support.messages import random_message, versions_of
@@ -26,7 +28,7 @@ def random_record(random):
 
 
 def offsets(count, group="g", metadata=""):
-    value = OffsetCommitValue(offset=7, metadata=metadata)
+    value = OffsetCommitValue(offset=7, metadata=metadata, topic_id=Uuid(b"i" * 16))
     return [CoordinatorRecord(OffsetCommitKey(group=group, partition=index), value, 3) for index in range(count)]
 
 
@@ -42,9 +44,19 @@ def test_random_records():
     assert fast > 40 or native is None
 
 
+@pytest.mark.parametrize(("version", "has_header"), [(1, True), (3, True), (4, False)])
+def test_the_topic_id_is_in_a_header_unless_the_value_has_it(version, has_header):
+    topic_id = Uuid(b"i" * 16)
+    records = [CoordinatorRecord(OffsetCommitKey(), OffsetCommitValue(topic_id=topic_id), version)]
+    ((_, batch),) = general = list(build_batches(records, NOW_MS, 0, None, None))
+    assert list(batches_of(records, NOW_MS, 0, None)) == general
+    ((record,),) = (each.records() for each in iter_batches(batch))
+    assert record.headers == [("topicId", topic_id)] * has_header
+
+
 def test_every_size_limit_around_one_batch():
     records = offsets(70)  # From the 65th record on, the offset delta has two bytes.
-    for size_max in range(3500, 5000, 7):
+    for size_max in range(5000, 7000, 7):
         arguments = records, NOW_MS, 0, size_max, None
         assert list(build_batches(*arguments)) == list(batches_of(*arguments))
 

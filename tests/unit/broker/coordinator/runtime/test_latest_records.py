@@ -188,9 +188,27 @@ def test_the_records_of_aborted_transactions_are_left_out() -> None:
     while data:
         size, next_offset, _ = latest.take(data, next_offset)
         data = data[size:]
-    assert [offset for offset, _, _ in latest.committed.values()] == [
+    assert [offset for offset, *_ in latest.committed.values()] == [
         2 * number for number in range(100) if number % 3 != 0
     ]
+
+
+@pytest.mark.usefixtures("_either_way")
+@pytest.mark.parametrize(
+    ("headers", "expected"),
+    [
+        ([], None),
+        ([("topicId", b"i" * 16)], b"i" * 16),
+        ([("other", None), ("topicID", b"x" * 16), ("topicId", b"x"), ("topicId", b"i" * 16)], b"i" * 16),
+        ([("topicId", None), ("topicId", b"x" * 17)], None),
+    ],
+)
+def test_the_topic_id_is_found_among_the_headers(headers, expected) -> None:
+    builder = RecordsBuilder(0)
+    builder.append(0, b"key", b"value", headers)
+    latest = LatestRecords({})
+    latest.take(memoryview(builder.build()), 0)
+    assert latest.committed == {b"key": (0, 0, b"value", expected)}
 
 
 @pytest.mark.usefixtures("_either_way")

@@ -1,0 +1,45 @@
+"""The record header that carries the topic id of a committed offset.
+
+OffsetCommitValue has a field for the id only from version 4, which tools such as CMAK and Burrow cannot read. So an
+older value gets a header with the 16 bytes of the id. Kafka's coordinator reads only keys and values, and its log
+cleaner keeps headers. In memory, the id is always in the value. `protocol/records/_topic_id.h` is the C version.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from msgspec.structs import replace
+
+from protocol.coordinator.group import OffsetCommitValue
+from protocol.coordinator.serde import CoordinatorRecord
+from protocol.ids import ZERO_UUID, Uuid
+from protocol.records.record import Header
+
+TOPIC_ID_HEADER: Final = "topicId"
+TOPIC_ID_HEADER_BYTES: Final = 1 + len(TOPIC_ID_HEADER) + 1 + len(ZERO_UUID)
+TOPIC_ID_VALUE_VERSION: Final = 4
+
+
+def headers_of(record: CoordinatorRecord) -> list[Header]:
+    """Returns the headers that a coordinator's record is written with."""
+    _, value, version = record
+    if type(value) is OffsetCommitValue and version < TOPIC_ID_VALUE_VERSION and value.topic_id != ZERO_UUID:
+        return [(TOPIC_ID_HEADER, value.topic_id)]
+    return []
+
+
+def topic_id_in(headers: Iterable[Header]) -> bytes | None:
+    for name, content in headers:
+        if name == TOPIC_ID_HEADER and content is not None and len(content) == len(ZERO_UUID):
+            return content
+    return None
+
+
+def with_topic_id(record: CoordinatorRecord, topic_id: bytes | None) -> CoordinatorRecord:
+    """Moves the id from a record's header into its value, unless that has its own."""
+    key, value, version = record
+    if topic_id is None or type(value) is not OffsetCommitValue or value.topic_id != ZERO_UUID:
+        return record
+    return CoordinatorRecord(key, replace(value, topic_id=Uuid(topic_id)), version)
