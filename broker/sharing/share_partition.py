@@ -51,6 +51,10 @@ SEARCHES_AT_ONCE: Final = 4
 """How often one loop iteration looks further, after finding only gaps, aborted records and delayed ones."""
 VERIFY_INTERVAL_S: Final = 5.0
 """A share partition that members fetch from without writing checks this often whether its state was replaced."""
+IDLE_START_STORE_S: Final = 10.0
+"""A new group that has seen no record for this long stores its start offset nevertheless. Kafka shows no offset until
+the first record, and skips all records that arrive between a change of leader and the group's next fetch."""
+START_STORE_RETRY_S: Final = 1.0
 _TICK_S: Final = 0.001
 """A timer may come that much early, and would then find no lock that has ended."""
 _LAST: Final = attrgetter("last_offset")
@@ -107,6 +111,7 @@ class SharePartition:
         """The reason why it is closed."""
         self._is_start_stored = False
         self._has_tried_at_end = False
+        self._start_timer: asyncio.TimerHandle | None = None
         self._context = group.context
         self._loop = asyncio.get_running_loop()
         self._leader_epoch = self._seen_epoch = replica.state.leader_epoch
@@ -134,7 +139,7 @@ class SharePartition:
     # Loading and closing.
 
     def load(self) -> None:
-        self.replica.listeners[self.wake] = None
+        self.replica.listeners[self._on_log_changed] = None
         self._jobs += 1
         steps = recover_state(self.key.group_id, self.replica.log, self._leader_epoch)
         self._call_for_load(steps, next(steps))
@@ -169,7 +174,7 @@ class SharePartition:
         elif strategy == "latest":
             self._begin(replica_log.high_watermark, stored)
         elif strategy == "earliest":
-            self._begin(replica_log.earliest_offset(is_local=self.remote_reader is None).offset, stored)
+            self._begin(replica_log.earliest_offset(is_local=not replica_log.config.is_tiered).offset, stored)
         else:
             since_ms = max(0, self._context.clock.wall_ms() - offset_reset_duration_ms(strategy))
             limit = self.replica.settings.rules.max_decompressed_bytes
@@ -185,11 +190,19 @@ class SharePartition:
         if search.cancelled() or self.failure is not None:
             return
         error = search.exception()
-        if error is None:
-            found = search.result()
-            self._begin(end_offset if found is None else min(found.offset, end_offset), stored)
-        else:
+        if error is not None:
             self.close(self._handle_read_error(error))
+            return
+        found, replica_log = search.result(), self.replica.log
+        offset = end_offset if found is None else min(found.offset, end_offset)
+        if (
+            replica_log.config.is_start_frozen
+            and replica_log.log_start_offset < offset <= replica_log.local_start_offset
+        ):
+            # The time may lie in remote storage, which this node cannot search.
+            self.close(RemoteOffsetError(replica_log.log_start_offset))
+        else:
+            self._begin(offset, stored)
 
     def _begin(self, start_offset: int, stored: StateResult) -> None:
         self._records = records = InFlightRecords(start_offset, stored.batches, self._context.counters)
@@ -201,6 +214,8 @@ class SharePartition:
             # The time of a failure is not stored, so a new leader restarts the backoff. The same one has let it end.
             self._back_off(records, list(records.runs.available))
         self._write_dead_letters(archiving)
+        if not self._is_start_stored:
+            self._store_start_after(IDLE_START_STORE_S)
         self.wake()
 
     @property
@@ -260,15 +275,16 @@ class SharePartition:
         self._from_disk = None
         if self._remote_read is not None:
             self._remote_read.cancel()
-        self.replica.listeners.pop(self.wake, None)
-        if self._timer is not None:
-            self._timer.cancel()
+        self.replica.listeners.pop(self._on_log_changed, None)
+        for timer in (self._timer, self._start_timer):
+            if timer is not None:
+                timer.cancel()
         self.group.forget(self)
         self.wake()
 
     def store_start_at_end(self) -> bool:
         """Returns whether a write has begun. Without it, `latest` would skip the records that come while the workers
-        of a group without a delivery are away. It is no earlier, because Kafka shows no offset while they wait."""
+        of a group without a delivery are away."""
         if self._is_start_stored or self._has_tried_at_end or self._records is None or self.failure is not None:
             return False
         self._has_tried_at_end = True
@@ -278,6 +294,22 @@ class SharePartition:
     def _store_start(self) -> None:
         self._is_start_stored = True
         self._write(StateChange([], can_roll_back=False))
+
+    def _ensure_start_stored(self) -> None:
+        """Without a stored start offset the next leader chooses one again, and `latest` skips the records so far."""
+        if not self._is_start_stored and self._records is not None and self.failure is None:
+            self._store_start()
+
+    def _store_start_after(self, delay_s: float) -> None:
+        if self._start_timer is not None:
+            self._start_timer.cancel()
+        self._start_timer = self._loop.call_later(delay_s, self._ensure_start_stored)
+
+    def _on_log_changed(self, *_: object) -> None:
+        records = self._records
+        if not self._is_start_stored and records and self.replica.log.high_watermark > records.runs.start_offset:
+            self._loop.call_soon(self._ensure_start_stored)  # Not from within the append.
+        self.wake()
 
     # Fetching.
 
@@ -339,6 +371,9 @@ class SharePartition:
                     return None
                 acquisition.skip(runs, requested.first_offset, found.first_offset - 1)
                 continue
+            self._ensure_start_stored()  # Before any record is delivered or postponed.
+            if self.failure is not None:
+                return None
             now_s, now_ms = clock.monotonic(), clock.wall_ms()
             taken = acquisition.acquire(runs, params, requested, found.batches, found.aborted, settings, now_s, now_ms)
             self._watch_postponed(runs)
@@ -408,9 +443,6 @@ class SharePartition:
 
     def _delivery(self, taken: list[Run], found: FoundBatches) -> Delivery:
         self._watch_lock(taken[0].lock_end_s)
-        if not self._is_start_stored:
-            # Else the next leader would choose a start again, and `latest` would skip these records.
-            self._store_start()
         batches = found.batches
         first = batches[bisect_left(batches, taken[0].first_offset, key=_LAST)]
         last = batches[bisect_left(batches, taken[-1].last_offset, key=_LAST)]
@@ -423,7 +455,7 @@ class SharePartition:
         except StorageError as error:
             raise self._handle_read_error(error) from None
 
-    def wake(self, *_: object) -> None:
+    def wake(self) -> None:
         """Has the fetches that wait look again, after the present callback of the loop."""
         if self.waiters and not self._is_wake_scheduled:
             self._is_wake_scheduled = True
@@ -536,7 +568,8 @@ class SharePartition:
             self._watch_lock(records.next_lock_end_s)
         elif self.failure is None:
             if error is not None and not change.runs:
-                self._is_start_stored = False  # The next delivery tries again.
+                self._is_start_stored = False
+                self._store_start_after(START_STORE_RETRY_S)
             records.commit(change)
             if self.group.settings.postpones_records:
                 self._back_off(records, change.runs)
