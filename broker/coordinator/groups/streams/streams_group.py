@@ -142,7 +142,8 @@ class StreamsGroup(CommittingGroup[StreamsMember, Tasks]):
     # ---- rules
 
     def is_subscribed_to(self, topic: str) -> bool:
-        return not self.is_empty and self.topology is not None and topic in self.topology.readers
+        """Whether members may use the topic. Members whose topology is not known may use any."""
+        return not self.is_empty and (self.topology is None or topic in self.topology.readers)
 
     def check_classic_join(self) -> None:
         """An application changes its protocol only while all its instances are stopped."""

@@ -127,6 +127,12 @@ async def test_offsets_of_an_empty_group_expire_and_the_group_with_the_last() ->
 # ---- with members
 
 
+async def test_no_offset_expires_while_the_topology_of_the_members_is_unknown() -> None:
+    records = [each for each in streams_group(members=1) if not isinstance(each[0], StreamsGroupTopologyKey)]
+    bench, _ = await started(*records)
+    assert bench.shard.groups.get(NEW).is_subscribed_to("any")
+
+
 async def test_members_leave_at_the_end_of_their_session() -> None:
     bench, count = await started(*streams_group(members=2), offset(5, group=NEW))
     bench.time.pass_ms(SESSION_MS - 1)
