@@ -20,6 +20,10 @@ class Reason(StrEnum):
     """Each has a remedy in admin/diagnosis/findings/safeguards.py, and a row in docs/safeguards.md."""
 
     SETTING_UNUSABLE = "setting-unusable"
+    FOREIGN_FOLDER = "foreign-folder"
+    LOG_FOLDER_TAKEN = "log-folder-taken"
+    LOG_MISSING = "log-missing"
+    STRAY_LOG = "stray-log"
 
 
 class Safeguard(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

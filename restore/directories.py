@@ -36,8 +36,10 @@ from restore.logs import BuiltLog
 from restore.plan import RestorePlan
 from storage import checkpoints
 from storage.checkpoints import LOCK, META_PROPERTIES, RESTORE_IN_PROGRESS, MetaProperties
+from storage.directory_names import parse_name
 from storage.files import Files, make_dirs_durably
 from storage.identity import read_meta_properties, write_meta_properties
+from storage.log_folders import remove_log_folder
 
 _ANOTHER_DIRECTORY: Final = "A restore needs empty directories: remove this one, or choose another with --data DIR"
 
@@ -87,6 +89,14 @@ class NodeDirectories:
                 locks.callback(self.files.lock(f"{path}/{LOCK}").release)
             except BlockingIOError as error:
                 raise RestoreError(f"{path} is in use: {error}") from None
+
+    def remove_logs(self, path: str) -> None:
+        """Removes the logs of an interrupted restore. Raises RestoreError for a folder that has other files too."""
+        for name in self.files.list_dir(path):
+            if name == METADATA_DIRECTORY:
+                self.files.remove_tree(f"{path}/{name}")
+            elif parse_name(name) is not None and not remove_log_folder(self.files, f"{path}/{name}"):
+                raise RestoreError(f"{path}/{name} has files that no restore has written: move it out of {path}")
 
     def check_space(self, path: str, size: int) -> None:
         _, free = self.files.disk_usage(path)

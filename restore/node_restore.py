@@ -22,7 +22,7 @@ from restore.plan import RestorePlan
 from restore.source import BackupPoint
 from restore.tiered import TieredPart, TieredSource
 from storage.backup.points import Range
-from storage.directory_names import log_name, parse_name
+from storage.directory_names import log_name
 from storage.log_config import LogConfig
 
 SYNC_BYTES: Final = 1 << 30
@@ -119,9 +119,7 @@ class NodeRestore:
             self.progress = replace(self.progress, attempt=interrupted.attempt)
         self.node.write_progress(replace(self.progress, layout=""))
         for path in self.node.paths:
-            for name in self._files.list_dir(path):
-                if parse_name(name) is not None and self._files.is_dir(f"{path}/{name}"):
-                    self._files.remove_tree(f"{path}/{name}")
+            self.node.remove_logs(path)
         for log in self._logs:
             self._files.make_dirs(log.directory)
         for path in self.node.paths:

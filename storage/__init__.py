@@ -21,5 +21,6 @@ How the log survives a crash:
   last valid one, and rebuilds indexes, producer state and leader epochs.
 - Missing offsets are legal in every log, because Apache Kafka may have compacted it. A segment has a mark until it is
   synced, and that mark tells a torn end from such a gap.
-- Logs that the metadata does not know are renamed to `...-stray` and kept. Foreign files are left alone.
+- Logs that the metadata does not know are renamed to `...-stray` and kept. Foreign files and folders are left alone
+  (log_folders.py).
 """

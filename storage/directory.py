@@ -6,6 +6,8 @@
     cleaner-offset-checkpoint
     <topic>-<partition>/                                  the logs; other names in directory_names.py
 
+A folder is a log only if it has the files of one; see log_folders.py.
+
 Owns the map of partitions to logs over all directories; the metadata log is not among them. Starts no threads: blocking
 work is returned as a job, which the caller runs on an executor and completes on the owner's thread. Jobs of one
 directory that write its checkpoints (CheckpointJob, LoadJob) must run in the order they were made: one lane per
@@ -24,7 +26,8 @@ import errno
 import logging
 import os
 import posixpath
-from collections.abc import Callable, Generator, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Generator, Iterable, Mapping, Sequence
+from contextlib import suppress
 from types import MappingProxyType
 
 from protocol.errors import ApiError, DecodeError, StorageError
@@ -39,6 +42,7 @@ from storage.directory_jobs import (
     LogDirectory,
     LogSettings,
     TreeRemoval,
+    check_name_is_free,
 )
 from storage.directory_names import (
     DirectoryKind,
@@ -49,11 +53,12 @@ from storage.directory_names import (
     parse_name,
 )
 from storage.disk_space import DiskSpace
-from storage.failures import CorruptLogError, TransientStorageError, explain, storage_error
+from storage.failures import CorruptLogError, ForeignFolderError, TransientStorageError, explain, storage_error
 from storage.files import Files, make_dirs_durably
 from storage.identity import DirectoryError, read_meta_properties, verify_identity, write_meta_properties
 from storage.log import Deletion, Log
 from storage.log_config import LogConfig
+from storage.log_folders import describe_foreign, has_log_files, remove_log_folder, return_foreign_files
 from storage.open_segments import OpenSegments
 from storage.readable_log import floor_of
 from storage.segment import revoke_files
@@ -100,6 +105,8 @@ class LogDirectories:
         """Logs with the same name as another log but a different topic id. One of the two was in an offline directory
         when its topic was deleted; the metadata will show which."""
         self.stray_directories: list[str] = []
+        self.foreign_folders: dict[str, str] = {}
+        """Users' folders with the names of partitions, each with a description."""
         self.cordoned: frozenset[str] = frozenset()
         """Directories that get no new logs as long as there are others (KIP-1066)."""
         self.are_strays_logs = False
@@ -279,7 +286,7 @@ class LogDirectories:
                 self._to_remove.append(Deletion([path], now_ms, []))
             elif name.kind is DirectoryKind.STRAY:
                 self.stray_directories.append(path)
-            else:
+            elif self._is_log(directory, name, path):
                 directory.logs_count += 1
                 config = config_of(name.topic_partition.topic)
                 jobs.append(LoadJob(files, directory, name, path, config, self._settings, now_ms=now_ms, is_old=True))
@@ -288,6 +295,37 @@ class LogDirectories:
         for topic_partition in known - there:
             directory.log_is_gone(topic_partition)
         return jobs
+
+    def _is_log(self, directory: LogDirectory, name: DirectoryName, path: str) -> bool:
+        is_listed = name.kind is DirectoryKind.FUTURE or name.topic_partition in directory.recovery_points
+        try:
+            return has_log_files(self._files.list_dir(path)) or (not self._note_if_foreign(path) and is_listed)
+        except PermissionError as e:
+            if is_listed:
+                raise
+            # It may be a log, whose only copy must not be replaced by an empty one.
+            self.corrupt[name.topic_partition] = CorruptLogError(path, explain(e, path))
+            logger.warning("%s is ignored: %s", path, explain(e, path))
+            return False
+
+    def _note_if_foreign(self, path: str) -> bool:
+        why = describe_foreign(self._files, path)
+        if why is not None:
+            self.foreign_folders[path] = why
+        return why is not None
+
+    def find_resolved(self, paths: Iterable[str]) -> set[str]:
+        """Returns the foreign and stray folders that have been removed or emptied. This blocks on the disk."""
+        resolved = set()
+        for path in paths:
+            with suppress(OSError):
+                if not self._files.is_dir(path) or not self._files.list_dir(path):
+                    resolved.add(path)
+        return resolved
+
+    def forget_folders(self, paths: Container[str]) -> None:
+        self.foreign_folders = {path: why for path, why in self.foreign_folders.items() if path not in paths}
+        self.stray_directories = [path for path in self.stray_directories if path not in paths]
 
     def _read_offsets(self, directory: LogDirectory, name: str) -> dict[TopicPartition, int]:
         try:
@@ -325,13 +363,16 @@ class LogDirectories:
                 "preferably the one in a directory that failed recently"
             )
         directory.note(job.log)
+        self.foreign_folders.pop(job.log.directory, None)
         return job.log
 
     def _not_loaded(
         self, topic_partition: TopicPartition, directory: LogDirectory, failure: StorageError | ApiError | None
     ) -> None:
         assert failure is not None, f"the job for {topic_partition} did not run"
-        if isinstance(failure, CorruptLogError):
+        if isinstance(failure, ForeignFolderError):
+            self.foreign_folders[failure.path] = failure.why
+        elif isinstance(failure, CorruptLogError):
             logger.error("%s cannot be opened: %s", topic_partition, failure)
             self.corrupt[topic_partition] = failure
         elif isinstance(failure, TransientStorageError):
@@ -383,7 +424,8 @@ class LogDirectories:
             raise self.corrupt[topic_partition]
         if directory is None:
             open_ones = [each for each in self.online if each.path not in self.cordoned] or self.online
-            directory = min(open_ones, key=lambda each: each.logs_count)
+            entry = log_name(topic_partition)
+            directory = min(open_ones, key=lambda each: (each.file(entry) in self.foreign_folders, each.logs_count))
         directory.logs_count += 1
         checkpoint = None
         if topic_partition in directory.gone or directory.is_checkpoint_due:
@@ -461,7 +503,9 @@ class LogDirectories:
         delay_ms = log.config.file_delete_delay_ms
         open_files = log.close_files()
         self._rename(log, log.directory, path)
+        original = log.directory
         log.moved_to(path)
+        self._return_foreign_files(path, original)
         directory.logs_count -= 1
         if kind is DirectoryKind.STRAY:
             self.stray_directories.append(path)
@@ -470,6 +514,25 @@ class LogDirectories:
         directory.log_is_gone(topic_partition)
         return directory
 
+    def _return_foreign_files(self, renamed: str, original: str) -> None:
+        if return_foreign_files(self._files, renamed, original):
+            with suppress(OSError):  # The next start reports the folder.
+                self._note_if_foreign(original)
+
+    def free_name(self, future: Log) -> None:
+        """Makes sure that a future log can take its final name. Raises ForeignFolderError if a user's folder has it."""
+        directory = self.of(future)
+        path = directory.file(log_name(future.topic_partition))
+        try:
+            check_name_is_free(self._files, directory, future.topic_partition)
+            if self._files.is_dir(path) and not has_log_files(self._files.list_dir(path)):
+                remove_log_folder(self._files, path)
+        except ForeignFolderError as error:
+            self.foreign_folders[path] = error.why
+            raise
+        except OSError as e:
+            raise storage_error(directory.path, e, f"reading {path}") from e
+
     def rename_for_future(self, topic_partition: TopicPartition) -> Callable[[], None]:
         """Renames a log whose future log has caught up, to free its name (KIP-113). It can be read as before, and must
         not grow any more. Returns a job that syncs this; `replace_with_future` follows, or `keep_current`.
@@ -477,6 +540,7 @@ class LogDirectories:
         A crash before the end leaves one log of this name, which is complete, and not two.
         """
         current, future = self.logs[topic_partition], self.future_logs[topic_partition]
+        self.free_name(future)
         future.update_high_watermark(current.high_watermark)
         # A log is not compacted while it is copied.
         future.first_dirty_offset = current.first_dirty_offset
@@ -504,6 +568,7 @@ class LogDirectories:
         changed = {self.of(future): None}
         if current is not None:
             open_files = current.close_files()
+            self._return_foreign_files(current.directory, self.of(current).file(log_name(topic_partition)))
             self.of(current).logs_count -= 1
             self.of(current).log_is_gone(topic_partition)
             due_ms = now_ms + current.config.file_delete_delay_ms

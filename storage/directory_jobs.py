@@ -7,26 +7,23 @@ directory.py for ordering rules.
 from __future__ import annotations
 
 import posixpath
-import re
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from protocol.errors import ApiError, StorageError
 from protocol.ids import TopicPartition, Uuid
 from storage import checkpoints
 from storage.checkpoints import MetaProperties
-from storage.directory_names import DirectoryKind, DirectoryName
+from storage.directory_names import DirectoryKind, DirectoryName, log_name
 from storage.disk_space import DiskSpace
-from storage.failures import CorruptLogError, storage_error
+from storage.failures import CorruptLogError, ForeignFolderError, storage_error
 from storage.files import Files, Lock
 from storage.log import Log, remove_files
 from storage.log_config import LogConfig
+from storage.log_folders import describe_foreign, foreign_names, remove_log_folder
 from storage.open_segments import OpenSegments
 from storage.segment import LOG
-
-_MADE: Final = re.compile(r"\d{20}\.[a-z]+|partition\.metadata|leader-epoch-checkpoint")
-"""Names of the files of a log."""
 
 
 class LogSettings(NamedTuple):
@@ -225,6 +222,8 @@ class LoadJob:
 
     def _open(self) -> Log:
         settings = self._settings
+        if not self._is_old:
+            check_name_is_free(self._files, self.directory, self.name.topic_partition)
         self._remove_half_made()
         return Log.open(
             self._files,
@@ -249,10 +248,17 @@ class LoadJob:
         if self._topic_id is None or not self._files.is_dir(self._path):
             return
         names = self._files.list_dir(self._path)
-        if all(_MADE.fullmatch(name) for name in names) and not any(
-            name.endswith(LOG) and self._files.file_size(f"{self._path}/{name}") for name in names
+        if not foreign_names(names) and not any(
+            LOG in name and self._files.file_size(f"{self._path}/{name}") for name in names
         ):
-            self._files.remove_tree(self._path)
+            remove_log_folder(self._files, self._path)
+
+
+def check_name_is_free(files: Files, directory: LogDirectory, topic_partition: TopicPartition) -> None:
+    """Raises ForeignFolderError if a user's folder has the name of the partition's log."""
+    path = directory.file(log_name(topic_partition))
+    if (why := describe_foreign(files, path)) is not None:
+        raise ForeignFolderError(directory.path, path, why)
 
 
 class CloseJob:
@@ -271,15 +277,20 @@ class CloseJob:
 
 
 class TreeRemoval:
+    """Removes the folder of a deleted log, except for foreign files."""
+
     def __init__(self, files: Files, path: str) -> None:
         self._files = files
-        self._path = path
+        self.path = path
+        self.foreign: str | None = None
+        """Why the folder is still there after the job."""
 
     def __call__(self) -> None:
         try:
-            self._files.remove_tree(self._path)
+            if not remove_log_folder(self._files, self.path):
+                self.foreign = describe_foreign(self._files, self.path)
         except OSError as e:
-            raise storage_error(posixpath.dirname(self._path), e, f"removing {self._path}") from e
+            raise storage_error(posixpath.dirname(self.path), e, f"removing {self.path}") from e
 
 
 class FilesRemoval:

@@ -37,6 +37,15 @@ class CorruptLogError(StorageError):
     """One log cannot be opened without losing synced data. The other logs in its directory are not affected."""
 
 
+class ForeignFolderError(TransientStorageError):
+    """A user's folder has the name that a log needs. The log can be created once that folder is moved."""
+
+    def __init__(self, directory: str, path: str, why: str) -> None:
+        super().__init__(directory, f"{path} is in the way: {why}")
+        self.path = path
+        self.why = why
+
+
 def explain(error: OSError, where: str) -> str:
     """Describes an error in the log directory `where`, with advice for the operator if there is any."""
     match error.errno:

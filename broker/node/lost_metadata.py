@@ -25,6 +25,7 @@ from storage.directory import LogDirectories
 from storage.directory_names import DirectoryKind, parse_name
 from storage.files import Files
 from storage.identity import read_meta_properties
+from storage.leftovers import base_offsets_of
 
 OF_FORMATTING: Final = frozenset({file_name(BOOTSTRAP_SNAPSHOT_ID)})
 """The files with which a metadata log begins, before a node has run."""
@@ -122,4 +123,4 @@ def _is_log(files: Files, directory: str, entry: str) -> bool:
     name, path = parse_name(entry), f"{directory}/{entry}"
     if name is None or name.kind is not DirectoryKind.LOG or name.topic_partition.topic == METADATA_TOPIC_NAME:
         return False
-    return files.is_dir(path) and any(each.endswith(".log") for each in files.list_dir(path))
+    return files.is_dir(path) and bool(base_offsets_of(files.list_dir(path)))

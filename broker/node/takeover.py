@@ -38,6 +38,7 @@ from storage.checkpoints import (
 )
 from storage.directory_names import DirectoryKind, parse_name
 from storage.files import Files, make_dirs_durably
+from storage.log_folders import describe_foreign
 
 DONE: Final = "migrated-metadata"
 
@@ -192,7 +193,8 @@ def _write_topic_ids(files: Files, directory: str, topic_ids: Mapping[str, Uuid]
         if name is None or name.kind is not DirectoryKind.LOG or name.topic_partition.topic not in topic_ids:
             continue
         path = f"{directory}/{entry}/{PARTITION_METADATA}"
-        if not files.exists(path):
+        is_log = files.is_dir(f"{directory}/{entry}") and describe_foreign(files, f"{directory}/{entry}") is None
+        if is_log and not files.exists(path):
             files.write_bytes(path, encode_partition_metadata(topic_ids[name.topic_partition.topic]), sync=True)
             written.append(f"{directory}/{entry}")
     for log in written:

@@ -7,7 +7,8 @@ differs from the metadata is renamed as stray. So are, with the first image, all
 broker.
 
 On a full disk, creating a log is retried every second (`retry_creation`), and clients get KAFKA_STORAGE_ERROR
-meanwhile. Kafka treats a full disk as a failed directory.
+meanwhile. Kafka treats a full disk as a failed directory. The same retry applies while a user's folder has the log's
+name.
 
 A log is never recreated empty if the only copy may still exist: not while a directory that may hold it is offline, and
 not if the only in-sync replica was in a removed directory. In the latter case Kafka creates an empty log elsewhere, and
@@ -36,6 +37,7 @@ from broker.metadata.partitions import PartitionRegistration
 from broker.metadata.publishers import LoaderManifest, LongWork
 from broker.metadata.registrations import MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
 from broker.metadata.topics_delta import LocalReplicaChanges, TopicsDelta
+from broker.replication.directories.kept_folders import report_kept_folders
 from broker.replication.partition import Partition
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
@@ -43,9 +45,10 @@ from broker.replication.topic_settings import TopicSettings, effective_overrides
 from config.dynamic import ConfigLayers
 from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.ids import TopicPartition, Uuid, uuid_to_string
+from protocol.safeguards import Reason
 from raft.log_throttle import LogThrottle
 from storage.directory import LoadJob, LogDirectory
-from storage.failures import TransientStorageError
+from storage.failures import ForeignFolderError, TransientStorageError
 from storage.log import Log
 from storage.log_config import LogConfig
 
@@ -112,8 +115,8 @@ class ReplicaPublisher:
         self._is_first = True
         self._lock = asyncio.Lock()
         """Held while logs are created or deleted."""
-        self._awaiting_disk_space: dict[TopicPartition, Uuid] = {}
-        """Partitions whose logs are retried after a full disk, with their topic ids."""
+        self._to_retry: dict[TopicPartition, Uuid] = {}
+        """Partitions whose logs are retried because of a full disk or a foreign folder, with their topic ids."""
         self._settings: dict[tuple[tuple[str, str], ...], TopicSettings] = {}
         """Resolved settings by topic overrides, which most topics share."""
         self._tiered_throttle = LogThrottle(math.inf)
@@ -176,18 +179,18 @@ class ReplicaPublisher:
         return True
 
     async def retry_creation(self) -> None:
-        """Retries the logs that failed on a full disk, if the metadata still has them. Call this periodically."""
-        if not self._awaiting_disk_space:
+        """Retries the logs that could not be created, if the metadata still has them. Call this periodically."""
+        if not self._to_retry:
             return
         async with self._lock:
-            waiting, self._awaiting_disk_space = self._awaiting_disk_space, {}
+            waiting, self._to_retry = self._to_retry, {}
             missing: list[_LocalPartition] = []
             for name, topic_id in waiting.items():
                 registration = self._image.topics.partition(topic_id, name.partition)
                 is_missing = self._manager.offline_topic_id(name) == topic_id
                 if is_missing and registration is not None and self._node_id in registration.replicas:
                     missing.append(_LocalPartition(name, topic_id, registration))
-            await self._create(missing)
+            await self._create([wanted for wanted in missing if not self._adopt_future(wanted)])
 
     async def _apply_locked(
         self, topics: TopicsDelta | None, to_configure: Iterable[Replica | None], *, is_first: bool
@@ -224,6 +227,7 @@ class ReplicaPublisher:
             await self._create(missing)
         if is_first:
             self._manager.moves.drop_strays()
+        report_kept_folders(self._directories, self._manager.safeguards)
 
     # Configuration.
 
@@ -279,10 +283,7 @@ class ReplicaPublisher:
         self._directories.take_duplicate_log(name, wanted.topic_id)
         partition_log = self._directories.log(name)
         if partition_log is None:
-            assigned = wanted.registration.directory(self._node_id)
-            partition_log = self._manager.moves.adopt(name, wanted.topic_id, assigned)
-        if partition_log is None:
-            return False
+            return self._adopt_future(wanted)
         if partition_log.topic_id is None and self._has_unknown_topic(partition_log):
             logger.warning("%s holds records of an unknown topic; it is renamed as stray", partition_log.directory)
             self._mark_stray(name)
@@ -295,6 +296,31 @@ class ReplicaPublisher:
             return False
         self._host(wanted, partition_log)
         return True
+
+    def _adopt_future(self, wanted: _LocalPartition) -> bool:
+        """Hosts the copy that an interrupted move has left. Returns False if the log has to be created."""
+        name = wanted.topic_partition
+        try:
+            future = self._manager.moves.adopt(name, wanted.topic_id, wanted.registration.directory(self._node_id))
+        except ForeignFolderError as error:
+            self._wait_for_folder(wanted, error)
+            return True
+        if future is not None:
+            self._host(wanted, future)
+        return future is not None
+
+    def _wait_for_folder(self, wanted: _LocalPartition, error: ForeignFolderError) -> None:
+        self._withhold(wanted, Reason.LOG_FOLDER_TAKEN, f"the partition is offline here, because {error.message}")
+        self._to_retry[wanted.topic_partition] = wanted.topic_id
+
+    def _withhold(self, wanted: _LocalPartition, reason: Reason, detail: str) -> None:
+        """Keeps the partition offline instead of creating its log."""
+        self._manager.set_offline(wanted.topic_partition, wanted.topic_id)
+        self._manager.safeguards.update(reason, str(wanted.topic_partition), detail)
+
+    def _end_safeguards(self, name: TopicPartition) -> None:
+        for reason in (Reason.LOG_FOLDER_TAKEN, Reason.LOG_MISSING):
+            self._manager.safeguards.update(reason, str(name), None)
 
     def _has_unknown_topic(self, partition_log: Log) -> bool:
         """Whether the topic of the log's records is unknown. The first flush syncs the topic id, so a log without one
@@ -319,6 +345,7 @@ class ReplicaPublisher:
             partition_log.update_high_watermark(high_watermark)
         replica = Replica(self._manager, state, partition_log, settings)
         self._manager.add(replica)
+        self._end_safeguards(name)
         self._set_role(replica, wanted.registration)
         directory_id = self._directories.of(partition_log).id
         if directory_id is not None and wanted.registration.directory(self._node_id) != directory_id:
@@ -345,18 +372,17 @@ class ReplicaPublisher:
         directory = None if assigned is None else self._directories.by_id(assigned)
         if directory is None and assigned not in (None, UNASSIGNED_DIRECTORY):
             if self._directories.offline:
-                logger.warning("%s is not created: its log may be in a directory that is offline", name)
-                self._manager.set_offline(name, wanted.topic_id)
+                offline = ", ".join(each.path for each in self._directories.offline)
+                detail = f"it is not created: its log may be in a directory that is offline ({offline})"
+                self._withhold(wanted, Reason.LOG_MISSING, detail)
                 return None
             if assigned != MIGRATING_DIRECTORY and _is_needed(wanted.registration, self._node_id):
-                logger.error(
-                    "%s is offline: its only replica in sync was in a log directory that this node no longer has "
-                    "(directory.id %s). Add that directory to log.dirs again, or %s",
-                    name,
-                    uuid_to_string(assigned),
-                    DELETE_TOPIC if len(wanted.registration.replicas) == 1 else ELECT_ANOTHER,
+                detail = (
+                    f"{name} is offline: its only replica in sync was in a log directory that this node no longer has "
+                    f"(directory.id {uuid_to_string(assigned)}). Add that directory to log.dirs again, or "
+                    f"{DELETE_TOPIC if len(wanted.registration.replicas) == 1 else ELECT_ANOTHER}"
                 )
-                self._manager.set_offline(name, wanted.topic_id)
+                self._withhold(wanted, Reason.LOG_MISSING, detail)
                 return None
         preferred = self._manager.moves.take_preferred(name)
         if preferred is not None and self._directories.directories[preferred].is_online:
@@ -387,7 +413,9 @@ class ReplicaPublisher:
 
     def _on_created(self, wanted: _LocalPartition, job: LoadJob) -> None:
         name = wanted.topic_partition
-        if isinstance(job.failure, StorageError):
+        if isinstance(job.failure, ForeignFolderError):
+            self._wait_for_folder(wanted, job.failure)
+        elif isinstance(job.failure, StorageError):
             self._manager.storage_failed(job.failure)
         try:
             partition_log = self._directories.loaded(job)
@@ -397,7 +425,7 @@ class ReplicaPublisher:
         if partition_log is None:
             self._manager.set_offline(name, wanted.topic_id)
             if isinstance(job.failure, TransientStorageError):
-                self._awaiting_disk_space[name] = wanted.topic_id
+                self._to_retry[name] = wanted.topic_id
             return
         self._host(wanted, partition_log)
 
@@ -408,8 +436,9 @@ class ReplicaPublisher:
         if replica is not None and replica.topic_id == topic_id:
             self._manager.remove(replica, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
         self._manager.forget_offline(topic_partition)
+        self._end_safeguards(topic_partition)
         found = self._directories.log(topic_partition)
-        if found is None or found.topic_id not in (topic_id, None):
+        if found is None or found.topic_id != topic_id:
             return
         try:
             self._checkpoint(self._directories.delete(topic_partition, self._clock.wall_ms()))

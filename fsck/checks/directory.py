@@ -24,11 +24,12 @@ from storage.checkpoints import (
     MetaProperties,
     decode_offsets,
 )
-from storage.directory_names import DirectoryKind, are_of_two_topics, parse_name
+from storage.directory_names import DirectoryKind, DirectoryName, are_of_two_topics, parse_name
 from storage.failures import explain
 from storage.files import ReadableFiles
 from storage.identity import DirectoryError, read_meta_properties, verify_identity
 from storage.leftovers import base_offsets_of
+from storage.log_folders import foreign_names, has_log_files
 
 _NAMED_MAX: Final = 3
 _SET_ASIDE: Final = {
@@ -112,6 +113,9 @@ class DirectoryCheck:
                 if not self._report_nameless(folder) and entry != _CACHE_OF_REMOTE_INDEXES:
                     foreign.append(entry)
                 continue
+            if self._is_foreign(folder, name, is_listed=name.topic_partition in recovery_points):
+                foreign.append(entry)
+                continue
             if name.kind is not DirectoryKind.LOG:
                 set_aside[name.kind].append(entry)
             if name.kind in (DirectoryKind.DELETE, DirectoryKind.STRAY):
@@ -162,6 +166,17 @@ class DirectoryCheck:
         if report.is_end_reported:
             self._ends_reported.add(topic_partition)
         self._size += report.size
+
+    def _is_foreign(self, folder: str, name: DirectoryName, *, is_listed: bool) -> bool:
+        """Whether a node would leave the folder alone, although it has the name of a partition."""
+        if name.topic_partition.topic == METADATA_TOPIC_NAME:
+            return False
+        try:
+            names = self._files.list_dir(folder)
+        except OSError:
+            return False  # The check of the log reports it.
+        is_ours_if_empty = is_listed or name.kind is not DirectoryKind.LOG
+        return not has_log_files(names) and (bool(foreign_names(names)) or not is_ours_if_empty)
 
     def _report_nameless(self, folder: str) -> bool:
         """Reports a folder that looks like a log but is not named like one. Returns whether it is a log."""

@@ -39,6 +39,7 @@ from storage.directory_names import DirectoryKind, marked_name, parse_name
 from storage.files import Files, ReadableFiles
 from storage.identity import read_meta_properties
 from storage.leftovers import foreign_among
+from storage.log_folders import describe_foreign, has_log_files, return_foreign_files
 from storage.offset_index import RELATIVE_OFFSET_MAX
 
 CHECKPOINTS: Final = (
@@ -83,6 +84,7 @@ class Rename:
 
     def run(self, archive: Archive) -> None:
         self._files.rename(self.path, self._new_path)
+        return_foreign_files(self._files, self._new_path, self.path)
         self._files.sync_dir(self.directory)
 
 
@@ -169,7 +171,8 @@ def foreign_folders(files: ReadableFiles, paths: Iterable[str]) -> list[tuple[st
         and name.kind is DirectoryKind.LOG
         and name.topic_partition.topic != METADATA_TOPIC_NAME
         and files.is_dir(f"{path}/{folder}")
-        and foreign_among(files.list_dir(f"{path}/{folder}"))
+        and has_log_files(names := files.list_dir(f"{path}/{folder}"))
+        and foreign_among(names)
     ]
 
 
@@ -260,6 +263,11 @@ class _Planner:
         topic_partition = name.topic_partition
         if topic_partition.topic == METADATA_TOPIC_NAME:
             return  # Other brokers have its records.
+        if (why := describe_foreign(self._files, f"{directory}/{folder}")) is not None:
+            left = UnrepairedDamage(f"{directory}/{folder}", why, f"move it out of {directory}, and repair again")
+            if left not in self._left:
+                self._left.append(left)
+            return
         if name.kind is DirectoryKind.FUTURE and any(topic_partition in each.logs for each in self._reports.values()):
             if kind is FindingKind.DAMAGE:
                 new_name = marked_name(topic_partition, DirectoryKind.DELETE, self._new_uuid())
@@ -343,7 +351,11 @@ class _Planner:
 
     def _lost_logs(self, path: str, report: DirectoryReport) -> list[LostRecords]:
         """Returns the logs whose folders are missing."""
-        there = {parsed.topic_partition for each in self._files.list_dir(path) if (parsed := parse_name(each))}
+        there = {
+            parsed.topic_partition
+            for each in self._files.list_dir(path)
+            if (parsed := parse_name(each)) and describe_foreign(self._files, f"{path}/{each}") is None
+        }
         there.update(name for each in self._reports.values() for name in each.logs)
         starts = self._offsets[path][LOG_START_OFFSET_CHECKPOINT]
         return [

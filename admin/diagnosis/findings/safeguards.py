@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections import defaultdict
 from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple
@@ -29,8 +30,33 @@ def _unset_setting(case: Case) -> str:
     return f"set a valid value, or remove it: {case.command('config', 'unset', kind, names=tuple(names))}"
 
 
+def _move_folder(case: Case) -> str:
+    return f"on broker {case.broker}, move it out of the log directory: mv {shlex.quote(case.subject)} DESTINATION"
+
+
+def _free_log_folder(case: Case) -> str:
+    return f"on broker {case.broker}, move that folder: mv LOG_DIR/{shlex.quote(case.subject)} DESTINATION"
+
+
+def _return_log_directory(case: Case) -> str:
+    topic, _, partition = case.subject.rpartition("-")
+    elect = case.command("cluster", "elect", "--unclean", names=(f"{topic}:{partition}",))
+    return (
+        f"repair or mount the log directory of broker {case.broker}, list it in log.dirs, and restart the broker. "
+        f"If it is lost and the partition has no leader, accept the loss of records: {elect}, or delete the topic"
+    )
+
+
+def _move_stray_log(case: Case) -> str:
+    return f"{_move_folder(case)}. Delete it there if its topic was deleted or reassigned on purpose"
+
+
 _REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
     Reason.SETTING_UNUSABLE: (Severity.WARNING, _unset_setting),
+    Reason.FOREIGN_FOLDER: (Severity.NOTE, _move_folder),
+    Reason.LOG_FOLDER_TAKEN: (Severity.CRITICAL, _free_log_folder),
+    Reason.LOG_MISSING: (Severity.CRITICAL, _return_log_directory),
+    Reason.STRAY_LOG: (Severity.NOTE, _move_stray_log),
 }
 assert _REMEDIES.keys() == set(Reason)
 _OF_LATER_RELEASE: Final = (Severity.WARNING, lambda case: f"search the log of broker {case.broker} for 'Safeguard'")

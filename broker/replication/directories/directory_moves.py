@@ -30,7 +30,7 @@ from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.ids import ZERO_UUID, TopicPartition, Uuid
 from storage.directory import CheckpointJob, LogDirectory
 from storage.directory_names import NAME_BYTES_MAX, DirectoryKind, marked_name
-from storage.failures import TransientStorageError
+from storage.failures import ForeignFolderError, TransientStorageError
 from storage.log import Log
 from storage.readable_log import RemoteOffsetError
 
@@ -165,7 +165,7 @@ class DirectoryMoves:
         interrupted.
 
         Returns None if there is no future log, or if the other log may still exist: in an offline directory, or in the
-        `assigned` directory if this node no longer has it.
+        `assigned` directory if this node no longer has it. Raises StorageError if it cannot get the log's name.
         """
         directories = self._directories
         future = directories.future_logs.get(topic_partition)
@@ -173,6 +173,7 @@ class DirectoryMoves:
             return None
         if assigned is not None and not is_reserved_directory(assigned) and directories.by_id(assigned) is None:
             return None
+        directories.free_name(future)
         logger.warning("%s is now the log of the partition: its interrupted move is complete", future.directory)
         self._write(directories.replace_with_future(topic_partition, self._manager.clock.wall_ms()))
         return future
@@ -216,6 +217,8 @@ class DirectoryMoves:
                 if await self._advance_safely(move):
                     return
             logger.info("The move of %s to %s is cancelled.", name, move.path)
+        except ForeignFolderError as failure:
+            logger.warning("The move of %s is cancelled: %s", name, failure.message)
         except StorageError as failure:
             self._manager.storage_failed(failure)
         except Exception:
@@ -229,6 +232,8 @@ class DirectoryMoves:
     async def _advance_safely(self, move: _Move) -> bool:
         try:
             return await self._advance(move)
+        except ForeignFolderError:
+            raise
         except TransientStorageError as failure:
             logger.warning("moving %s: %s", move.replica.topic_partition, failure)
             await asyncio.sleep(RETRY_S)

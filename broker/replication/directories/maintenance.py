@@ -16,11 +16,13 @@ from typing import Final
 from broker.environment.environment import Clock, Executor
 from broker.environment.periodic import PeriodicJobs
 from broker.environment.time_slicing import compute_in_slices, group_by, slices
+from broker.replication.directories.kept_folders import KEPT_FOLDERS_CHECK_S, check_kept_folders
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
 from config.node_config import NodeConfig
 from protocol.errors import ApiError, StorageError
 from protocol.ids import TopicPartition
+from storage.directory_jobs import TreeRemoval
 from storage.log import Log
 
 SLICE: Final = 128
@@ -59,6 +61,7 @@ class LogMaintenance:
         jobs.start("retention", interval_ms / 1000, self.apply_retention, delay_s=first_s)
         jobs.start("flush by time", FLUSH_CHECK_S, self.flush_due)
         jobs.start("removal of files", REMOVAL_CHECK_S, self.remove_files)
+        jobs.start("kept folders", KEPT_FOLDERS_CHECK_S, self.check_kept_folders)
         if any(directory.space.is_enabled for directory in self._directories.online):
             jobs.start("full disks", FULL_DISK_CHECK_S, self.free_full_disks)
         jobs.start("lagging replicas", config.replica_lag_time_max_ms / 1000 / 2, self.shrink_in_sync_replicas)
@@ -138,6 +141,11 @@ class LogMaintenance:
                 await lane.run(job)
             except StorageError as error:
                 self._manager.storage_failed(error)
+            if isinstance(job, TreeRemoval) and job.foreign is not None:
+                self._directories.foreign_folders[job.path] = job.foreign
+
+    async def check_kept_folders(self) -> None:
+        await check_kept_folders(self._directories, self._manager.safeguards, self._executor.lane(REMOVAL_LANE))
 
     def _by_directory(self) -> Iterator[tuple[str, list[Replica]]]:
         """Yields the replicas of each directory in slices, as they are at the beginning."""

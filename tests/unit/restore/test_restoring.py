@@ -166,6 +166,17 @@ def test_an_interrupted_restore_can_be_replaced_by_one_of_another_point(monkeypa
     assert values(files) == [b"a"]
 
 
+def test_a_restore_that_starts_over_deletes_no_foreign_file(monkeypatch):
+    backup, files = orders(), MemoryFiles()
+    interrupted_at(backup, "data/000000000003", monkeypatch, files, force=True)
+    folder = f"{node_config().log_dirs[0]}/2024-01"
+    files.make_dirs(folder)
+    files.write_bytes(f"{folder}/sales.csv", b"mine")
+    with pytest.raises(RestoreError, match="2024-01 has files that no restore has written"):
+        restore_node(backup.store, files, force=True, point=1)
+    assert files.list_dir(folder) == ["sales.csv"]
+
+
 def test_without_a_clean_stop_it_refuses_and_writes_nothing():
     backup, files = orders(), MemoryFiles()
     before = contents(backup.store)

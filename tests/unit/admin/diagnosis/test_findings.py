@@ -218,6 +218,8 @@ BROKEN: Final[dict[str, Break]] = {
     "tiered-storage-on-some-brokers": tiering({1: "", 2: ""}),
     "tiered-copy-stalled": tiering({1: "", 2: "", 3: ""}, stalled_ms=DAY),
     "setting-unusable": safeguard("setting-unusable", "broker 2 cordoned.log.dirs"),
+    "log-folder-taken": safeguard("log-folder-taken", "orders-0"),
+    "log-missing": safeguard("log-missing", "orders-0"),
     "clocks-differ": lambda snapshot: snapshot.clocks.append(Clock(of="broker 2", ahead_ms=-90_000, precision_ms=5)),
     "transaction-hangs": open_transaction(state="CompleteAbort"),
     "transaction-overdue": open_transaction(started_ms=NOW_MS - 600 * SECOND),
@@ -232,6 +234,14 @@ BRINGS: Final = {"under-min-isr": {"under-replicated"}}
 
 def kinds(snapshot: Snapshot) -> set[str]:
     return {each.kind for each in findings(snapshot)}
+
+
+@pytest.mark.parametrize("reason", ["foreign-folder", "stray-log"])
+def test_a_kept_folder_is_a_note_with_the_command_that_moves_it(reason: str) -> None:
+    snapshot = healthy()
+    safeguard(reason, "/my data/2024-01")(snapshot)
+    (found,) = findings(snapshot)
+    assert found.severity is Severity.NOTE and "mv '/my data/2024-01' DESTINATION" in found.remedy
 
 
 def test_a_healthy_cluster_has_no_findings() -> None:

@@ -106,6 +106,14 @@ def test_directories_are_ready_for_the_node_and_for_the_old_broker() -> None:
     assert files.steps == steps, "only the first start has something to do"
 
 
+def test_a_foreign_folder_with_the_name_of_a_partition_gets_no_topic_id() -> None:
+    files, folder = disk(), f"{config().log_dirs[0]}/orders-2024"
+    files.make_dirs(folder)
+    files.write_bytes(f"{folder}/sales.csv", b"mine")
+    start(config(), files)
+    assert files.list_dir(folder) == ["sales.csv"]
+
+
 def test_whatever_a_power_cut_takes_is_done_again() -> None:
     undisturbed = disk()
     before = undisturbed.steps

@@ -502,7 +502,7 @@ async def test_a_copy_is_not_taken_for_the_log_of_a_directory_that_is_gone(tmp_p
 async def test_a_rename_that_fails_leaves_the_partition_as_it_was(node: MiniNode, client: WireClient) -> None:
     await fill(client)
     source, target = replica_of(node).log.log_dir, elsewhere(node)[0]
-    (Path(target) / "t-0" / "in the way").mkdir(parents=True)
+    (Path(target) / "t-0" / f"{0:020d}.log").mkdir(parents=True)
     assert await ask(client, target) == ErrorCode.NONE
     await done(node)
     assert node.failed_directories == [target]

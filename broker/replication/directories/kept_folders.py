@@ -1,0 +1,29 @@
+"""Reports the folders that the node keeps without using them: foreign folders, and stray logs.
+
+The operator resolves both by moving or removing the folder, so the node checks periodically whether they are still
+there.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from broker.environment.environment import Executor
+from broker.environment.safeguards import Safeguards
+from protocol.safeguards import Reason
+from storage.directory import LogDirectories
+
+KEPT_FOLDERS_CHECK_S: Final = 10.0
+_STRAY: Final = "the metadata assigns this log to no partition of this broker, so it is neither served nor deleted"
+
+
+def report_kept_folders(directories: LogDirectories, safeguards: Safeguards) -> None:
+    foreign = {path: f"{why}, so the node leaves it alone" for path, why in directories.foreign_folders.items()}
+    safeguards.replace(Reason.FOREIGN_FOLDER, foreign)
+    safeguards.replace(Reason.STRAY_LOG, dict.fromkeys(directories.stray_directories, _STRAY))
+
+
+async def check_kept_folders(directories: LogDirectories, safeguards: Safeguards, executor: Executor) -> None:
+    if paths := [*directories.foreign_folders, *directories.stray_directories]:
+        directories.forget_folders(await executor.run(directories.find_resolved, paths))
+    report_kept_folders(directories, safeguards)

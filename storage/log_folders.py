@@ -1,0 +1,90 @@
+"""Tells the folder of a log from a user's folder, and keeps users' files in place when a log goes away.
+
+A name such as `2024-01` does not make a folder a partition; only its files do. There is no marker file, so the folders
+of Apache Kafka and of earlier releases are recognized too.
+
+    files of a log   other files
+    no               no            empty: a log only if a checkpoint lists it
+    no               yes           foreign: never opened, written to, renamed or deleted
+    yes              no            a log
+    yes              yes           a log; if it is deleted or set aside, the other files stay under the folder's name
+
+Files that an operating system or a file manager leaves in any folder count as neither. Kafka goes by the name alone.
+"""
+
+from __future__ import annotations
+
+import logging
+import re
+from collections.abc import Iterable
+from typing import Final
+
+from storage.files import Files, ReadableFiles
+
+logger = logging.getLogger(__name__)
+
+_LOG_FILE: Final = re.compile(
+    r"(\d{20}\.(log|index|timeindex|txnindex|snapshot|download)|partition\.metadata|leader-epoch-checkpoint"
+    r"|remote_log_snapshot)(\.(deleted|cleaned|swap|tmp))*",
+    re.ASCII,
+)
+"""A restore writes `.download`, and Kafka 3 wrote `remote_log_snapshot`."""
+_SYSTEM_FILE: Final = re.compile(
+    r"\.DS_Store|Thumbs\.db|desktop\.ini|\.(nfs|fuse_hidden)[0-9a-f]+|\._(" + _LOG_FILE.pattern + ")", re.ASCII
+)
+_NAMED_MAX: Final = 3
+
+
+def has_log_files(names: Iterable[str]) -> bool:
+    return any(_LOG_FILE.fullmatch(name) for name in names)
+
+
+def foreign_names(names: Iterable[str]) -> list[str]:
+    return [name for name in names if not _LOG_FILE.fullmatch(name) and not _SYSTEM_FILE.fullmatch(name)]
+
+
+def describe_foreign(files: ReadableFiles, path: str) -> str | None:
+    """Returns why the folder is foreign, or None if it is empty, a log, or no folder."""
+    if not files.is_dir(path):
+        return None
+    try:
+        names = files.list_dir(path)
+    except FileNotFoundError:
+        return None
+    foreign = [] if has_log_files(names) else foreign_names(names)
+    if not foreign:
+        return None
+    shown = ", ".join(map(ascii, foreign[:_NAMED_MAX]))
+    return f"it is named like a partition, but has only other files ({shown}{', ...' * (len(foreign) > _NAMED_MAX)})"
+
+
+def return_foreign_files(files: Files, renamed: str, original: str) -> bool:
+    """Moves the foreign files of a log that was just renamed back to their paths. Returns whether there are any.
+
+    The log has to leave in one rename, because a part of it would be a damaged log after a crash. If this step fails or
+    is interrupted, the files stay in the renamed folder, where `remove_log_folder` spares them."""
+    try:
+        foreign = foreign_names(files.list_dir(renamed))
+        if foreign:
+            files.make_dirs(original)
+        for name in foreign:
+            files.rename(f"{renamed}/{name}", f"{original}/{name}")
+    except OSError as error:
+        logger.warning("Any files that are not part of the log %s stay in %s: %s", original, renamed, error)
+        return False
+    return bool(foreign)
+
+
+def remove_log_folder(files: Files, path: str) -> bool:
+    """Removes the files of a log, and the folder unless it has other files. Returns whether the folder is gone."""
+    if not files.is_dir(path):
+        return True
+    names = files.list_dir(path)
+    kept = {*foreign_names(names), *(name for name in names if files.is_dir(f"{path}/{name}"))}
+    if not kept:
+        files.remove_tree(path)
+        return True
+    for name in names:
+        if name not in kept:
+            files.remove(f"{path}/{name}")
+    return False

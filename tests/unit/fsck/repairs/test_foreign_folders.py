@@ -1,0 +1,37 @@
+"""A check and a repair leave users' folders alone."""
+
+from __future__ import annotations
+
+from fsck.repairs.directory import Rename
+from protocol.ids import Uuid
+from tests.unit.fsck.checks.written import DATA, ORDERS, findings_in, written_cleanly
+from tests.unit.fsck.repairs.repaired import plan, repair
+from tests.unit.fsck.repairs.test_repairs import ALONE
+
+
+def test_a_folder_that_is_only_named_like_a_partition_is_noted_and_not_repaired():
+    files = written_cleanly()
+    for folder in ("logs-2024", "logs-2025"):
+        files.make_dirs(f"{DATA}/{folder}")
+    files.write_bytes(f"{DATA}/logs-2024/app.log", b"mine")
+    assert not repair(files, cluster=ALONE)
+    assert (files.list_dir(f"{DATA}/logs-2024"), files.list_dir(f"{DATA}/logs-2025")) == (["app.log"], [])
+    (note,) = findings_in(files)
+    assert "not partitions: logs-2024, logs-2025" in note.problem
+
+
+def test_a_lost_log_is_not_rebuilt_in_a_foreign_folder():
+    files, folder = written_cleanly(), f"{DATA}/{ORDERS}"
+    files.remove_tree(folder)
+    files.make_dirs(folder)
+    files.write_bytes(f"{folder}/app.log", b"mine")
+    made, _ = plan(files, cluster=ALONE._replace(topics={ORDERS.topic: Uuid(b"o" * 16)}))
+    assert [each.path for each in made.left] == [folder]
+    assert not any(step.path == folder for step in made.steps)
+
+
+def test_foreign_files_stay_when_a_log_is_set_aside():
+    files = written_cleanly()
+    files.write_bytes(f"{DATA}/{ORDERS}/notes.txt", b"mine")
+    Rename(files, DATA, str(ORDERS), "aside", "").run(None)
+    assert files.list_dir(f"{DATA}/{ORDERS}") == ["notes.txt"]
