@@ -1,7 +1,8 @@
 """The entry point to this process's controller, for its listener and for a broker in the same process.
 
 Every request for the controller or Raft passes here with its sender, and is authorized here if there is an authorizer.
-Requests about the quorum itself go to Raft, all others to the controller. Counterpart: ControllerApis.
+Requests about the quorum itself go to Raft, all others to the controller. Their changes go to the audit log.
+Counterpart: ControllerApis.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ import asyncio
 from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
+from broker.controller.audited_changes import audit
 from broker.controller.broker_monitor import BrokerMonitor, MonitoredConnection
 from broker.controller.controller import Controller
 from broker.controller.heartbeats import BrokerIncarnation
@@ -90,9 +92,9 @@ class ControllerRequests:
         """Passes the request to the controller, and charges the sender's quota for topic changes."""
         strict_version = _CHARGED.get(request.SPEC.key)
         if strict_version is None or not self._quota.is_active or origin.is_own:
-            return self._controller.handle(request, version, origin.principal)
+            return audit(request, origin, self._controller.handle(request, version, origin.principal))
         charge = self._quota.charge(*origin.client, is_strict=version >= strict_version)
-        decided = self._controller.handle(request, version, origin.principal, charge)
+        decided = audit(request, origin, self._controller.handle(request, version, origin.principal, charge))
         return then(decided, lambda response: _with_throttle_time(response, charge))
 
     def heartbeat(
@@ -119,7 +121,9 @@ class ControllerRequests:
             self._check(request, origin)
         except ApiError as error:
             return _failed_future(error)
-        return self._raft.handle_request(key, version, request, listener_name=origin.listener_name)
+        return audit(
+            request, origin, self._raft.handle_request(key, version, request, listener_name=origin.listener_name)
+        )
 
     def _check(self, request: Message, origin: Origin) -> None:
         """Raises ApiError if the sender is not authorized for the request."""

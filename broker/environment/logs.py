@@ -24,6 +24,7 @@ from config.definition import ConfigError
 # Subsystem -> its packages; the most specific package wins. Authorization denials use Kafka's logger name, so that
 # Kafka's instructions for setting levels apply.
 SUBSYSTEMS: Final = {
+    "audit": ("audit",),
     "config": ("config",),
     "controller": ("broker.controller",),
     "coordinator": ("broker.coordinator",),

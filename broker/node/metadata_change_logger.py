@@ -9,16 +9,16 @@ from __future__ import annotations
 import logging
 from typing import Final
 
+from broker.metadata.config_keys import is_secret
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import CLUSTER_DEFAULT, ConfigResource, ConfigsImage, MetadataImage, ResourceType
 from broker.metadata.part_deltas import ConfigsDelta
 from broker.metadata.publishers import LoaderManifest
 from broker.metadata.topics_delta import TopicsDelta
 from client.listing import some_of
-from config.broker_changes import find_broker_key
 from config.checks import is_off_default
-from config.definition import ConfigKey, Effect
-from config.keys import CLIENT_METRICS_KEYS, GROUP_KEYS, TOPIC_KEYS
+from config.definition import Effect
+from config.keys import GROUP_KEYS, TOPIC_KEYS
 
 logger = logging.getLogger(__name__)
 
@@ -113,23 +113,10 @@ def _title(resource: ConfigResource) -> str:
 
 
 def _describe_changes(resource: ConfigResource, changes: dict[str, str | None]) -> str:
-    return ", ".join(_entry(_key_of(resource, name), name, value) for name, value in sorted(changes.items()))
+    return ", ".join(_entry(resource, name, value) for name, value in sorted(changes.items()))
 
 
-def _entry(key: ConfigKey | None, name: str, value: str | None) -> str:
+def _entry(resource: ConfigResource, name: str, value: str | None) -> str:
     if value is None:
         return f"{name} removed"
-    return f"{name} (hidden)" if key is None or key.is_sensitive else f"{name}={value[:VALUE_MAX]}"
-
-
-def _key_of(resource: ConfigResource, name: str) -> ConfigKey | None:
-    match resource.type:
-        case ResourceType.TOPIC:
-            return TOPIC_KEYS.get(name)
-        case ResourceType.GROUP:
-            return GROUP_KEYS.get(name)
-        case ResourceType.BROKER:
-            return find_broker_key(name)
-        case ResourceType.CLIENT_METRICS:
-            return CLIENT_METRICS_KEYS.get(name)
-    return None
+    return f"{name} (hidden)" if is_secret(resource.type, name) else f"{name}={value[:VALUE_MAX]}"

@@ -69,7 +69,7 @@ class Authorizer:
     ) -> bool:
         """Tells whether the ACLs authorize the sender. `references` is how often the request names the resource.
 
-        Turn off `log` to keep denials of resources that the request does not name out of the audit log.
+        Turn off `log` to keep denials of resources that the request does not name out of the log.
         """
         question = origin.principal, origin.client_host, operation, resource, name
         if question in self._granted and not audit_logger.isEnabledFor(logging.DEBUG):

@@ -63,3 +63,5 @@ def test_nodes_log_in_at_each_other(tmp_path: Path) -> None:
         for text in logs:
             assert "expired without re-authentication" not in text
             assert "password" not in text.replace("or a wrong password", "")
+        audited = [line for text in logs for line in text.splitlines() if "action=create-topic topic=t " in line]
+        assert len(audited) == 1 and "principal=User:alice address=127." in audited[0]

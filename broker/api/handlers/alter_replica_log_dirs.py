@@ -7,6 +7,7 @@ ReplicaManager.alterReplicaLogDirs.
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
+from broker.security.audit import change, log_changes
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.alter_replica_log_dirs import AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse
@@ -41,4 +42,6 @@ def _move(topic_partition: TopicPartition, path: str, context: RequestContext) -
         context.node.replicas.moves.move(topic_partition, path)
     except ApiError as error:
         return error.code
+    topic, partition = topic_partition
+    log_changes(context.origin, [change("move-replica", topic=topic, partition=partition, log_dir=path)])
     return ErrorCode.NONE

@@ -7,6 +7,7 @@ from operator import attrgetter
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.group_requests import require_share_state_topic, share_requests
 from broker.coordinator.share_state.values import NO_START_OFFSET, SharePartitionKey, StateResult, refusal
+from broker.security.audit import change, join_offsets, log_changes
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.ids import ZERO_UUID, TopicPartition
@@ -41,6 +42,17 @@ async def handle(request: AlterShareGroupOffsetsRequest, context: RequestContext
     if keys:
         await require_share_state_topic(context)
     altered = await requests.alter_offsets(request.group_id, {key: requested[each] for each, key in keys.items()})
+    moved: dict[str, dict[int, int]] = {}
+    for partition, key in keys.items():
+        if not altered[key].error:
+            moved.setdefault(partition.topic, {})[partition.partition] = requested[partition]
+    log_changes(
+        context.origin,
+        (
+            change("set-share-offsets", group=request.group_id, topic=name, offsets=join_offsets(offsets))
+            for name, offsets in moved.items()
+        ),
+    )
     topics = {
         name: Topic(topic_name=name, topic_id=by_name[name].id if name in by_name else ZERO_UUID)
         for name in map(attrgetter("topic_name"), request.topics)

@@ -7,10 +7,12 @@ Here groups are deleted a few at a time.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 from typing import Final
 
 from broker.api.handlers.context import HandlerResult, RequestContext
-from broker.coordinator.runtime.results import map_result, query_in_batches
+from broker.coordinator.runtime.results import ResultOrFuture, map_result, query_in_batches
+from broker.security.audit import change, log_changes
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.messages.delete_groups import DeleteGroupsRequest, DeleteGroupsResponse
@@ -28,12 +30,21 @@ def handle(request: DeleteGroupsRequest, context: RequestContext) -> HandlerResu
         refused = [Result(group_id=each, error_code=ErrorCode.GROUP_AUTHORIZATION_FAILED) for each in hidden]
     if len(group_ids) > GROUPS_AT_ONCE:
         return _handle_slowly(group_ids, refused, context)
-    response = context.node.groups.delete_groups(group_ids)
+    response = _delete(context, group_ids)
     return map_result(response, lambda results: DeleteGroupsResponse(results=results + refused))
+
+
+def _delete(context: RequestContext, group_ids: Sequence[str]) -> ResultOrFuture[list[Result]]:
+    def audit(results: list[Result]) -> list[Result]:
+        deleted = [each.group_id for each in results if not each.error_code]
+        log_changes(context.origin, (change("delete-group", group=each) for each in deleted))
+        return results
+
+    return map_result(context.node.groups.delete_groups(group_ids), audit)
 
 
 async def _handle_slowly(
     group_ids: Sequence[str], refused: list[Result], context: RequestContext
 ) -> DeleteGroupsResponse:
-    results = await query_in_batches(group_ids, GROUPS_AT_ONCE, context.node.groups.delete_groups)
+    results = await query_in_batches(group_ids, GROUPS_AT_ONCE, partial(_delete, context))
     return DeleteGroupsResponse(results=refused + results)

@@ -30,12 +30,13 @@ NO_LOW_WATERMARK: Final = -1
 class _Deletion:
     """The deletion in one partition. `offset` is the new log start offset, once it is known."""
 
-    __slots__ = ("offset", "replica", "result")
+    __slots__ = ("has_advanced", "offset", "replica", "result")
 
     def __init__(self, replica: Replica, response: PartitionResult) -> None:
         self.replica = replica
         self.result = response
         self.offset: int | None = None
+        self.has_advanced = False
 
 
 def handle(request: DeleteRecordsRequest, context: RequestContext) -> HandlerResult:
@@ -105,7 +106,9 @@ def _delete(deletion: _Deletion, offset: int) -> None:
     try:
         if replica.is_stopped:
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        before = replica.log.log_start_offset
         deletion.offset = replica.delete_records(offset)
+        deletion.has_advanced = deletion.offset > before
         response.low_watermark = replica.low_watermark
     except ApiError as error:
         response.error_code = error.code
@@ -132,6 +135,7 @@ def _finish(
     made = [deletion for deletion in deletions if deletion.offset is not None]
     if not made:
         return response
+    _audit(made, context)
     waits: list[asyncio.Future[None]] = [
         context.node.replicas.checkpoints.write(log_dir, logs)
         for log_dir, logs in group_by((deletion.replica.log for deletion in made), lambda log: log.log_dir).items()
@@ -145,6 +149,17 @@ def _finish(
                 waits.append(delayed.future)
             delayed.wait_for(deletion.replica.low_watermark_waiters, deletion.offset, _set_outcome(deletion))
     return then(asyncio.gather(*waits), lambda _: _check_response(made, response, context))
+
+
+def _audit(made: list[_Deletion], context: RequestContext) -> None:
+    """The records are gone even if the request later times out while it waits for the followers."""
+    by_topic: dict[str, dict[int, int]] = {}
+    for each in made:
+        if each.has_advanced and each.offset is not None:
+            topic, partition = each.replica.topic_partition
+            by_topic.setdefault(topic, {})[partition] = each.offset
+    for topic, offsets in by_topic.items():
+        context.node.record_deletions.add(context.origin, topic, offsets)
 
 
 def _set_outcome(deletion: _Deletion) -> Callable[[ErrorCode], None]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.group_requests import share_requests
 from broker.coordinator.share_state.values import refusal
+from broker.security.audit import change, log_changes
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.ids import ZERO_UUID
@@ -21,6 +22,10 @@ async def handle(request: DeleteShareGroupOffsetsRequest, context: RequestContex
     by_name = context.node.metadata.image.topics.by_name
     ids = {name: by_name[name].id for name in names if name in by_name and name not in refused}
     results = await requests.delete_offsets(request.group_id, list(ids.values()))
+    deleted = [name for name, topic_id in ids.items() if topic_id in results and not results[topic_id].error]
+    log_changes(
+        context.origin, (change("delete-share-offsets", group=request.group_id, topic=name) for name in deleted)
+    )
 
     def result_of(name: str) -> Topic:
         topic_id = ZERO_UUID

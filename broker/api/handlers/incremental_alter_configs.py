@@ -6,11 +6,15 @@ Log levels are changed here and not stored. Counterpart: ConfigAdminManager (KIP
 
 from __future__ import annotations
 
+import logging
+from collections.abc import Sequence
+
 from broker.api.handlers import broker_loggers
 from broker.api.handlers.config_changes import alter, check_broker, check_kind, check_own_id
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.controller.configs import check_keys, check_values, lacks_value
 from broker.metadata.image import ResourceType
+from broker.security import audit
 from protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
@@ -38,8 +42,27 @@ def _is_done_here(resource: Resource, validate_only: bool, context: RequestConte
     check_kind(resource.resource_type)
     if resource.resource_type == ResourceType.BROKER_LOGGER:
         check_own_id(name, context)
-        broker_loggers.change(changes, validate_only=validate_only)
+        _change_log_levels(name, changes, validate_only, context)
         return True
     if resource.resource_type == ResourceType.BROKER:
         check_broker(resource, context)
     return False
+
+
+def _change_log_levels(
+    broker: str, changes: Sequence[broker_loggers.Change], validate_only: bool, context: RequestContext
+) -> None:
+    broker_loggers.change(changes, validate_only=True)
+    if validate_only:
+        return
+    fields = [
+        (f"set:{name}", level) if operation == broker_loggers.SET else (f"unset:{name}", "")
+        for name, operation, level in changes
+    ]
+    line = [audit.change("alter-log-levels", *fields, broker=broker)]
+    # The change may turn the audit log itself off or on, and has to appear in both cases.
+    was_enabled = audit.logger.isEnabledFor(logging.INFO)
+    audit.log_changes(context.origin, line)
+    broker_loggers.change(changes, validate_only=False)
+    if not was_enabled:
+        audit.log_changes(context.origin, line)

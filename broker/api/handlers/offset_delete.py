@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
 from broker.coordinator.runtime.results import ResultOrFuture, map_result
+from broker.security.audit import change, join_numbers, log_changes
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.messages.offset_delete import OffsetDeleteRequest, OffsetDeleteResponse
@@ -35,7 +36,16 @@ def handle(request: OffsetDeleteRequest, context: RequestContext) -> ResultOrFut
             indexes = [each.partition_index for each in missing]
             refused.append(_error_result(topic.name, indexes, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION))
     result = context.node.groups.delete_offsets(OffsetDeleteRequest(group_id=request.group_id, topics=known))
-    return map_result(result, lambda response: _with_refused(response, refused))
+
+    def respond(response: OffsetDeleteResponse) -> OffsetDeleteResponse:
+        changes = []
+        for topic in () if response.error_code else response.topics:
+            if deleted := join_numbers(each.partition_index for each in topic.partitions if not each.error_code):
+                changes.append(change("delete-offsets", group=request.group_id, topic=topic.name, partitions=deleted))
+        log_changes(context.origin, changes)
+        return _with_refused(response, refused)
+
+    return map_result(result, respond)
 
 
 def _error_result(name: str, indexes: list[int], error: ErrorCode) -> ResponseTopic:

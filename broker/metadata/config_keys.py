@@ -1,0 +1,35 @@
+"""Decides which values of stored settings may appear in a log."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from broker.metadata.image import ResourceType
+from config.broker_changes import find_broker_key
+from config.definition import ConfigKey
+from config.keys import CLIENT_METRICS_KEYS, GROUP_KEYS, TOPIC_KEYS
+
+HIDDEN: Final = "<hidden>"
+
+
+def is_secret(resource_type: int, name: str) -> bool:
+    """An unknown key may be a plug-in's password, so it counts as secret."""
+    key = _key_of(resource_type, name)
+    return key is None or key.is_sensitive
+
+
+def shown_value(resource_type: int, name: str, value: str | None) -> str:
+    return HIDDEN if is_secret(resource_type, name) else value or ""
+
+
+def _key_of(resource_type: int, name: str) -> ConfigKey | None:
+    match resource_type:
+        case ResourceType.TOPIC:
+            return TOPIC_KEYS.get(name)
+        case ResourceType.GROUP:
+            return GROUP_KEYS.get(name)
+        case ResourceType.BROKER:
+            return find_broker_key(name)
+        case ResourceType.CLIENT_METRICS:
+            return CLIENT_METRICS_KEYS.get(name)
+    return None

@@ -1,0 +1,134 @@
+"""The audit log: one line for each successful administrative change, under the logger `audit`.
+
+    principal=User:alice address=10.0.0.7 client_id=deploy action=delete-topic topic=orders topic_id=...
+
+A value is a JSON string unless it is a plain word, so a client cannot forge a field. The node that makes a change logs
+it: the active controller for metadata (`broker/controller/audited_changes.py`), and the coordinator or the partition's
+leader for the rest. Apache Kafka has no such log.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from itertools import islice
+from typing import Final, NamedTuple, TypeAlias
+
+import msgspec
+
+from broker.security.origin import Origin
+
+logger = logging.getLogger("audit")
+
+VALUE_CHARACTERS_MAX: Final = 2000
+LINES_AT_ONCE: Final = 64
+DELETE_RECORDS_INTERVAL_S: Final = 60.0
+DELETE_RECORDS_KEYS_MAX: Final = 1000
+OWN_PRINCIPAL: Final = "this-node"
+"""Stands for the node itself, for example when it creates an internal topic. Every real principal has a colon."""
+
+_PLAIN: Final = re.compile(r"[\w.,:/@*+-]+", re.ASCII)
+
+Fields: TypeAlias = Iterable[tuple[str, object]]
+
+
+class Change(NamedTuple):
+    action: str
+    fields: Fields
+
+
+def change(action: str, *more: tuple[str, object], **fields: object) -> Change:
+    """`more` are fields whose names are not constant."""
+    return Change(action, (*fields.items(), *more))
+
+
+def log_changes(origin: Origin, changes: Iterable[Change]) -> None:
+    """Writes a line for each change. Beyond the first few it continues in later loop iterations."""
+    if logger.isEnabledFor(logging.INFO):
+        principal = OWN_PRINCIPAL if origin.is_own else origin.principal
+        sender = _format((("principal", principal), ("address", origin.client_host), ("client_id", origin.client_id)))
+        _log_some(sender, iter(changes))
+
+
+def _log_some(sender: str, changes: Iterator[Change]) -> None:
+    some = list(islice(changes, LINES_AT_ONCE))
+    for action, fields in some:
+        logger.info("%s %s", sender, _format((("action", action), *fields)))
+    if len(some) == LINES_AT_ONCE:
+        asyncio.get_running_loop().call_soon(_log_some, sender, changes)
+
+
+def _format(fields: Fields) -> str:
+    return " ".join(f"{_quote(name)}={_quote('' if value is None else str(value))}" for name, value in fields)
+
+
+def _quote(text: str) -> str:
+    if len(text) > VALUE_CHARACTERS_MAX:
+        text = f"{text[:VALUE_CHARACTERS_MAX]}... ({len(text)} characters)"
+    if _PLAIN.fullmatch(text):
+        return text
+    return msgspec.json.encode(text.encode(errors="backslashreplace").decode()).decode()
+
+
+def join_numbers(numbers: Iterable[int]) -> str:
+    return ",".join(map(str, numbers))
+
+
+def join_offsets(offsets: Mapping[int, int]) -> str:
+    return ",".join(f"{partition}:{offset}" for partition, offset in sorted(offsets.items()))
+
+
+@dataclass
+class _HeldBack:
+    origin: Origin
+    timer: asyncio.TimerHandle
+    requests: int = 0
+    offsets: dict[int, int] = field(default_factory=dict)
+
+
+class RecordDeletionLog:
+    """Limits the lines for DeleteRecords, which Kafka Streams sends all the time.
+
+    The first deletion of a principal, an address and a topic is logged at once. Further ones within the interval become
+    one line at its end."""
+
+    def __init__(self) -> None:
+        self._held: dict[tuple[str, str, str], _HeldBack] = {}
+
+    def add(self, origin: Origin, topic: str, offsets: Mapping[int, int]) -> None:
+        """`offsets` are the new log start offsets by partition."""
+        key = origin.principal, origin.client_host, topic
+        held = self._held.get(key)
+        if held is not None:
+            held.origin = origin
+            held.requests += 1
+            held.offsets.update(offsets)
+            return
+        if len(self._held) >= DELETE_RECORDS_KEYS_MAX:
+            self._end_interval(next(iter(self._held)), is_last=True)
+        _log_deletion(origin, topic, offsets, 1)
+        self._begin_interval(key, origin)
+
+    def flush(self) -> None:
+        """Logs everything that is held back, before the node stops."""
+        for key in list(self._held):
+            self._end_interval(key, is_last=True)
+
+    def _begin_interval(self, key: tuple[str, str, str], origin: Origin) -> None:
+        timer = asyncio.get_running_loop().call_later(DELETE_RECORDS_INTERVAL_S, self._end_interval, key)
+        self._held[key] = _HeldBack(origin, timer)
+
+    def _end_interval(self, key: tuple[str, str, str], *, is_last: bool = False) -> None:
+        held = self._held.pop(key)
+        held.timer.cancel()
+        if held.requests:
+            _log_deletion(held.origin, key[2], held.offsets, held.requests)
+            if not is_last:
+                self._begin_interval(key, held.origin)
+
+
+def _log_deletion(origin: Origin, topic: str, offsets: Mapping[int, int], requests: int) -> None:
+    log_changes(origin, [change("delete-records", topic=topic, before=join_offsets(offsets), requests=requests)])

@@ -1,0 +1,185 @@
+"""The format of the audit log, its limits, and the changes of requests that are hard to provoke on a real node."""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+
+import msgspec
+import pytest
+
+from broker.cluster.channel import FORWARDABLE
+from broker.controller import audited_changes
+from broker.security import audit
+from broker.security.audit import RecordDeletionLog, change, log_changes
+from broker.security.origin import Origin
+from protocol import apis
+from protocol.errors import ApiError, ErrorCode
+from tests.support.waiting import until
+
+ALICE = Origin(1, "cli", "User:alice", "10.0.0.7", "PLAINTEXT")
+SENDER = "principal=User:alice address=10.0.0.7 client_id=cli "
+
+
+@pytest.fixture
+def lines(caplog):
+    caplog.set_level(logging.INFO, "audit")
+    return lambda: [each.getMessage().removeprefix(SENDER) for each in caplog.records if each.name == "audit"]
+
+
+def message(cls, **values):
+    """Builds a message from dictionaries."""
+    return msgspec.convert(values, cls, builtin_types=(bytes,))
+
+
+async def decide(key, request, response):
+    decided = asyncio.get_running_loop().create_future()
+    waiting = audited_changes.audit(message(apis.request_class(key), **request), ALICE, decided)
+    decided.set_result(message(apis.response_class(key), **response))
+    await waiting
+
+
+def test_a_client_cannot_forge_a_field_or_a_line(lines):
+    origin = ALICE._replace(client_id='x" principal=User:bob\n\udce9')
+    log_changes(origin, [change("delete-group", group="a b=c", long="x" * 5000)])
+    (line,) = lines()
+    assert 'client_id="x\\" principal=User:bob\\n\\\\udce9" action=delete-group group="a b=c"' in line
+    assert line.endswith('... (5000 characters)"') and len(line) < 2200
+
+
+def test_a_node_does_not_pass_for_an_anonymous_client(lines):
+    log_changes(ALICE._replace(listener_name=""), [change("create-topic")])
+    assert lines()[0].startswith("principal=this-node ")
+
+
+async def test_many_changes_are_logged_over_several_loop_iterations(lines):
+    log_changes(ALICE, (change("delete-group", group=number) for number in range(200)))
+    assert len(lines()) == audit.LINES_AT_ONCE
+    await until(lambda: len(lines()) == 200)
+
+
+async def test_record_deletions_within_the_interval_become_one_line(lines, monkeypatch):
+    monkeypatch.setattr(audit, "DELETE_RECORDS_INTERVAL_S", 0.01)
+    deletions = RecordDeletionLog()
+    for offsets in ({0: 1}, {0: 2}, {1: 7}, {0: 3}):
+        deletions.add(ALICE, "t", offsets)
+    deletions.add(ALICE, "u", {0: 1})
+    deletions.add(ALICE._replace(principal="User:bob"), "t", {0: 9})
+    assert len(lines()) == 3 and lines()[0] == "action=delete-records topic=t before=0:1 requests=1"
+    await until(lambda: not deletions._held)
+    assert lines()[3:] == ["action=delete-records topic=t before=0:3,1:7 requests=3"]
+
+
+async def test_no_record_deletion_is_lost_at_the_limit_or_at_shutdown(lines, monkeypatch):
+    monkeypatch.setattr(audit, "DELETE_RECORDS_KEYS_MAX", 2)
+    deletions = RecordDeletionLog()
+    for topic in "aabbcc":
+        deletions.add(ALICE, topic, {0: 1})
+        assert len(deletions._held) <= 2
+    deletions.flush()
+    assert len(lines()) == 6
+
+
+def test_every_forwarded_change_is_audited():
+    reads = {apis.LIST_PARTITION_REASSIGNMENTS, apis.DESCRIBE_QUORUM}
+    assert audited_changes._DESCRIPTIONS.keys() == FORWARDABLE - reads
+
+
+async def test_a_change_is_logged_although_its_caller_has_stopped_waiting(lines):
+    decided = asyncio.get_running_loop().create_future()
+    key = apis.UNREGISTER_BROKER
+    audited_changes.audit(apis.request_class(key)(broker_id=3), ALICE, decided).cancel()
+    await asyncio.sleep(0)
+    decided.set_result(apis.response_class(key)())
+    await until(lambda: lines() == ["action=unregister-broker node=3"])
+
+
+@pytest.mark.parametrize(
+    ("is_queued", "code", "expected"),
+    [
+        (True, ErrorCode.NOT_CONTROLLER, ["action=unknown-outcome request=DeleteTopics"]),
+        (False, ErrorCode.NOT_CONTROLLER, []),
+        (True, ErrorCode.POLICY_VIOLATION, []),
+    ],
+)
+async def test_only_a_controller_that_resigns_logs_a_failure(lines, is_queued, code, expected):
+    decided = asyncio.get_running_loop().create_future()
+    if not is_queued:
+        decided.set_exception(ApiError(code))
+    waiting = audited_changes.audit(apis.request_class(apis.DELETE_TOPICS)(), ALICE, decided)
+    if is_queued:
+        decided.set_exception(ApiError(code))
+    with pytest.raises(ApiError):
+        await waiting
+    assert lines() == expected
+
+
+JAAS = "listener.name.internal.plain.sasl.jaas.config"
+BROKER = {"resource_type": 4, "resource_name": ""}
+SETTINGS = [{"name": name, "value": "s3cret"} for name in (JAAS, "ssl.key.password", "plugin.key")]
+USER = {"entity": [{"entity_type": "user", "entity_name": None}]}
+CASES = [
+    (
+        apis.ALTER_CONFIGS,
+        {"resources": [{**BROKER, "configs": SETTINGS}]},
+        {"responses": [BROKER]},
+        f'replace-settings broker="<default>" set:{JAAS}="<hidden>" set:ssl.key.password="<hidden>" '
+        'set:plugin.key="<hidden>"',
+    ),
+    (apis.ALTER_CONFIGS, {"resources": [BROKER], "validate_only": True}, {"responses": [BROKER]}, None),
+    (apis.ALTER_CONFIGS, {"resources": [BROKER]}, {"responses": [{**BROKER, "error_code": 40}]}, None),
+    (
+        apis.ALTER_PARTITION_REASSIGNMENTS,
+        {"topics": [{"name": "t", "partitions": [{"partition_index": 1, "replicas": [2, 3]}]}]},
+        {"responses": [{"name": "t", "partitions": [{"partition_index": 1}]}]},
+        "reassign topic=t partition=1 replicas=2,3",
+    ),
+    (
+        apis.ALTER_PARTITION_REASSIGNMENTS,
+        {"topics": [{"name": "t", "partitions": [{"replicas": None}]}]},
+        {"responses": [{"name": "t", "partitions": [{}]}]},
+        "cancel-reassignment topic=t partition=0",
+    ),
+    (
+        apis.ELECT_LEADERS,
+        {"election_type": 1},
+        {"replica_election_results": [{"topic": "t", "partition_result": [{"partition_id": 4}, {"error_code": 84}]}]},
+        "elect-leaders type=unclean topic=t partitions=4",
+    ),
+    (
+        apis.ALTER_CLIENT_QUOTAS,
+        {"entries": [{**USER, "ops": [{"key": "request_percentage", "remove": True}]}, USER]},
+        {"entries": [{**USER, "error_code": 42}]},
+        'alter-quotas user="<default>" unset:request_percentage="" outcome=unknown',
+    ),
+    (
+        apis.UPDATE_FEATURES,
+        {"feature_updates": [{"feature": "share.version", "max_version_level": 2}]},
+        {},
+        "update-feature feature=share.version level=2",
+    ),
+    (
+        apis.CREATE_DELEGATION_TOKEN,
+        {},
+        {
+            "principal_type": "User",
+            "principal_name": "a",
+            "token_id": "id",
+            "hmac": b"s3cret",
+            "expiry_timestamp_ms": 5,
+        },
+        "create-token token_id=id owner=User:a expiry_ms=5",
+    ),
+    (apis.RENEW_DELEGATION_TOKEN, {"hmac": b"s3cret"}, {"expiry_timestamp_ms": 5}, "renew-token expiry_ms=5"),
+    (apis.EXPIRE_DELEGATION_TOKEN, {"hmac": b"s3cret"}, {"expiry_timestamp_ms": 5}, "expire-token expiry_ms=5"),
+    (apis.UNREGISTER_CONTROLLER, {"controller_id": 3}, {}, "unregister-controller node=3"),
+    (apis.ADD_RAFT_VOTER, {"voter_id": 3}, {}, "add-voter node=3"),
+    (apis.REMOVE_RAFT_VOTER, {"voter_id": 3}, {}, "remove-voter node=3"),
+    (apis.REMOVE_RAFT_VOTER, {"voter_id": 3}, {"error_code": 127}, None),
+]
+
+
+@pytest.mark.parametrize(("key", "asked", "response", "expected"), CASES)
+async def test_the_line_of_a_change(lines, key, asked, response, expected):
+    await decide(key, asked, response)
+    assert lines() == ([] if expected is None else [f"action={expected}"])
