@@ -120,16 +120,21 @@ def usable_settings(settings: Mapping[str, str], *, is_cluster_default: bool) ->
 
     Unknown keys are kept, and shown without their value.
     """
-    kept: dict[str, str] = {}
-    for name, text in settings.items():
-        try:
-            check_key(name, text, is_cluster_default=is_cluster_default)
-        except UnknownKeyError:
-            pass
-        except ConfigError:
-            continue
-        kept[name] = text
-    return kept
+    return {
+        name: text
+        for name, text in settings.items()
+        if stored_key_problem(name, text, is_cluster_default=is_cluster_default) is None
+    }
+
+
+def stored_key_problem(name: str, text: str, *, is_cluster_default: bool) -> str | None:
+    try:
+        check_key(name, text, is_cluster_default=is_cluster_default)
+    except UnknownKeyError:
+        return None
+    except ConfigError as error:
+        return str(error)
+    return None
 
 
 def check_key(name: str, text: str, *, is_cluster_default: bool) -> None:

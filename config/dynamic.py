@@ -22,10 +22,8 @@ from config.broker_changes import (
     find_broker_key,
     merge_layers,
     problems_of_change,
-    usable_settings,
-    within_bounds,
 )
-from config.checks import find_key, relation_problems
+from config.checks import find_key
 from config.definition import (
     ConfigError,
     ConfigKey,
@@ -40,6 +38,7 @@ from config.definition import (
 )
 from config.keys import BROKER_KEYS, CLIENT_METRICS_KEYS, GROUP_KEYS, OWN_KEYS, TOPIC_KEYS
 from config.node_config import NodeConfig
+from config.stored_settings import KEEPING_VALUES, StoredKey, select_usable
 from config.tiered_storage import find_plugin_key
 
 _MS_PER_HOUR = 60 * 60 * 1000
@@ -159,29 +158,40 @@ class ConfigLayers:
         cluster_default: Mapping[str, str] | None = None,
         broker: Mapping[str, str] | None = None,
     ) -> None:
-        """Skips unusable dynamic values. Raises ConfigError if the others contradict each other."""
+        """Ignores each dynamic value that is invalid, or contradicts the others."""
         self.static = static
-        self.cluster_default = usable_settings(cluster_default or {}, is_cluster_default=True)
-        self.broker = usable_settings(broker or {}, is_cluster_default=False)
-        self.effective = static
-        if self.cluster_default or self.broker:
-            texts = merge_layers(static.original, self.cluster_default, self.broker)
-            self.effective = static.reconfigured(within_bounds(static, texts))
-            _raise_all(relation_problems(self.effective))
+        usable = select_usable(static, cluster_default or {}, broker or {})
+        self.cluster_default, self.broker, self.effective, self.ignored = usable
         self._topic_defaults = topic_defaults(self.effective)
+        for key in self.ignored:
+            if (name := self.replaced_topic_key(key)) is not None:
+                self._topic_defaults[name] = KEEPING_VALUES[name]
+
+    def replaced_topic_key(self, ignored: StoredKey) -> str | None:
+        """Returns the topic key whose default keeps all records in place of an ignored setting, if there is one."""
+        for name in KEEPING_VALUES:
+            synonyms = [each.name for each in TOPIC_SYNONYMS.get(name, ())]
+            if ignored.name in synonyms:
+                stronger = synonyms[: synonyms.index(ignored.name)]
+                is_overridden = any(each in self.broker or each in self.cluster_default for each in stronger)
+                return None if is_overridden or ignored.name in self.broker else name
+        return None
 
     def with_dynamic(self, cluster_default: Mapping[str, str], broker: Mapping[str, str]) -> ConfigLayers:
         return ConfigLayers(self.static, cluster_default, broker)
 
     def topic_values(self, overrides: Mapping[str, str]) -> dict[str, ConfigValue]:
         """Returns every topic key with its value, for a topic that sets `overrides`. A value that cannot be read is the
-        default."""
+        one that keeps all records, or else the default."""
         values = dict(self._topic_defaults)
         for name, text in overrides.items():
             key = TOPIC_KEYS.get(name)
             if key is not None:
-                values[name] = _parsed_or(key, text, values[name])
+                values[name] = self._topic_value(key, text)
         return values
+
+    def _topic_value(self, key: ConfigKey, text: str) -> ConfigValue:
+        return _parsed_or(key, text, KEEPING_VALUES.get(key.name, self._topic_defaults[key.name]))
 
     def check_topic(self, overrides: Mapping[str, str], old_overrides: Mapping[str, str] | None = None) -> None:
         """Raises ConfigError (UnknownKeyError) unless a topic may set all of these together, in place of the old."""
@@ -204,10 +214,17 @@ class ConfigLayers:
             if text != stored.get(name):
                 check_key(name, text, is_cluster_default=is_cluster_default)
                 _check_repetitions(BROKER_KEYS.get(name), text)
-        _raise_all(problems_of_change(self.effective, self.after(settings, is_cluster_default=is_cluster_default)))
+        after = self.after(settings, stored, is_cluster_default=is_cluster_default)
+        _raise_all(problems_of_change(self.effective, after))
 
-    def after(self, settings: Mapping[str, str], *, is_cluster_default: bool) -> NodeConfig:
-        """Returns the configuration that would result from other per-broker or cluster-wide dynamic settings."""
+    def after(self, settings: Mapping[str, str], stored: Mapping[str, str], *, is_cluster_default: bool) -> NodeConfig:
+        """Returns the configuration that would result from other per-broker or cluster-wide dynamic settings, in place
+        of the `stored` ones. An ignored value that stays the same is still ignored, so that it blocks no change."""
+        settings = {
+            name: text
+            for name, text in settings.items()
+            if text != stored.get(name) or StoredKey(is_cluster_default, name) not in self.ignored
+        }
         wanted = (settings, self.broker) if is_cluster_default else (self.cluster_default, settings)
         return self.static.reconfigured(merge_layers(self.static.original, *wanted))
 
@@ -265,7 +282,7 @@ class ConfigLayers:
         for key in _select_keys(TOPIC_KEYS, names, overrides):
             entry = self._topic_entries[key.name]
             if key.name in overrides:
-                value = format_value(_parsed_or(key, overrides[key.name], self._topic_defaults[key.name]))
+                value = format_value(self._topic_value(key, overrides[key.name]))
                 set_there = EntrySynonym(key.name, value, ConfigSource.DYNAMIC_TOPIC)
                 entry = ConfigEntry(key, value, set_there.source, False, [set_there, *entry.synonyms])
             entries.append(entry)

@@ -7,7 +7,6 @@ Errors of `config/` are mapped to protocol error codes here. Counterpart: `Kafka
 
 from __future__ import annotations
 
-import logging
 from collections.abc import Mapping
 
 from broker.controller.view import EffectiveConfig
@@ -19,8 +18,6 @@ from config.dynamic import TOPIC_SYNONYMS, ConfigLayers, ConfigSource
 from config.keys import BROKER_KEYS, CLIENT_METRICS_KEYS, GROUP_KEYS, TOPIC_KEYS
 from config.node_config import NodeConfig
 from protocol.errors import ApiError, ErrorCode
-
-logger = logging.getLogger(__name__)
 
 EFFECTIVE_CONFIGS_MAX = 100
 """Many topics share their settings, so a small cache is enough."""
@@ -121,10 +118,7 @@ class NodeConfigRules:
         if self._asked != (cluster, broker):
             self._asked = (cluster, broker)
             self._effective = {}
-            try:
-                self._layers = self._layers.with_dynamic(_of_topics(cluster), _of_topics(broker))
-            except ConfigError as error:
-                logger.error("dynamic configuration in the metadata cannot be used, the old one stays: %s", error)
+            self._layers = self._layers.with_dynamic(_of_topics(cluster), _of_topics(broker))
         return self._layers
 
     def _validate(self, resource: ConfigResource, config: Mapping[str, str], old_config: Mapping[str, str]) -> None:

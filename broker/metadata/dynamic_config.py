@@ -17,10 +17,11 @@ from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import CLUSTER_DEFAULT, ConfigResource, MetadataImage, ResourceType
 from broker.metadata.publishers import LoaderManifest
 from config.broker_changes import find_broker_key
-from config.definition import ConfigError
 from config.dynamic import ConfigLayers
 from config.mistakes import similar_key
 from config.node_config import NodeConfig
+from config.stored_settings import KEEPING_VALUES, topic_problems
+from protocol.safeguards import Reason
 
 logger = logging.getLogger(__name__)
 
@@ -40,6 +41,8 @@ class DynamicConfig:
         self._own = ConfigResource(ResourceType.BROKER, str(static.node_id))
         self._listeners: list[Listener] = []
         self._unknown: set[str] = set()
+        self._unusable: dict[str, dict[str, str]] = {}
+        """The reported settings by topic; those of the cluster and this broker are under the empty name."""
         self._warned_min_isr: int | None = None
 
     @property
@@ -63,25 +66,40 @@ class DynamicConfig:
         for resource in changed.changes:
             if resource.type == ResourceType.GROUP:
                 self._warn_of_bounds(resource.name, image.configs.of(resource))
+            elif resource.type == ResourceType.TOPIC:
+                self._check_topic(resource.name, image.configs.of(resource))
 
     def take(self, image: MetadataImage) -> None:
         stored, own = image.configs.of(CLUSTER_DEFAULT), image.configs.of(self._own)
-        try:
-            self.layers = self.layers.with_dynamic(stored, own)
-        except ConfigError as error:
-            # This was validated when it was set, but possibly by a release with other rules.
-            logger.error("the dynamic configuration in the metadata cannot be used, the old one stays: %s", error)
-            return
-        unused = {*(stored.keys() - self.layers.cluster_default.keys()), *(own.keys() - self.layers.broker.keys())}
-        if unused:
-            logger.error(
-                "a part of the dynamic configuration in the metadata cannot be used: %s", ", ".join(sorted(unused))
-            )
+        self.layers = self.layers.with_dynamic(stored, own)
+        self._report_ignored()
         self._warn_of_unknown({name for name in (*stored, *own) if find_broker_key(name) is None})
         if image.features.is_elr_enabled:
             self._warn_of_min_isr()
         for listener in self._listeners:
             listener(self.layers)
+
+    def _report_ignored(self) -> None:
+        details = {}
+        for key, problem in self.layers.ignored.items():
+            owner = "cluster" if key.is_cluster_default else f"broker {self._own.name}"
+            details[f"{owner} {key.name}"] = _consequence(problem, self.layers.replaced_topic_key(key))
+        self._report("", details)
+
+    def _check_topic(self, topic: str, overrides: Mapping[str, str]) -> None:
+        details = {
+            f"topic {topic} {name}": _consequence(problem, name if name in KEEPING_VALUES else None)
+            for name, problem in topic_problems(overrides).items()
+        }
+        self._report(topic, details)
+
+    def _report(self, topic: str, details: dict[str, str]) -> None:
+        for subject in self._unusable.pop(topic, {}).keys() - details.keys():
+            self.safeguards.update(Reason.SETTING_UNUSABLE, subject, None)
+        for subject, detail in details.items():
+            self.safeguards.update(Reason.SETTING_UNUSABLE, subject, detail)
+        if details:
+            self._unusable[topic] = details
 
     def _warn_of_bounds(self, group_id: str, overrides: Mapping[str, str]) -> None:
         """Warns of values that were stored while the bounds were wider. DescribeConfigs shows them as stored."""
@@ -113,3 +131,9 @@ class DynamicConfig:
             meant = f"; did you mean {similar}?" if similar else ""
             logger.warning("unknown key %s in the dynamic configuration%s", name, meant)
         self._unknown = names
+
+
+def _consequence(problem: str, replaced_topic_key: str | None) -> str:
+    if replaced_topic_key is None:
+        return f"this setting is ignored, and all others apply: {problem}"
+    return f"this setting cannot be used, so {replaced_topic_key} deletes no records: {problem}"

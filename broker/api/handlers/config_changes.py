@@ -84,7 +84,7 @@ async def _alter_stores(
             try:
                 _authorize(resource, context)
                 settings = settings_after(resource, stored)
-                wanted = context.node.dynamic_config.layers.after(settings, is_cluster_default=False)
+                wanted = context.node.dynamic_config.layers.after(settings, stored, is_cluster_default=False)
                 await context.node.dynamic_config.check_stores(wanted)
             except ConfigError as error:
                 problems[id(resource)] = ApiError(ErrorCode.INVALID_REQUEST, str(error))

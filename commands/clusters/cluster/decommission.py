@@ -191,7 +191,7 @@ class _Decommission:
         if self._directory is not None:
             text = (
                 f"{self._directory} on broker {node} is empty. To remove it, take it out of log.dirs, restart the "
-                f"broker, and then run `{uncordon}` at once."
+                f"broker, and then run `{uncordon}`."
             )
             if self._directory == self._metadata_directory(node):
                 text += " It still has the metadata log: move __cluster_metadata-0 while the broker is stopped."

@@ -64,7 +64,7 @@ def test_what_a_topic_may_not_set() -> None:
 
 
 def test_a_topic_keeps_its_default_where_a_stored_value_cannot_be_read() -> None:
-    assert layers().topic_values({"retention.ms": "soon"})["retention.ms"] == 604_800_000
+    assert layers().topic_values({"segment.ms": "soon"})["segment.ms"] == 604_800_000
 
 
 @pytest.mark.parametrize(

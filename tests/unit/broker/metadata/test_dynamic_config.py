@@ -11,6 +11,8 @@ from broker.metadata.delta import MetadataDelta
 from broker.metadata.dynamic_config import DynamicConfig
 from broker.metadata.image import EMPTY_IMAGE, MetadataImage, ResourceType
 from broker.metadata.publishers import LoaderManifest
+from broker.replication.topic_settings import topic_settings
+from config.definition import ConfigError
 from config.dynamic import ConfigLayers
 from config.properties import load_node_config
 from protocol.metadata.configs import ConfigRecord
@@ -31,6 +33,9 @@ class Bench:
         self.image = delta.apply(self.image.provenance)
         self.dynamic.on_metadata(delta, self.image, LoaderManifest(True))
 
+    def reported(self) -> list[str]:
+        return [each.subject for each in self.dynamic.safeguards.listed()]
+
 
 def test_what_concerns_this_broker_is_in_force_and_told() -> None:
     bench = Bench()
@@ -49,12 +54,13 @@ def test_what_concerns_others_is_not_told() -> None:
     assert bench.told == []
 
 
-def test_what_cannot_be_used_is_logged_and_stands_in_nobodys_way(caplog: pytest.LogCaptureFixture) -> None:
+def test_an_invalid_value_is_reported_and_the_others_apply() -> None:
     bench = Bench()
-    with caplog.at_level(logging.ERROR):
-        bench.publish("1", {"log.segment.bytes": "many", "max.connections": "8"})
+    bench.publish("1", {"log.segment.bytes": "many", "max.connections": "8"})
     assert bench.dynamic.config.max_connections == 8
-    assert "log.segment.bytes" in caplog.text
+    assert bench.reported() == ["broker 1 log.segment.bytes"]
+    bench.publish("1", {"log.segment.bytes": None})
+    assert bench.reported() == []
 
 
 def test_a_key_that_nobody_knows_is_warned_of_once(caplog: pytest.LogCaptureFixture) -> None:
@@ -81,14 +87,79 @@ def test_a_file_that_differs_from_the_metadata_is_warned_of(caplog: pytest.LogCa
     assert len(caplog.messages) == 1
 
 
-def test_settings_that_contradict_each_other_leave_the_old_ones(caplog: pytest.LogCaptureFixture) -> None:
+@pytest.mark.parametrize(
+    "stale",
+    [
+        {"cordoned.log.dirs": "/removed"},
+        {"listeners": "EXTERNAL://:1"},
+        {"log.cleaner.threads": "4000"},
+        {"cordoned.log.dirs": "/removed", "listeners": "EXTERNAL://:1", "log.cleaner.threads": "4000"},
+    ],
+)
+def test_a_contradictory_key_discards_no_other(stale) -> None:
     bench = Bench()
-    bench.publish("1", {"max.connections": "8"})
-    with caplog.at_level(logging.ERROR):
-        bench.publish("1", {"max.connections": "7", "listeners": "EXTERNAL://:1"})
-    assert bench.dynamic.config.max_connections == 8
-    assert "the old one stays" in caplog.text
-    assert len(bench.told) == 1
+    bench.publish("", {"log.retention.ms": "-1"})
+    bench.publish("1", {"max.connections": "7", **stale})
+    assert (bench.dynamic.config.max_connections, bench.dynamic.config.log_retention_ms) == (7, -1)
+    assert sorted(bench.reported()) == [f"broker 1 {name}" for name in sorted(stale)]
+    assert bench.told[-1] is bench.dynamic.layers
+
+
+def test_a_contradictory_key_blocks_no_later_change() -> None:
+    bench = Bench()
+    stored = {"cordoned.log.dirs": "/removed"}
+    bench.publish("1", stored)
+    bench.dynamic.layers.check_broker({**stored, "max.connections": "7"}, stored, is_cluster_default=False)
+    with pytest.raises(ConfigError, match="/other is not among"):
+        bench.dynamic.layers.check_broker({"cordoned.log.dirs": "/other"}, stored, is_cluster_default=False)
+
+
+def test_a_contradiction_in_both_layers_is_ignored_in_both() -> None:
+    bench = Bench()
+    bench.publish("", {"log.cleaner.threads": "4000", "max.connections": "7"})
+    bench.publish("1", {"log.cleaner.threads": "4000"})
+    assert (bench.dynamic.config.log_cleaner_threads, bench.dynamic.config.max_connections) == (1, 7)
+    assert len(bench.reported()) == 2
+
+
+@pytest.mark.parametrize(
+    ("cluster", "own", "retention_ms"),
+    [
+        ({"log.retention.ms": "a year"}, {}, -1),
+        ({"log.retention.ms": "0"}, {}, -1),
+        ({"log.retention.hours": "9000"}, {}, -1),
+        ({"log.retention.ms": "70"}, {"log.retention.ms": "a year"}, -1),
+        ({"log.retention.ms": "a year"}, {"log.retention.ms": "70"}, 70),
+        ({"log.retention.ms": "70", "log.retention.hours": "9000"}, {}, 70),
+        ({"log.segment.bytes": "many"}, {}, 5 * 3_600_000),
+    ],
+)
+def test_an_unusable_retention_is_never_replaced_by_a_default(cluster, own, retention_ms) -> None:
+    bench = Bench()
+    bench.publish("", cluster)
+    bench.publish("1", own)
+    assert bench.dynamic.layers.topic_values({})["retention.ms"] == retention_ms
+    assert bench.dynamic.layers.topic_values({"retention.ms": "9"})["retention.ms"] == 9
+
+
+@pytest.mark.parametrize(
+    ("name", "attribute", "value"),
+    [
+        ("retention.ms", "retention_ms", -1),
+        ("retention.bytes", "retention_bytes", -1),
+        ("local.retention.ms", "local_retention_ms", -1),
+        ("cleanup.policy", "deletes_old_segments", False),
+        ("remote.storage.enable", "is_tiered", True),
+    ],
+)
+def test_an_unreadable_value_of_a_topic_keeps_its_records(name, attribute, value) -> None:
+    bench = Bench("log.retention.bytes=1000")
+    bench.publish("orders", {name: "of a later release"}, ResourceType.TOPIC)
+    config = topic_settings(bench.dynamic.layers, bench.image.configs.of_topic("orders")).log_config
+    assert getattr(config, attribute) == value
+    assert bench.reported() == [f"topic orders {name}"]
+    bench.publish("orders", {name: None}, ResourceType.TOPIC)
+    assert bench.reported() == []
 
 
 def test_a_setting_of_a_group_beyond_narrowed_bounds_is_named(caplog: pytest.LogCaptureFixture) -> None:

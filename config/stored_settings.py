@@ -1,0 +1,111 @@
+"""Decides which of the stored dynamic settings a node can use. Pure.
+
+A setting was validated when it was stored, but possibly by another release, by a controller that does not know this
+node's file, or before that file changed. Such a setting is ignored on its own. If it decides which records are deleted,
+the value that deletes nothing takes its place, because a default may be shorter than what the user chose.
+
+Counterpart: DynamicBrokerConfig, which discards a whole update if one key contradicts the others.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from config.broker_changes import merge_layers, stored_key_problem, within_bounds
+from config.checks import relation_problems
+from config.definition import ConfigError, ConfigValue
+from config.keys import TOPIC_KEYS
+from config.node_config import NodeConfig
+
+_FOREVER: Final = (1 << 63) - 1
+KEEPING_VALUES: Final[Mapping[str, ConfigValue]] = {
+    "cleanup.policy": [],
+    "delete.retention.ms": _FOREVER,
+    "local.retention.bytes": -1,
+    "local.retention.ms": -1,
+    "min.compaction.lag.ms": _FOREVER,
+    "remote.storage.enable": True,
+    "retention.bytes": -1,
+    "retention.ms": -1,
+}
+"""The topic keys that decide which records are deleted, each with the value that keeps them."""
+
+
+class StoredKey(NamedTuple):
+    is_cluster_default: bool
+    name: str
+
+
+class UsableSettings(NamedTuple):
+    cluster_default: dict[str, str]
+    broker: dict[str, str]
+    effective: NodeConfig
+    ignored: dict[StoredKey, str]
+    """The reason why each of the others cannot be used."""
+
+
+def select_usable(static: NodeConfig, cluster_default: Mapping[str, str], broker: Mapping[str, str]) -> UsableSettings:
+    """Unknown keys count as usable, because a plug-in might read them."""
+    kept = {
+        **{StoredKey(True, name): text for name, text in cluster_default.items()},
+        **{StoredKey(False, name): text for name, text in broker.items()},
+    }
+    ignored = {
+        key: problem
+        for key, text in kept.items()
+        if (problem := stored_key_problem(key.name, text, is_cluster_default=key.is_cluster_default))
+    }
+    kept = _without(kept, *ignored)
+    effective, problems = _combine(static, kept)
+    while problems and (culprits := _culprits(static, kept, problems)):
+        ignored |= dict.fromkeys(culprits, problems[0])
+        kept = _without(kept, *culprits)
+        effective, problems = _combine(static, kept)
+    return UsableSettings(*_layers(kept), effective, ignored)
+
+
+def topic_problems(overrides: Mapping[str, str]) -> dict[str, str]:
+    """Returns the reason for each value of a topic that this release cannot read."""
+    problems = {}
+    for name in overrides.keys() & TOPIC_KEYS.keys():
+        try:
+            TOPIC_KEYS[name].parse(overrides[name])
+        except ConfigError as error:
+            problems[name] = str(error)
+    return problems
+
+
+def _combine(static: NodeConfig, settings: Mapping[StoredKey, str]) -> tuple[NodeConfig, list[str]]:
+    """Returns the resulting configuration and its contradictions."""
+    if not settings:
+        return static, []
+    try:
+        effective = static.reconfigured(within_bounds(static, merge_layers(static.original, *_layers(settings))))
+    except ConfigError as error:
+        return static, [str(error)]
+    return effective, relation_problems(effective)
+
+
+def _culprits(static: NodeConfig, settings: Mapping[StoredKey, str], problems: list[str]) -> list[StoredKey]:
+    """Returns the key whose removal solves the first problem and causes the fewest new ones. If both layers set it
+    to the same effect, both go. The result is empty if the node's file alone has the problem."""
+    candidates = [[key] for key in settings]
+    candidates += [
+        [key, twin] for key in settings if key.is_cluster_default and (twin := StoredKey(False, key.name)) in settings
+    ]
+    remaining = [(keys, _combine(static, _without(settings, *keys))[1]) for keys in candidates]
+    solutions = [(len(set(left) - set(problems)), keys) for keys, left in remaining if problems[0] not in left]
+    # Of equal solutions, the one that the message names is the likelier cause.
+    return min(solutions, key=lambda each: (each[0], each[1][0].name not in problems[0]), default=(0, []))[1]
+
+
+def _without(settings: Mapping[StoredKey, str], *keys: StoredKey) -> dict[StoredKey, str]:
+    return {key: text for key, text in settings.items() if key not in keys}
+
+
+def _layers(settings: Mapping[StoredKey, str]) -> tuple[dict[str, str], dict[str, str]]:
+    return (
+        {key.name: text for key, text in settings.items() if key.is_cluster_default},
+        {key.name: text for key, text in settings.items() if not key.is_cluster_default},
+    )
