@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
 from client.errors import ClientError
-from client.topics import INTERNAL
+from protocol.internal_topics import is_hidden_from
 
 _SIMILAR: Final = 0.6
 """The minimum similarity for a "did you mean" suggestion."""
@@ -25,8 +25,8 @@ def is_pattern(name: str) -> bool:
 def match_names(wanted: Sequence[str], known: Collection[str], kind: str, *, with_internal: bool = False) -> list[str]:
     """Returns the sorted known names that match names or patterns such as `order*`; all if `wanted` is empty.
 
-    Internal topics match only patterns that begin with `__`, unless `with_internal` is set. `kind` is the noun for
-    error messages, such as "topic". Raises UnknownNameError.
+    Internal topics match only patterns that begin with their underscores, unless `with_internal` is set. `kind` is the
+    noun for error messages, such as "topic". Raises UnknownNameError.
     """
     from fnmatch import fnmatchcase
 
@@ -39,8 +39,9 @@ def match_names(wanted: Sequence[str], known: Collection[str], kind: str, *, wit
         elif not is_pattern(each):
             raise unknown_name_error(each, known, kind)
         else:
-            hidden = () if with_internal or each.startswith("__") else INTERNAL
-            fitting = [name for name in known if name not in hidden and fnmatchcase(name, each)]
+            fitting = [name for name in known if fnmatchcase(name, each)]
+            if kind.endswith("topic") and not with_internal:
+                fitting = [name for name in fitting if not is_hidden_from(each, name)]
             if not fitting:
                 raise UnknownNameError(f"No {kind} matches {each}")
             found += fitting

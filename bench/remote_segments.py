@@ -22,9 +22,9 @@ import psutil
 
 from broker.tiering.metadata_topic import metadata_partition
 from protocol.ids import Uuid
+from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
-from protocol.topic_names import REMOTE_LOG_METADATA_TOPIC
 from storage.remote.segment_metadata import RemoteSegment, SegmentState, encode_event, update_of
 from tests.support.librdkafka import create_topic, produce, producer
 from tests.support.node import BarnabasNode

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Final, NamedTuple
 
 from client.client import CONTROLLER, Client, ClusterMetadata
@@ -15,7 +16,6 @@ from protocol.topic_names import topic_name_problem
 
 CLUSTER_DEFAULT: Final = -1
 """Stands for the cluster's default number of partitions or replicas."""
-INTERNAL: Final = frozenset({"__consumer_offsets", "__transaction_state", "__share_group_state"})
 PAGE_PARTITIONS: Final = 2000
 CREATION_S: Final = 5.0
 """How long to wait for a topic to be auto-created."""
@@ -264,3 +264,25 @@ def delete_topic_with_id(client: Client, topic_id: Uuid) -> None:
             check(result.error_code, result.error_message, "delete", topic=result.name)
 
     client.retry(attempt)
+
+
+def create_replicated_topic(client: Client, topic: NewTopic) -> int | None:
+    """Creates a topic with its replicas, or one on each broker of a smaller cluster. Returns their number, or None if
+    the topic exists. A broker that is down counts, because the topic would keep too few replicas for good."""
+    from client.cluster import describe_brokers  # Its messages are slow to import, and most commands need none.
+
+    counts = [len(client.view().nodes)]
+    with suppress(UnsupportedApiError, RefusedError):  # Older clusters do not list fenced brokers.
+        counts.insert(0, len(describe_brokers(client, include_fenced=True)))
+    factors = [min(topic.replication_factor, count) for count in counts]
+    for replicas in factors:
+        try:
+            create_topic(client, topic._replace(replication_factor=replicas))
+            return replicas
+        except RefusedError as error:
+            if error.code == ErrorCode.TOPIC_ALREADY_EXISTS:
+                break
+            # A broker that was decommissioned but is still registered takes no replicas.
+            if error.code != ErrorCode.INVALID_REPLICATION_FACTOR or replicas == factors[-1]:
+                raise
+    return None

@@ -32,11 +32,11 @@ from fsck.repairs.directory import ClusterInfo
 from fsck.repairs.steps import LostRecords, Step, UnrepairedDamage
 from protocol.errors import DecodeError
 from protocol.ids import METADATA_TOPIC_ID, OffsetAndEpoch, TopicPartition, Uuid
+from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from protocol.metadata.configs import ConfigRecord, FeatureLevelRecord
 from protocol.metadata.producer_ids import ProducerIdsRecord
 from protocol.metadata.topics import PartitionRecord, TopicRecord
 from protocol.quorum_state import decode_quorum_state
-from protocol.topic_names import REMOTE_LOG_METADATA_TOPIC
 from raft.quorum_state import FILE_NAME as QUORUM_STATE
 from raft.snapshots import MembershipAt, SnapshotWriter, file_name
 from raft.voters import Address, Endpoints, ReplicaKey, VoterNode, VoterSet

@@ -13,10 +13,8 @@ from itertools import product
 from typing import Final
 
 from protocol.ids import METADATA_TOPIC_NAME
+from protocol.internal_topics import COORDINATOR_TOPICS
 
-INTERNAL_TOPICS: Final = frozenset({"__consumer_offsets", "__transaction_state", "__share_group_state"})
-REMOTE_LOG_METADATA_TOPIC: Final = "__remote_log_metadata"
-"""As in Kafka, clients see it as an ordinary topic."""
 CLUSTER_METADATA_TOPIC: Final = METADATA_TOPIC_NAME
 MAX_NAME_LENGTH: Final = 249
 
@@ -37,7 +35,8 @@ def topic_name_problem(name: str) -> str | None:
 
 
 def is_internal(name: str) -> bool:
-    return name in INTERNAL_TOPICS
+    """Whether the protocol marks the topic as internal."""
+    return name in COORDINATOR_TOPICS
 
 
 def colliding_topic(name: str, existing: Mapping[str, object]) -> str | None:

@@ -29,7 +29,8 @@ from broker.metadata.registrations import MIGRATING_DIRECTORY, UNASSIGNED_DIRECT
 from config.restore_keys import GENERATION, READ_ONLY
 from protocol.features import supported_features
 from protocol.ids import Uuid, derived_id
-from protocol.topic_names import REMOTE_LOG_METADATA_TOPIC, is_internal
+from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
+from protocol.topic_names import is_internal
 from restore.plan import Mode, RestorePlan
 
 _OF_OLD_PLACEMENT: Final = frozenset(

@@ -23,6 +23,7 @@ from config.node_config import NodeConfig
 from config.single_node import is_single_node
 from protocol.coordinator.partitioning import TRANSACTION_STATE_TOPIC
 from protocol.ids import Uuid, derived_id, uuid_to_string
+from protocol.internal_topics import SCHEMAS_TOPIC
 from restore.errors import OriginalMayRunError, RestoreError
 from restore.plan import (
     EPOCH_GAP,
@@ -42,7 +43,6 @@ from storage.backup.state import BackupState, full_point
 from storage.remote.errors import ObjectExistsError, ObjectNotFoundError
 from storage.remote.object_store import ObjectStore
 
-SCHEMAS_TOPIC: Final = "_schemas"
 _EPOCH_MAX: Final = 2**31 - 1
 
 

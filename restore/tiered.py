@@ -14,8 +14,8 @@ from typing import Final, NamedTuple, TypeAlias, cast
 from broker.environment.errors import StartupError
 from config.node_config import NodeConfig
 from protocol.ids import TopicIdPartition
+from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from protocol.records.batch import iter_batches
-from protocol.topic_names import REMOTE_LOG_METADATA_TOPIC
 from protocol.wire import Buffer
 from restore.errors import RestoreError
 from restore.logs import download_name

@@ -23,7 +23,7 @@ from client.fetched import batches_of, next_offset
 from client.offsets import EARLIEST, LATEST, leaders, offsets_at, offsets_since
 from client.producer import NewRecord, Producer
 from client.reader import FetchConfig, Reader
-from client.topics import NewTopic, create_topic
+from client.topics import NewTopic, create_replicated_topic
 from config.dead_letters import HEADER_PREFIX, TOPIC_NAME, VALUE_MISSING
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition, uuid_to_string
@@ -164,12 +164,7 @@ class DeadLetterQueue:
 
     def save_progress(self, producer: Producer, partition: TopicPartition) -> None:
         if not self._has_progress_topic:
-            replicas = min(3, len(self.client.view().nodes))
-            try:
-                create_topic(self.client, NewTopic(PROGRESS_TOPIC, 1, replicas, configs=_PROGRESS_CONFIGS))
-            except RefusedError as error:
-                if error.code != ErrorCode.TOPIC_ALREADY_EXISTS:
-                    raise
+            create_replicated_topic(self.client, NewTopic(PROGRESS_TOPIC, 1, 3, configs=_PROGRESS_CONFIGS))
             self._has_progress_topic = True
         done = self.done[partition]
         done.add(0, self.offsets[partition].start)  # The ranges of deleted letters merge into one.

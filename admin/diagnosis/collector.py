@@ -46,9 +46,10 @@ from client.log_dirs import describe_log_dirs
 from client.offsets import MAX_TIMESTAMP, offsets_from, unusable_logs
 from client.settings import Settings
 from client.tiered_storage import tiered_partitions_of
-from client.topics import INTERNAL, describe_topics
+from client.topics import describe_topics
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
+from protocol.internal_topics import COORDINATOR_TOPICS, INTERNAL_TOPICS
 from protocol.messages.describe_quorum import DescribeQuorumResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.safeguards import SAFEGUARDS_KEY, Safeguard
@@ -251,7 +252,7 @@ class SnapshotCollector:
         wanted = {
             topic.name: topic
             for topic in self.snapshot.topics
-            if topic.name in INTERNAL or any(len(each.isr) < len(each.replicas) for each in topic.partitions)
+            if topic.name in INTERNAL_TOPICS or any(len(each.isr) < len(each.replicas) for each in topic.partitions)
         }
         resources = [Resource(TOPIC, name) for name in list(wanted)[:TOPICS_LOOKED_UP_MAX]]
         for resource, entries in describe_configs(client, resources).items():
@@ -276,7 +277,7 @@ class SnapshotCollector:
         """Looks for future timestamps in the internal topics, which coordinators write by their own clocks."""
         for broker in reachable(self.snapshot):
             led = led_partitions(self.snapshot, broker.id)
-            wanted = dict.fromkeys([each for each in led if each.topic in INTERNAL], MAX_TIMESTAMP)
+            wanted = dict.fromkeys([each for each in led if each.topic in COORDINATOR_TOPICS], MAX_TIMESTAMP)
             if not wanted:
                 continue
             try:

@@ -25,6 +25,7 @@ from broker.security.origin import Origin
 from config.node_config import NodeConfig
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.errors import ErrorCode
+from protocol.internal_topics import COORDINATOR_TOPICS, INTERNAL_TOPICS
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from raft.log_throttle import LogThrottle
 
@@ -41,11 +42,7 @@ WAIT_MAX_S: Final = 1.0
 
 _IS_THERE: Final = frozenset({ErrorCode.NONE, ErrorCode.TOPIC_ALREADY_EXISTS})
 
-REPLICATION_KEYS: Final = {
-    GROUP_METADATA_TOPIC: "offsets.topic.replication.factor",
-    TRANSACTION_STATE_TOPIC: "transaction.state.log.replication.factor",
-    SHARE_STATE_TOPIC: "share.coordinator.state.topic.replication.factor",
-}
+REPLICATION_KEYS: Final = {name: INTERNAL_TOPICS[name].replication_key for name in COORDINATOR_TOPICS}
 _MIN_ISR_KEYS: Final = {
     TRANSACTION_STATE_TOPIC: "transaction.state.log.min.isr",
     SHARE_STATE_TOPIC: "share.coordinator.state.topic.min.isr",

@@ -14,8 +14,8 @@ from config.definition import ConfigValue, as_int, as_list
 from config.dynamic import ConfigLayers
 from config.node_config import NodeConfig
 from config.tiered_topics import copy_lag, local_retention
+from protocol.internal_topics import COORDINATOR_TOPICS, REMOTE_LOG_METADATA_TOPIC
 from protocol.records.compression import CompressionType
-from protocol.topic_names import INTERNAL_TOPICS, REMOTE_LOG_METADATA_TOPIC
 from storage.log_config import LogConfig
 from storage.validation import CREATE_TIME, LOG_APPEND_TIME, ValidationRules
 
@@ -52,7 +52,7 @@ def effective_overrides(topic: str, overrides: Mapping[str, str]) -> Mapping[str
         # A local segment is deleted once the record of its copy is committed, so no power failure may lose that record.
         required = {"flush.messages": "1", "remote.storage.enable": "false"}
         return {"retention.bytes": "-1", "retention.ms": "-1", **overrides, **required}
-    if topic in INTERNAL_TOPICS and "remote.storage.enable" in overrides:
+    if topic in COORDINATOR_TOPICS and "remote.storage.enable" in overrides:
         return {**overrides, "remote.storage.enable": "false"}
     return overrides
 

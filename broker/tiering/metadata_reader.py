@@ -22,10 +22,10 @@ from broker.network.broker_links import BrokerConnections
 from broker.replication.replica import Replica
 from broker.tiering.context import TieringContext
 from protocol.errors import ApiError, DecodeError, ErrorCode, StorageError
+from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 from protocol.records.batch import iter_batches
-from protocol.topic_names import REMOTE_LOG_METADATA_TOPIC
 from protocol.wire import Buffer
 from storage.log import Log
 from storage.remote.partition_state import RemoteLogState

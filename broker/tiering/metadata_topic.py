@@ -23,10 +23,10 @@ from client.produce import partition_for_key
 from config.tiered_topics import plan_metadata_topic
 from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.ids import Uuid
+from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
-from protocol.topic_names import REMOTE_LOG_METADATA_TOPIC
 from storage.remote.partition_state import PartitionKey, RemoteLogState, RemotePartition
 from storage.remote.segment_metadata import SegmentEvent, encode_event
 

@@ -7,8 +7,8 @@ from broker.tiering.context import TieringContext
 from broker.tiering.copying import SegmentCopier, uncopied_segments
 from broker.tiering.metadata_topic import MetadataTopic, key_of
 from broker.tiering.storage_manager import RemoteStorageManager
+from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from protocol.tiering_status import TieredPartition
-from protocol.topic_names import REMOTE_LOG_METADATA_TOPIC
 
 
 class TieringStatus:

@@ -13,7 +13,6 @@ from client.errors import ClientError, RefusedError
 from client.exits import OK
 from client.topics import (
     CLUSTER_DEFAULT,
-    INTERNAL,
     NewTopic,
     Partition,
     Topic,
@@ -31,6 +30,7 @@ from commands.terminal.questions import confirm, describe_names
 from commands.terminal.rows import Column, Row, note, show, show_details, warn
 from protocol.errors import ErrorCode
 from protocol.ids import ZERO_UUID, TopicPartition, uuid_to_string
+from protocol.internal_topics import COORDINATOR_TOPICS, INTERNAL_TOPICS
 
 _NAMES = "a name, or a pattern such as 'order*'"
 
@@ -93,7 +93,7 @@ _LIST_COLUMNS = (Column("topic"), Column("partitions", is_number=True), Column("
 def _run_list(options: argparse.Namespace) -> int:
     with client_of(options) as client:
         topics = {topic.name: topic for topic in all_topics(client)}
-    names = [name for name in topics if options.internal or name not in INTERNAL]
+    names = [name for name in topics if options.internal or name not in COORDINATOR_TOPICS]
     if options.names:
         names = match_names(options.names, topics, "topic", with_internal=options.internal)
     rows = (
@@ -260,6 +260,7 @@ def _run_delete(options: argparse.Namespace) -> int:
     rows: list[Row] = []
     with client_of(options) as client:
         names = _find_topics(client, options.names, if_exists=options.if_exists)
+        _warn_of_internal(names)
         if names and not options.yes:
             confirm(
                 f"Delete {describe_names(names, 'topic')} with {_record_count_text(client, names)}?", is_agreed=False
@@ -272,6 +273,12 @@ def _run_delete(options: argparse.Namespace) -> int:
     if not names:
         note("Nothing was deleted: there is no such topic.", output_format(options))
     return attempts.code
+
+
+def _warn_of_internal(names: Sequence[str]) -> None:
+    for name in names:
+        if topic := INTERNAL_TOPICS.get(name):
+            warn(f"{name} is the internal topic of {topic.users}. {topic.loss}")
 
 
 def _record_count_text(client: Client, names: Sequence[str]) -> str:
@@ -317,6 +324,7 @@ def _run_trim(options: argparse.Namespace) -> int:
         wanted = {each: offset for each, offset in targets.items() if offset > first[each].offset}
         count = sum(offset - first[each].offset for each, offset in wanted.items())
         if wanted:
+            _warn_of_internal(names)
             confirm(f"Delete {pluralize(count, 'record')} of {describe_names(names, 'topic')}?", options.yes)
         begins, refused = delete_records(client, wanted) if wanted else ({}, {})
     for partition, error in refused.items():
@@ -393,4 +401,4 @@ def _find_topics(client: Client, wanted: Sequence[str], *, if_exists: bool = Fal
         wanted = [name for name in wanted if name in known or is_pattern(name)]
         if not wanted:
             return []
-    return match_names(wanted, known, "topic") if wanted else [name for name in known if name not in INTERNAL]
+    return match_names(wanted, known, "topic") if wanted else [name for name in known if name not in COORDINATOR_TOPICS]

@@ -18,11 +18,12 @@ from client.offsets import (
     leaders,
     list_offsets,
 )
-from client.topics import INTERNAL, topic_names
+from client.topics import topic_names
 from commands.kafka.connection import open_client
 from commands.kafka.options import BOOTSTRAP_SERVER, COMMAND_CONFIG, Option, Options, ParsedOptions, ValueMode
 from commands.kafka.topic_filter import partition_rule, topic_pattern
 from protocol.ids import TopicPartition
+from protocol.internal_topics import COORDINATOR_TOPICS
 
 OPTIONS: Final = Options(
     "kafka-get-offsets",
@@ -60,7 +61,7 @@ def run(arguments: Sequence[str]) -> int:
         with open_client(servers, options.value("command-config")) as client:
             topics = topic_names(client)
             if options.has("exclude-internal-topics"):
-                topics = [topic for topic in topics if topic not in INTERNAL]
+                topics = [topic for topic in topics if topic not in COORDINATOR_TOPICS]
             partitions = leaders(client, topics)
             wanted = {partition: place for partition in partitions if is_wanted(partition)}
             if not wanted:

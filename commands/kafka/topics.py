@@ -13,7 +13,6 @@ from client.java_order import hash_order
 from client.reassignments import Reassignment, reassignments_if_available
 from client.topics import (
     CLUSTER_DEFAULT,
-    INTERNAL,
     PAGE_PARTITIONS,
     NewTopic,
     Partition,
@@ -37,6 +36,7 @@ from commands.kafka.options import (
 from commands.kafka.topic_filter import topic_pattern
 from protocol.errors import ErrorCode
 from protocol.ids import ZERO_UUID, TopicPartition, uuid_to_string
+from protocol.internal_topics import COORDINATOR_TOPICS
 
 ACTIONS: Final = ("list", "describe", "create", "alter", "delete")
 REPLICATION_FACTOR_MAX: Final = 32767
@@ -292,7 +292,7 @@ def _require_topics(client: Client, options: ParsedOptions) -> list[str]:
 def _match_topics(client: Client, options: ParsedOptions) -> list[str]:
     names = topic_names(client)
     if options.has("exclude-internal"):
-        names = [name for name in names if name not in INTERNAL]
+        names = [name for name in names if name not in COORDINATOR_TOPICS]
     topic = options.value("topic")
     if topic is None:
         return names

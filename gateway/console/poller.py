@@ -20,11 +20,10 @@ from client.errors import ClientError, UnreachableError
 from client.log_dirs import leader_sizes
 from client.offsets import EARLIEST, offsets_from
 from client.tiered_storage import tiered_partitions
-from client.topics import INTERNAL
 from gateway.console.cluster_view import ClusterView
 from gateway.console.history import Point, append_sample
 from protocol.ids import TopicPartition
-from protocol.topic_names import REMOTE_LOG_METADATA_TOPIC
+from protocol.internal_topics import COORDINATOR_TOPICS, REMOTE_LOG_METADATA_TOPIC
 
 PAUSE_S: Final = 2.0
 """The poll interval. It is longer if a poll takes longer."""
@@ -124,7 +123,7 @@ class _Sampler:
         if snapshot.topics is not self._topics or len(look.ends) <= FEW_PARTITIONS:
             self._fetch_log_sizes(snapshot, look)
         self._topics = snapshot.topics
-        found = rates(self._before, look, snapshot.topics, INTERNAL)
+        found = rates(self._before, look, snapshot.topics, COORDINATOR_TOPICS)
         has_rates = self._before is not None
         if has_rates:
             self.points = append_sample(

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from client.errors import ClientError
 from gateway.http.api import ApiError
 from gateway.registry.state.configs import level_named
+from protocol.internal_topics import SCHEMAS_TOPIC
 from protocol.topic_names import topic_name_problem
 
 TOPIC_CONFIG: Final = "kafkastore.topic.config."
@@ -31,7 +32,7 @@ KEYS: Final = (*(key for keys in _SPELLINGS.values() for key in keys), TOPIC_CON
 
 
 class Options(NamedTuple):
-    topic: str = "_schemas"
+    topic: str = SCHEMAS_TOPIC
     replication_factor: int = 3
     skips_validation: bool = False
     group: str = "schema-registry"

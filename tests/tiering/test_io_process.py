@@ -10,8 +10,8 @@ from pathlib import Path
 import psutil
 import pytest
 
+from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from protocol.messages.fetch import FetchRequest, FetchResponse
-from protocol.topic_names import REMOTE_LOG_METADATA_TOPIC
 from storage.remote.opening import open_store
 from tests.support.librdkafka import create_topic, produce, read_all
 from tests.support.lines import run_line

@@ -23,13 +23,13 @@ from broker.replication.replica import ACKS_ALL, Replica
 from protocol.acls import Operation, ResourceType
 from protocol.apis import PRODUCE, response_header_version
 from protocol.errors import ErrorCode
+from protocol.internal_topics import COORDINATOR_TOPICS
 from protocol.messages.header import ResponseHeader
 from protocol.messages.produce import ProduceResponse
 from protocol.records.compression import lz4_block_decompressor
 from protocol.records.crc import crc32c
 from protocol.records.native import native as _native
 from protocol.schema import decode, decode_prefix
-from protocol.topic_names import INTERNAL_TOPICS
 from storage.validation import NextBatch, fast_path_limits, has_sound_records
 
 if TYPE_CHECKING:
@@ -121,7 +121,7 @@ def _validate(frame: Frame, context: RequestContext, batches: list[Produced], no
             return None
         if topic is not latest_topic or replica.settings is not settings:
             latest_topic, settings = topic, replica.settings
-            if settings.is_synced or replica.topic_partition.topic in INTERNAL_TOPICS:
+            if settings.is_synced or replica.topic_partition.topic in COORDINATOR_TOPICS:
                 return None
             size_max, decompressed_max, earliest_min, latest_max, needs_keys, only_codec = fast_path_limits(
                 settings.rules_on_loop, now_ms

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from client.topics import INTERNAL
 from gateway.console.charts import chart, count_of, rate_of, size_of
 from gateway.console.request_context import RequestContext
+from protocol.internal_topics import COORDINATOR_TOPICS
 
 FEW: Final = 8
 
 
 def overview(context: RequestContext) -> Mapping[str, Any]:
     cluster = context.cluster
-    rows = [row for row in cluster.rows if row.name not in INTERNAL]
+    rows = [row for row in cluster.rows if row.name not in COORDINATOR_TOPICS]
     return {
         "cluster": cluster,
         "rate": chart(((each.at_s, each.records_per_s) for each in cluster.points), rate_of),

@@ -17,7 +17,7 @@ from client.configs import TOPIC, Resource, describe_configs
 from client.errors import ClientError, RefusedError, UnreachableError, check
 from client.fetched import Fetched
 from client.offsets import LATEST, offsets_from
-from client.topics import NewTopic, create_topic
+from client.topics import NewTopic, create_replicated_topic
 from gateway.registry.options import Options
 from gateway.registry.state.records import TopicRecord
 from protocol.errors import ErrorCode
@@ -164,14 +164,8 @@ class SchemasTopic:
 
     def _create(self) -> None:
         name, wanted = self._options.topic, self._options.replication_factor
-        replicas = min(wanted, len(self._client.view().nodes))
         configs = {**self._options.topic_configs, _POLICY: "compact"}
-        try:
-            create_topic(self._client, NewTopic(name, 1, replicas, configs=configs))
-        except RefusedError as error:
-            if error.code != ErrorCode.TOPIC_ALREADY_EXISTS:
-                raise
-        else:
+        if replicas := create_replicated_topic(self._client, NewTopic(name, 1, wanted, configs=configs)):
             logger.info("created the topic %s with replication factor %d", name, replicas)
 
     def _check(self, partitions: int) -> None:

@@ -8,12 +8,13 @@ from typing import Any, Final
 from client.configs import TOPIC, Resource, describe_configs
 from client.errors import RefusedError
 from client.offsets import EARLIEST, LATEST, offsets_at
-from client.topics import INTERNAL, Partition, Topic, describe_topics, topic_names
+from client.topics import Partition, Topic, describe_topics, topic_names
 from gateway.http.api import ApiError
 from gateway.rest.callers import Call
 from gateway.rest.errors import PARTITION_NOT_FOUND, UNKNOWN_TOPIC_OR_PARTITION
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
+from protocol.internal_topics import COORDINATOR_TOPICS
 from protocol.topic_names import topic_name_problem
 
 
@@ -48,7 +49,7 @@ def _brokers(call: Call) -> dict[str, list[int]]:
 
 
 def _topics(call: Call) -> list[str]:
-    return [name for name in topic_names(call.client) if name not in INTERNAL]
+    return [name for name in topic_names(call.client) if name not in COORDINATOR_TOPICS]
 
 
 def _topic(call: Call) -> dict[str, Any]:

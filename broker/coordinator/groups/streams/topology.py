@@ -11,8 +11,9 @@ import msgspec
 from protocol.coordinator.partitioning import java_string_hash
 from protocol.coordinator.streams_group import StreamsGroupTopologyValue
 from protocol.errors import ApiError, ErrorCode
+from protocol.internal_topics import COORDINATOR_TOPICS
 from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRequest
-from protocol.topic_names import INTERNAL_TOPICS, topic_name_problem
+from protocol.topic_names import topic_name_problem
 
 Subtopology: TypeAlias = StreamsGroupTopologyValue.Subtopology
 TopicInfo: TypeAlias = StreamsGroupTopologyValue.TopicInfo
@@ -78,7 +79,7 @@ def _in_kafkas_order(subtopologies: list[Subtopology]) -> list[Subtopology]:
 
 def check_names(names: list[str]) -> None:
     """Refuses topics that no application may use."""
-    if internal := [name for name in names if name in INTERNAL_TOPICS]:
+    if internal := [name for name in names if name in COORDINATOR_TOPICS]:
         raise invalid(f"Use of Kafka internal topics {','.join(internal)} in a Kafka Streams topology is prohibited.")
     if illegal := [name for name in names if topic_name_problem(name)]:
         raise invalid(f"Topic names {','.join(illegal)} are not valid topic names.")

@@ -20,6 +20,7 @@ from admin.diagnosis.snapshot import (
     LogDir,
     OpenTransaction,
     Outcome,
+    Partition,
     Probe,
     Snapshot,
     Topic,
@@ -27,6 +28,7 @@ from admin.diagnosis.snapshot import (
     UnusableLog,
 )
 from client.advice import advising_for
+from protocol.internal_topics import INTERNAL_TOPICS
 from protocol.safeguards import Safeguard
 from protocol.tiering_status import STORE_ERROR_KEY, TieredPartition
 from tests.support.cluster_snapshots import from_json, to_json
@@ -400,3 +402,12 @@ def test_an_overloaded_broker_is_a_finding_only_if_a_plan_helps(partitions: int,
     for each in large.partitions:
         each.leader, each.replicas, each.isr, each.size_bytes = 1, [1], [1], GB
     assert kinds(snapshot) == expected
+
+
+@pytest.mark.parametrize("name", INTERNAL_TOPICS)
+def test_every_internal_topic_with_too_few_replicas_is_named(name):
+    snapshot = healthy()
+    single = Topic(name=name, partitions=[Partition(number=0, leader=1, replicas=[1], isr=[1])])
+    snapshot.topics = [*(each for each in snapshot.topics if each.name != name), single]
+    (found,) = [each for each in findings(snapshot) if each.kind == "internal-topic-replicas"]
+    assert found.text.startswith(f"{name} has 1 replica") and name in found.remedy
