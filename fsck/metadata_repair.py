@@ -6,7 +6,8 @@
     there are other controllers            no repair: a quorum must not forget committed records
 
 A new snapshot also includes topics that are known only from their folders. Their settings are lost, so they retain all
-records until reconfigured. The files are those of broker/metadata/raft_log.py.
+records until reconfigured. Other topics may have lost settings too, so it pauses retention for the whole cluster.
+The files are those of broker/metadata/raft_log.py.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ from broker.metadata.raft_log import DIRECTORY_NAME, KafkaMetadataLog, MetadataL
 from broker.metadata.registrations import UNASSIGNED_DIRECTORY
 from broker.metadata.snapshot_files import SnapshotFileWriter
 from client.listing import some_of
+from config.tiered_topics import ENABLE
 from fsck.checks.directory import DirectoryReport
 from fsck.checks.findings import Finding, FindingKind
 from fsck.metadata_salvage import SalvagedMetadata
@@ -59,7 +61,8 @@ _SETTINGS: Final[Mapping[str, Mapping[str, str]]] = {
     "__transaction_state": {"cleanup.policy": "compact"},
 }
 _KEEP_ALL: Final = {"retention.ms": "-1", "retention.bytes": "-1"}
-_TIERED: Final = {**_KEEP_ALL, "remote.storage.enable": "true"}
+_TIERED: Final = {**_KEEP_ALL, ENABLE: "true"}
+_PAUSED: Final = "barnabas.retention.paused"
 _RECORDS_AT_A_TIME: Final = 256
 _REPLACE: Final = (
     "replace this controller as if its disk was lost, while a majority of the others runs: `barnabas format -t"
@@ -262,6 +265,8 @@ class _Planner:
             notes.append(
                 f"only folders are left of the topics {some_of(plain)}: they keep all records until retention.ms is set"
             )
+        if self._may_have_lost_settings():
+            notes.append(f"retention is paused: check the settings, then `barnabas config unset cluster {_PAUSED}`")
         text = "writes all readable metadata into a new snapshot, where the log begins"
         return MetadataStep(
             self._files,
@@ -314,6 +319,11 @@ class _Planner:
         topics = {topic.name: topic.id for topic in image.topics.by_id.values()}
         restored = []
         tiered = self._tiered_topics()
+        if self._may_have_lost_settings():
+            delta.replay(ConfigRecord(resource_type=ResourceType.BROKER, resource_name="", name=_PAUSED, value="true"))
+        for topic in sorted(tiered & topics.keys()):
+            # A log that has lost this setting would give up its remote part.
+            delta.replay(ConfigRecord(resource_type=ResourceType.TOPIC, resource_name=topic, name=ENABLE, value="true"))
         for path, report in self._reports.items():
             for name, log in sorted(report.logs.items()):
                 topic_id = topics.get(name.topic, log.topic_id)
@@ -332,12 +342,17 @@ class _Planner:
                 delta.replay(self._partition(topic_id, name, path))
         return delta.apply(MetadataProvenance()), restored
 
+    def _may_have_lost_settings(self) -> bool:
+        """Whether a topic may have lost its retention without losing its name, or a tiered one may be lost whole."""
+        return bool(self._metadata.image.topics.by_id) or self._has_tiering()
+
+    def _has_tiering(self) -> bool:
+        return any(name.topic == REMOTE_LOG_METADATA_TOPIC for each in self._reports.values() for name in each.logs)
+
     def _tiered_topics(self) -> set[str]:
         """Return the topics with a log whose start offset and leader epochs both lie before its first segment."""
         topics = set()
-        has_tiering = any(
-            name.topic == REMOTE_LOG_METADATA_TOPIC for each in self._reports.values() for name in each.logs
-        )
+        has_tiering = self._has_tiering()
         for path, report in self._reports.items():
             starts, _ = read_offsets(self._files, f"{path}/{LOG_START_OFFSET_CHECKPOINT}")
             if has_tiering:

@@ -24,13 +24,18 @@ class Reason(StrEnum):
     LOG_FOLDER_TAKEN = "log-folder-taken"
     LOG_MISSING = "log-missing"
     STRAY_LOG = "stray-log"
+    RETENTION_PAUSED = "retention-paused"
+    CLOCK_STEPPED = "clock-stepped"
+    REMOTE_COPY_UNREADABLE = "remote-copy-unreadable"
+    REMOTE_SEGMENTS_MISSING = "remote-segments-missing"
+    REMOTE_SEGMENTS_UNREFERENCED = "remote-segments-unreferenced"
 
 
 class Safeguard(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     reason: str
     """A `Reason`, possibly of a later release."""
     subject: str
-    """The partition, folder or setting that it concerns."""
+    """The partition, folder or setting that it concerns. A place in a partition is `TOPIC-PARTITION@OFFSET`."""
     detail: str
     """What is missing or contradictory, and which activity has stopped."""
     others: int = 0

@@ -122,7 +122,7 @@ class TieredSource:
 
     def _indexes(self, segment: RemoteSegment) -> SegmentIndexes:
         store, key_pairs = self._access
-        return FetchIndexes(segment_name(segment), key_pairs).run(store, ())
+        return FetchIndexes(segment, key_pairs).run(store, ())
 
     def download(self, wanted: RemoteRange, files: Files, directory: str, on_bytes: Callable[[int], None]) -> None:
         """Writes the batches of the range as a segment, unless an earlier attempt has done that."""
@@ -151,7 +151,7 @@ class TieredSource:
     def _blocks(self, segment: RemoteSegment) -> Iterator[bytes]:
         store, key_pairs = self._access
         name = segment_name(segment)
-        manifest = read_manifest(store, name)
+        manifest = read_manifest(store, segment)
         step = (
             _BLOCK_BYTES if manifest.is_plain else max(_BLOCK_BYTES // manifest.chunk_bytes, 1) * manifest.chunk_bytes
         )

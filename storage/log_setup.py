@@ -96,3 +96,15 @@ def rebuild_leader_epochs(epochs: LeaderEpochs, segments: Sequence[Segment]) -> 
         except ApiError as e:
             logger.error("leader epochs: %s", e)
     epochs.dirty = any(segment.size for segment in segments)
+
+
+def confirmed_start_offset(directory: str, checkpointed: int, epochs: LeaderEpochs) -> int:
+    """Returns the log start offset after a clean shutdown, which leaves the leader epochs beginning there.
+
+    The checkpoint has no checksum, and all replicas would delete the records below a wrong number."""
+    earliest = epochs.earliest
+    if earliest is None or checkpointed <= earliest.start_offset:
+        return checkpointed
+    message = "%s: %s says that it starts at %d, but its leader epochs begin at %d, so the records in between are kept"
+    logger.error(message, directory, checkpoints.LOG_START_OFFSET_CHECKPOINT, checkpointed, earliest.start_offset)
+    return earliest.start_offset

@@ -44,6 +44,7 @@ class DynamicConfig:
         self._unusable: dict[str, dict[str, str]] = {}
         """The reported settings by topic; those of the cluster and this broker are under the empty name."""
         self._warned_min_isr: int | None = None
+        self._report_pause()
 
     @property
     def config(self) -> NodeConfig:
@@ -73,6 +74,7 @@ class DynamicConfig:
         stored, own = image.configs.of(CLUSTER_DEFAULT), image.configs.of(self._own)
         self.layers = self.layers.with_dynamic(stored, own)
         self._report_ignored()
+        self._report_pause()
         self._warn_of_unknown({name for name in (*stored, *own) if find_broker_key(name) is None})
         if image.features.is_elr_enabled:
             self._warn_of_min_isr()
@@ -85,6 +87,11 @@ class DynamicConfig:
             owner = "cluster" if key.is_cluster_default else f"broker {self._own.name}"
             details[f"{owner} {key.name}"] = _consequence(problem, self.layers.replaced_topic_key(key))
         self._report("", details)
+
+    def _report_pause(self) -> None:
+        detail = "no record expires or is compacted, and the remote segments of deleted topics stay"
+        is_paused = self.config.barnabas_retention_paused
+        self.safeguards.update(Reason.RETENTION_PAUSED, "barnabas.retention.paused", detail if is_paused else None)
 
     def _check_topic(self, topic: str, overrides: Mapping[str, str]) -> None:
         details = {

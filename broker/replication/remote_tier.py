@@ -91,6 +91,10 @@ class RemoteTier(Protocol):
     @property
     def fetches(self) -> RemoteFetches: ...
 
+    def apply_local_retention(self, replica: Replica) -> None:
+        """Checks the copies of the segments that are past local retention, and then deletes those segments."""
+        ...
+
     async def remote_prefix(self, replica: Replica, leader_id: int, leader_epoch: int) -> RemotePrefix | None:
         """Returns the remote part after which a follower continues, or None if the leader has all records locally.
         Raises ApiError or OSError."""

@@ -13,6 +13,7 @@ import msgspec
 from config.definition import ConfigValue, as_int, as_list
 from config.dynamic import ConfigLayers
 from config.node_config import NodeConfig
+from config.stored_settings import KEEPING_VALUES
 from config.tiered_topics import copy_lag, local_retention
 from protocol.internal_topics import COORDINATOR_TOPICS, REMOTE_LOG_METADATA_TOPIC
 from protocol.records.compression import CompressionType
@@ -22,6 +23,7 @@ from storage.validation import CREATE_TIME, LOG_APPEND_TIME, ValidationRules
 DECOMPRESSED_ON_LOOP_BYTES_MAX: Final = 4 * 1024 * 1024
 """A batch that grows beyond this is checked off the event loop."""
 
+_PAUSED_KEYS: Final = KEEPING_VALUES.keys() - {"cleanup.policy", "remote.storage.enable"}
 _CODECS: Final = {
     "uncompressed": CompressionType.NONE,
     "gzip": CompressionType.GZIP,
@@ -61,6 +63,8 @@ def topic_settings(layers: ConfigLayers, overrides: Mapping[str, str]) -> TopicS
     """Resolves the settings of a topic that sets `overrides`, and leaves all else as the node's configuration has
     it."""
     values = layers.topic_values(overrides)
+    if layers.effective.barnabas_retention_paused:
+        values |= {name: KEEPING_VALUES[name] for name in _PAUSED_KEYS}
     rules = _rules(values, layers.effective)
     on_loop = min(rules.max_decompressed_bytes, DECOMPRESSED_ON_LOOP_BYTES_MAX)
     log_config = _log_config(values, layers.effective)

@@ -10,6 +10,7 @@ from broker.cluster.channel import ForwardingChannel
 from broker.environment.environment import Clock, Executor, Random
 from broker.metadata.image import MetadataImage
 from broker.network.broker_links import BrokerConnections
+from broker.replication.replica import Replica
 from broker.replication.replica_manager import READ_THREADS, ReplicaManager
 from config.dynamic import ConfigLayers
 from config.node_config import NodeConfig
@@ -73,3 +74,15 @@ class TieringContext:
 
 def lineage_of(log: Log) -> Lineage:
     return Lineage(log.leader_epochs.snapshot(), log.log_end_offset)
+
+
+async def advance_log_start(replica: Replica, leader_epoch: int, offset: int) -> None:
+    """Raises the log start offset, if the replica still leads in that epoch."""
+
+    def advance() -> None:
+        if replica.leads_in(leader_epoch):
+            replica.log.advance_log_start_offset(min(offset, replica.log.high_watermark))
+
+    await replica.change_log(advance)
+    replica.wake_followers()
+    replica.low_watermark_may_have_moved()

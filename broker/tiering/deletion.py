@@ -18,16 +18,17 @@ from typing import Final
 
 from broker.environment.time_slicing import compute_in_slices
 from broker.replication.replica import Replica
-from broker.tiering.context import TieringContext, lineage_of
+from broker.tiering.context import TieringContext, advance_log_start, lineage_of
 from broker.tiering.copying import uncopied_segments
 from broker.tiering.metadata_topic import EVENTS_PER_BATCH, MetadataTopic
+from broker.tiering.remote_parts import RemoteParts
 from broker.tiering.storage_manager import RemoteStorageManager
 from broker.tiering.work_queue import WorkQueue
 from protocol.errors import ApiError, StorageError
 from raft.log_throttle import LogThrottle
 from storage.log import Log
 from storage.remote.errors import StoreError
-from storage.remote.expiration import LocalPart, failed_copies, obsolete_segments, retained_start
+from storage.remote.expiration import LocalPart, expired_unreferenced, failed_copies, obsolete_segments, retained_start
 from storage.remote.partition_state import PartitionKey
 from storage.remote.segment_metadata import RemoteSegment, SegmentState, update_of
 
@@ -37,8 +38,11 @@ ERROR_INTERVAL_S: Final = 60.0
 
 
 class SegmentDeleter:
-    def __init__(self, context: TieringContext, metadata: MetadataTopic, storage: RemoteStorageManager) -> None:
+    def __init__(
+        self, context: TieringContext, metadata: MetadataTopic, storage: RemoteStorageManager, parts: RemoteParts
+    ) -> None:
         self._context = context
+        self._parts = parts
         self._metadata = metadata
         self._storage = storage
         self.queue = WorkQueue(
@@ -84,16 +88,17 @@ class SegmentDeleter:
 
     async def _expired(self, replica: Replica) -> list[RemoteSegment]:
         context, log, leader_epoch = self._context, replica.log, replica.state.leader_epoch
-        now_ms, config = context.clock.wall_ms(), log.config
+        now_ms, config = context.replicas.retention_clock.wall_ms(), log.config
         segments = self._metadata.segments_of(replica)
         retention = retained_start(segments, lineage_of(log), config, log.log_start_offset, _local_part(log), now_ms)
         start_offset = await compute_in_slices(retention, context.clock)
-        if start_offset > log.log_start_offset:
+        discarded = list(expired_unreferenced(self._parts.unreferenced(replica), lineage_of(log), config, now_ms))
+        if start_offset > log.log_start_offset or discarded:
             # A deposed leader might apply retention settings that have changed since.
-            if not (replica.is_certainly_leader() or await context.is_metadata_current()):
+            is_current = replica.is_certainly_leader() or await context.is_metadata_current()
+            if not is_current or replica.log.config != config:
                 return []
-            if replica.log.config == config:
-                await advance_log_start(replica, leader_epoch, start_offset)
+            await advance_log_start(replica, leader_epoch, start_offset)
         if not replica.leads_in(leader_epoch) or replica.is_writing:
             return []
         log, segments = replica.log, self._metadata.segments_of(replica)
@@ -101,6 +106,7 @@ class SegmentDeleter:
         return _first_batch(
             chain(
                 obsolete_segments(segments, lineage, log.log_start_offset),
+                (each for each in discarded if segments.by_id.get(each.id) is each),
                 failed_copies(segments, lineage, log.log_start_offset, now_ms - self._failed_copy_delay_ms),
             )
         )
@@ -117,6 +123,8 @@ class SegmentDeleter:
         return segments if self._is_abandoned(key, replica) else []
 
     def _is_abandoned(self, key: PartitionKey, replica: Replica | None) -> bool:
+        if self._context.config.barnabas_retention_paused:
+            return False  # A repair of the metadata may have lost the topic.
         if self._is_topic_deleted(key):
             return True
         if replica is None or not replica.state.is_leader or replica.is_stopped:
@@ -153,7 +161,7 @@ class SegmentDeleter:
         return len(due) == EVENTS_PER_BATCH
 
     def _is_due(self, segment: RemoteSegment) -> bool:
-        waited_ms = self._context.clock.wall_ms() - segment.event_timestamp_ms
+        waited_ms = self._context.replicas.retention_clock.wall_ms() - segment.event_timestamp_ms
         # A write of an unfinished copy may still land, and its object would then stay forever.
         is_settled = segment.was_finished or waited_ms >= self._failed_copy_delay_ms
         return is_settled and self._context.guards.may_delete(segment)
@@ -175,15 +183,3 @@ def _local_part(log: Log) -> LocalPart:
 
 def _first_batch(segments: Iterable[RemoteSegment]) -> list[RemoteSegment]:
     return list(islice(segments, EVENTS_PER_BATCH))
-
-
-async def advance_log_start(replica: Replica, leader_epoch: int, offset: int) -> None:
-    """Raises the log start offset, if the replica still leads in that epoch."""
-
-    def advance() -> None:
-        if replica.leads_in(leader_epoch):
-            replica.log.advance_log_start_offset(min(offset, replica.log.high_watermark))
-
-    await replica.change_log(advance)
-    replica.wake_followers()
-    replica.low_watermark_may_have_moved()

@@ -23,7 +23,8 @@ from protocol.schema import Message
 from storage.checkpoints import decode_leader_epochs
 from storage.log import RemotePrefix
 from storage.producer_snapshot import decode_snapshot
-from storage.remote.errors import StoreError
+from storage.remote.errors import DamagedCopyError, StoreError
+from storage.remote.segment_format import SegmentIndexes
 from storage.remote.segment_metadata import RemoteSegment
 
 EARLIEST: Final = -2
@@ -59,19 +60,24 @@ class FollowerStarts:
             return None
         if self._context.config.follower_fetch_last_tiered_offset_enable and not replica.log.size_bytes:
             next_offset = max(next_offset, await leader.offset(EARLIEST_PENDING_UPLOAD))
-        segment = await self._segment_before(replica, leader, next_offset)
-        indexes = await self._storage.fetch_indexes(segment)
+        segment, indexes = await self._segment_before(replica, leader, next_offset)
         epochs, producers = decode_leader_epochs(indexes.leader_epochs), decode_snapshot(indexes.producer_snapshot)
         return RemotePrefix(start_offset, segment.end_offset + 1, epochs, producers)
 
-    async def _segment_before(self, replica: Replica, leader: _Leader, offset: int) -> RemoteSegment:
+    async def _segment_before(
+        self, replica: Replica, leader: _Leader, offset: int
+    ) -> tuple[RemoteSegment, SegmentIndexes]:
+        message = f"no remote segment of the leader's log is known to have offset {offset - 1}"
+        failure: Exception = ApiError(ErrorCode.OFFSET_NOT_AVAILABLE, message)
         segments = self._metadata.segments_of(replica).ending_from(offset - 1)
         for segment in [each for each in segments if each.start_offset < offset]:
             end = await leader.end_of_epoch(segment.last_epoch)
             if end.epoch == segment.last_epoch and end.offset > segment.end_offset:
-                return segment
-        message = f"no remote segment of the leader's log is known to have offset {offset - 1}"
-        raise ApiError(ErrorCode.OFFSET_NOT_AVAILABLE, message)
+                try:
+                    return segment, await self._storage.fetch_indexes(segment)
+                except DamagedCopyError as error:
+                    failure = error
+        raise failure
 
 
 class _Leader:

@@ -20,11 +20,13 @@ from broker.metadata.publishers import LoaderManifest
 from broker.replication.replica import Replica
 from broker.tiering.context import TieringContext, lineage_of
 from broker.tiering.copying import SegmentCopier
-from broker.tiering.deletion import SegmentDeleter, advance_log_start
+from broker.tiering.deletion import SegmentDeleter
 from broker.tiering.fetches import PendingFetches
 from broker.tiering.follower_start import FollowerStarts
+from broker.tiering.local_retention import LocalRetention
 from broker.tiering.metadata_topic import MetadataTopic, key_of
 from broker.tiering.reading import RemoteLogReader
+from broker.tiering.remote_parts import RemoteParts
 from broker.tiering.status import TieringStatus
 from broker.tiering.storage_manager import RemoteStorageManager
 from storage.log import RemotePrefix
@@ -46,7 +48,9 @@ class RemoteLogManager:
         self.metadata = MetadataTopic(context, self._on_remote_change)
         self.copier = SegmentCopier(context, self.metadata, storage)
         self.status = TieringStatus(context, self.metadata, self.copier, storage)
-        self.deleter = SegmentDeleter(context, self.metadata, storage)
+        self._parts = RemoteParts(context, self.metadata)
+        self._local_retention = LocalRetention(context, self.metadata, storage)
+        self.deleter = SegmentDeleter(context, self.metadata, storage, self._parts)
         self.reader = RemoteLogReader(context, self.metadata, storage)
         self.fetches = PendingFetches(context, self.reader)
         self._follower_starts = FollowerStarts(context, self.metadata, storage)
@@ -63,11 +67,15 @@ class RemoteLogManager:
             await asyncio.gather(self._task, return_exceptions=True)
         await self.copier.queue.close()
         await self.deleter.queue.close()
+        await self._local_retention.queue.close()
         await self.fetches.close()
         await self.reader.close()
         await self.metadata.close()
         self._follower_starts.close()
         await self.storage.close()
+
+    def apply_local_retention(self, replica: Replica) -> None:
+        self._local_retention.schedule(replica)
 
     async def remote_prefix(self, replica: Replica, leader_id: int, leader_epoch: int) -> RemotePrefix | None:
         return await self._follower_starts.remote_prefix(replica, leader_id, leader_epoch)
@@ -85,10 +93,12 @@ class RemoteLogManager:
         elif event.state in (SegmentState.COPY_FINISHED, SegmentState.DELETE_STARTED):
             replica = self.context.replicas.find_by_id(event.topic_id, event.partition)
             if replica is not None:
+                if event.broker_id != self.context.config.node_id:
+                    self._parts.on_change_by_other_broker(replica)
                 self._update_tiered_end(replica, is_appended=event.state is SegmentState.COPY_FINISHED)
 
     def _update_tiered_end(self, replica: Replica, *, is_appended: bool = False) -> None:
-        """Sets the offset below which local retention may delete. With `is_appended`, the earlier value still holds."""
+        """Sets the offset up to which the log is copied. With `is_appended`, the earlier value still holds."""
 
         def update() -> None:
             log, key = replica.log, key_of(replica)
@@ -96,7 +106,8 @@ class RemoteLogManager:
                 log.tiered_end_offset = 0
                 return
             offset = max(log.local_start_offset, log.tiered_end_offset if is_appended else 0)
-            end_offset = self.metadata.state.partition(*key).copied_end(offset, lineage_of(log), log.log_end_offset)
+            segments, damaged = self.metadata.state.partition(*key), self._local_retention.damaged_copies(replica)
+            end_offset = segments.copied_end(offset, lineage_of(log), log.log_end_offset, damaged)
             log.tiered_end_offset = end_offset if end_offset > log.log_start_offset else 0
 
         replica.when_idle(update)
@@ -125,29 +136,14 @@ class RemoteLogManager:
             await self.metadata.create()
         for replica in tiered:
             if not replica.is_stopped:
+                await self._parts.inspect(replica)
                 self._update_tiered_end(replica)
-                if replica.state.is_leader:
-                    await self._skip_deleted_offsets(replica)
                 self.copier.schedule(replica)
             await slicer.pause()
         for key in list(self.metadata.state.partitions):
             self.deleter.schedule(key)
             await slicer.pause()
         self.copier.forget_stopped()
+        self._local_retention.retry_failures()
+        self._parts.report()
         context.forget_deleted_topics()
-
-    async def _skip_deleted_offsets(self, replica: Replica) -> None:
-        """Raises the log start offset to the first record that exists. An earlier leader may have deleted segments
-        before this replica learned the new start, and the checkpoint of the start may be older than a deletion."""
-        log = replica.log
-        if replica.is_writing or not log.is_remote(log.log_start_offset) or not self.metadata.is_complete:
-            return
-        first = self.metadata.segments_of(replica).first_offset_from(log.log_start_offset, lineage_of(log))
-        offset = log.local_start_offset if first is None else min(first, log.local_start_offset)
-        if offset > log.log_start_offset:
-            message = (
-                "%s: now starts at %d, because __remote_log_metadata names no segment from offset %d on. Either an "
-                "earlier leader has deleted these records, or that topic has lost data"
-            )
-            logger.warning(message, replica.topic_partition, offset, log.log_start_offset)
-            await advance_log_start(replica, replica.state.leader_epoch, offset)

@@ -77,7 +77,7 @@ class MetadataReader:
         self.topic: TopicImage | None = None
         self.cursors: list[Cursor] = []
         self.progress = ChangeNotifier()
-        self._has_unreadable_records = False
+        self.has_unreadable_records = False
         self._tasks: dict[int, tuple[list[tuple[Cursor, int]], asyncio.Task[None]]] = {}
         """By leader, with the cursors and leader epochs that each was started for."""
         self._cancelled: set[asyncio.Task[None]] = set()
@@ -85,7 +85,7 @@ class MetadataReader:
     @property
     def is_complete(self) -> bool:
         """Whether the state has every record that was committed before this broker started."""
-        return bool(self.cursors) and all(each.is_loaded for each in self.cursors) and not self._has_unreadable_records
+        return bool(self.cursors) and all(each.is_loaded for each in self.cursors) and not self.has_unreadable_records
 
     def follow(self, topic: TopicImage | None) -> None:
         """Takes over the topic's current partitions and leaders."""
@@ -112,7 +112,7 @@ class MetadataReader:
 
     def _start_over(self) -> None:
         self.state, self.cursors, self.topic = RemoteLogState(), [], None
-        self._has_unreadable_records = False
+        self.has_unreadable_records = False
         for leader_id in list(self._tasks):
             self._cancel(leader_id)
         self._on_change(None)
@@ -204,10 +204,10 @@ class MetadataReader:
         try:
             event = decode_event(value)
         except DecodeError as error:
-            if not self._has_unreadable_records:
+            if not self.has_unreadable_records:
                 name = f"{REMOTE_LOG_METADATA_TOPIC}-{cursor.partition}"
                 logger.error("%s has an unreadable record at offset %d, which is skipped: %s", name, offset, error)
-            self._has_unreadable_records = True
+            self.has_unreadable_records = True
             return
         if event is not None and self.state.apply(event) and cursor.is_loaded:
             self._on_change(event)

@@ -85,6 +85,10 @@ class MetadataTopic:
         cursors = self._reader.cursors
         return bool(cursors) and cursors[metadata_partition(*key, len(cursors))].is_loaded
 
+    def is_complete_for(self, key: PartitionKey) -> bool:
+        """Whether an absent segment of the partition is absent from the topic too."""
+        return self.is_loaded(key) and not self._reader.has_unreadable_records
+
     def segments_of(self, replica: Replica) -> RemotePartition:
         """Raises ApiError until they are loaded."""
         key = key_of(replica)

@@ -21,12 +21,14 @@ from broker.replication.replica import Replica
 from broker.tiering.context import TieringContext, lineage_of
 from broker.tiering.metadata_topic import MetadataTopic
 from broker.tiering.quota import ByteQuota
+from broker.tiering.segment_reader import RemoteSlice
 from broker.tiering.storage_manager import RemoteStorageManager
 from protocol.errors import ApiError, ErrorCode, StorageError
+from protocol.ids import Uuid
 from raft.log_throttle import LogThrottle
 from storage import transaction_index
 from storage.log import Log, TimestampAndOffset
-from storage.remote.errors import StoreError
+from storage.remote.errors import DamagedCopyError, StoreError
 from storage.remote.partition_state import Lineage
 from storage.remote.segment_metadata import RemoteSegment
 from storage.transaction_index import AbortedTransaction
@@ -108,17 +110,37 @@ class RemoteLogReader:
             if not log.is_remote(offset):
                 return await self._context.read_lane(log).run(_read_local, log, offset, max_bytes, end_offset)
             lineage = lineage_of(log)
-            segment = self._metadata.segments_of(replica).find(offset, lineage)
-            if segment is None:
-                raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"no remote segment has offset {offset}")
-            common_end = lineage.common_end(segment)
-            found = await self._storage.read(segment, offset, max_bytes, min(common_end, end_offset))
+            segment, found = await self._read_any_copy(replica, lineage, offset, max_bytes, end_offset)
             if found is not None and found.size:
                 self._prefetch_next(replica, segment, offset, found.upper_bound_offset, lineage)
                 aborted = await self._aborted(replica, offset, found.upper_bound_offset) if is_read_committed else ()
                 return RemoteRecords(found.ranges, found.size, found.first_batch_size, aborted)
-            offset = max(common_end, offset + 1)
+            offset = max(lineage.common_end(segment), offset + 1)
         return RemoteRecords()
+
+    async def _read_any_copy(
+        self, replica: Replica, lineage: Lineage, offset: int, max_bytes: int, end_offset: int
+    ) -> tuple[RemoteSegment, RemoteSlice | None]:
+        failure: Exception = ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"no remote segment has offset {offset}")
+        for segment in list(self._metadata.segments_of(replica).copies(offset, lineage)):
+            try:
+                limit = min(lineage.common_end(segment), end_offset)
+                return segment, await self._storage.read(segment, offset, max_bytes, limit)
+            except DamagedCopyError as error:
+                failure = error
+        raise failure
+
+    @contextmanager
+    def _skipping_replaced(self, replica: Replica, segment: RemoteSegment, damaged: set[Uuid]) -> Iterator[None]:
+        """Lets a search pass over a damaged segment, if others have all of its records."""
+        try:
+            yield
+        except DamagedCopyError:
+            damaged.add(segment.id)
+            log, lineage = replica.log, lineage_of(replica.log)
+            start_offset, end_offset = max(segment.start_offset, log.log_start_offset), lineage.common_end(segment)
+            if self._metadata.segments_of(replica).copied_end(start_offset, lineage, end_offset, damaged) < end_offset:
+                raise
 
     def _prefetch_next(self, replica: Replica, segment: RemoteSegment, start: int, end: int, lineage: Lineage) -> None:
         """Starts the next segment's download with the read that comes within PREFETCH_BYTES of this one's end."""
@@ -140,11 +162,14 @@ class RemoteLogReader:
         segments = self._metadata.segments_of(replica).with_aborts(start_offset, log.local_start_offset)
         lineage = lineage_of(log)
         found: dict[AbortedTransaction, None] = {}
+        damaged: set[Uuid] = set()
         for segment in segments:
             common_end = lineage.common_end(segment)
             if common_end <= max(start_offset, segment.start_offset):
                 continue
-            entries = await self._storage.aborted_transactions(segment)
+            entries = []
+            with self._skipping_replaced(replica, segment, damaged):
+                entries = await self._storage.aborted_transactions(segment)
             if common_end <= segment.end_offset:
                 entries = [each for each in entries if each.last_offset < common_end]
             matching, is_complete = transaction_index.collect(entries, start_offset, upper_bound)
@@ -181,12 +206,14 @@ class RemoteLogReader:
             return None
         lineage, limit = lineage_of(log), replica.settings.rules.max_decompressed_bytes
         finished = self._metadata.segments_of(replica).finished.copy()
+        damaged: set[Uuid] = set()
         for segment in await self._context.executor.run(_reaching, finished, timestamp, local_start):
             start_offset, common_end = max(log.log_start_offset, segment.start_offset), lineage.common_end(segment)
             if start_offset < common_end:
-                found = await self._storage.offset_for_timestamp(segment, timestamp, start_offset, limit)
-                if found is not None and found.offset < common_end:
-                    return found
+                with self._skipping_replaced(replica, segment, damaged):
+                    found = await self._storage.offset_for_timestamp(segment, timestamp, start_offset, limit)
+                    if found is not None and found.offset < common_end:
+                        return found
         return None
 
     async def offset_of_max_timestamp(self, replica: Replica) -> TimestampAndOffset | None:

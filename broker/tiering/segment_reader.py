@@ -17,7 +17,8 @@ from protocol.errors import ApiError, DecodeError, ErrorCode
 from protocol.records.batch import CURRENT_MAGIC, LOG_OVERHEAD_BYTES, MESSAGE_BYTES_MIN, read_batch
 from protocol.wire import Buffer
 from storage.offset_index import OffsetIndex
-from storage.remote.errors import LocalFileError
+from storage.remote.errors import CorruptObjectError, LocalFileError
+from storage.remote.segment_metadata import RemoteSegment
 from storage.time_lookup import TimestampAndOffset, first_in_batch
 
 _HEADER: Final = Struct(">qi4xB6xi8xq")
@@ -45,7 +46,8 @@ class _Batch(NamedTuple):
 
 
 class SegmentReader:
-    def __init__(self, blocks: SegmentBlocks, index: OffsetIndex, executor: Executor) -> None:
+    def __init__(self, segment: RemoteSegment, blocks: SegmentBlocks, index: OffsetIndex, executor: Executor) -> None:
+        self._segment = segment
         self._blocks = blocks
         self._index = index
         self._executor = executor
@@ -84,7 +86,7 @@ class SegmentReader:
 
         The search begins at `from_offset`, which comes from the time index.
         """
-        position = self._index.lookup(max(from_offset, start_offset))
+        position = await self._search_start(max(from_offset, start_offset))
         while position < self._blocks.size:
             self._release_before(position)
             batch = await self._batch_at(position)
@@ -97,7 +99,7 @@ class SegmentReader:
         return None
 
     async def _find(self, offset: int) -> _Batch | None:
-        position = self._index.lookup(offset)
+        position = await self._search_start(offset)
         while position < self._blocks.size:
             self._release_before(position)
             batch = await self._batch_at(position)
@@ -105,6 +107,11 @@ class SegmentReader:
                 return batch
             position = batch.end
         return None
+
+    async def _search_start(self, offset: int) -> int:
+        """Returns the position from the index, unless a wrong index would make the search skip the offset."""
+        position = self._index.lookup(offset)
+        return position if not position or (await self._batch_at(position)).base_offset <= offset else 0
 
     def _cached_end(self, start: int, limit: int) -> int:
         """Returns how far the bytes from `start` on are cached, up to `limit`, and holds their blocks."""
@@ -146,9 +153,11 @@ class SegmentReader:
                 ErrorCode.CORRUPT_MESSAGE,
                 f"remote segment {self._blocks.name} at position {position}: length {length}, magic {magic}",
             )
-        if magic < CURRENT_MAGIC:
-            return _Batch(position, end, base_offset, base_offset, None)
-        return _Batch(position, end, base_offset, base_offset + delta, max_timestamp)
+        last_offset = base_offset if magic < CURRENT_MAGIC else base_offset + delta
+        if not self._segment.start_offset <= last_offset <= self._segment.end_offset:
+            message = f"remote segment {self._blocks.name} has offset {last_offset}, which is outside of its range"
+            raise CorruptObjectError(message)
+        return _Batch(position, end, base_offset, last_offset, None if magic < CURRENT_MAGIC else max_timestamp)
 
     async def _read(self, start: int, end: int) -> bytes:
         parts = []

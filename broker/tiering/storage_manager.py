@@ -31,7 +31,7 @@ from storage.remote.segment_format import (
     segment_keys,
     segment_name,
 )
-from storage.remote.segment_jobs import CheckStore, CopySegment, FetchIndexes, LoadedIndex, LoadIndex
+from storage.remote.segment_jobs import CheckStore, CopySegment, FetchIndexes, LoadedIndex, LoadIndex, VerifySegment
 from storage.remote.segment_metadata import RemoteSegment
 from storage.time_index import TimeIndex
 from storage.time_lookup import TimestampAndOffset
@@ -95,8 +95,12 @@ class RemoteStorageManager:
         # The manifest goes first, because it marks the segment as complete.
         await self._run(DeleteObjects(segment_keys(segment)[::-1]), Lane.CONTROL)
 
+    async def verify_segment(self, segment: RemoteSegment) -> None:
+        """Asks the store itself, never a cache."""
+        await self._run(VerifySegment(segment, self.settings.key_pairs), Lane.CONTROL)
+
     async def fetch_indexes(self, segment: RemoteSegment) -> SegmentIndexes:
-        return await self._run_read(FetchIndexes(segment_name(segment), self.settings.key_pairs))
+        return await self._run_read(FetchIndexes(segment, self.settings.key_pairs))
 
     async def read(self, segment: RemoteSegment, offset: int, max_bytes: int, end_offset: int) -> RemoteSlice | None:
         """See `SegmentReader.read`."""
@@ -127,11 +131,11 @@ class RemoteStorageManager:
         index = await self._index(segment, "offset")
         assert isinstance(index.entries, OffsetIndex)
         blocks = SegmentBlocks(self._blocks, index.name, index.manifest)
-        return SegmentReader(blocks, index.entries, self._executor)
+        return SegmentReader(segment, blocks, index.entries, self._executor)
 
     async def _index(self, segment: RemoteSegment, index_name: str) -> LoadedIndex:
         async def load() -> LoadedIndex:
-            job = LoadIndex(segment_name(segment), index_name, segment.start_offset, self.settings.key_pairs)
+            job = LoadIndex(segment, index_name, self.settings.key_pairs)
             index = await self._run_read(job)
             if index.damage is not None:
                 logger.warning("%s; reads scan the segment instead", index.damage)

@@ -220,7 +220,7 @@ class DirectoryCheck:
 
     def _compare_log_start_offsets(self, offsets: dict[TopicPartition, int]) -> None:
         # A power failure can lose records that were deleted before being synced. The remaining ones were deleted too.
-        remedy = "remove that line, or the next start empties the log" if self._is_clean else ""
+        remedy = "remove that line, or the next start may empty the log" if self._is_clean else ""
         kind = FindingKind.DAMAGE if self._is_clean else FindingKind.REPAIR
         for name, offset in offsets.items():
             self._report_short(kind, name, offset, f"by {LOG_START_OFFSET_CHECKPOINT} it begins at", remedy)

@@ -26,7 +26,11 @@ class StoreAccessError(StoreError):
     """The bucket does not exist, or the region, the credentials or their permissions are wrong."""
 
 
-class ObjectNotFoundError(StoreError):
+class DamagedCopyError(StoreError):
+    """The store works, but one object is missing or wrong. Another copy of the data may be good."""
+
+
+class ObjectNotFoundError(DamagedCopyError):
     """The bucket exists, but the object does not."""
 
 
@@ -34,8 +38,8 @@ class ObjectExistsError(StoreError):
     """A conditional create found an object. It may be the caller's own, from an attempt whose response was lost."""
 
 
-class CorruptObjectError(StoreError):
-    """An object is too short, or cannot be decoded."""
+class CorruptObjectError(DamagedCopyError):
+    """An object is too short, cannot be decoded, or has other contents than its name says."""
 
 
 class LocalFileError(StoreError):

@@ -50,6 +50,16 @@ def retained_start(
     return start_offset
 
 
+def expired_unreferenced(
+    segments: Iterable[RemoteSegment], lineage: Lineage, config: LogConfig, now_ms: int
+) -> Iterator[RemoteSegment]:
+    """Yields the segments of a discarded history that are past retention.ms. The log start may never reach them."""
+    for segment in segments:
+        is_needed = lineage.common_end(segment) > segment.start_offset
+        if config.deletes_old_segments and not is_needed and _is_too_old(segment, config, now_ms):
+            yield segment
+
+
 def _is_too_old(segment: RemoteSegment, config: LogConfig, now_ms: int) -> bool:
     return 0 <= config.retention_ms < now_ms - segment.max_timestamp_ms
 

@@ -31,6 +31,12 @@ class Encryption(NamedTuple):
     aad: bytes
 
 
+class SegmentIdentity(NamedTuple):
+    id: str
+    start_offset: int
+    end_offset: int
+
+
 class Manifest(NamedTuple):
     size: int
     """The size of the original segment."""
@@ -41,6 +47,8 @@ class Manifest(NamedTuple):
     is_compressed: bool
     encryption: Encryption | None
     indexes: Mapping[str, ByteRange]
+    identity: SegmentIdentity | None = None
+    """The segment that a decoded manifest was written for. Early versions of Aiven's plug-in omit it."""
 
     @property
     def is_plain(self) -> bool:
@@ -111,7 +119,10 @@ def _decode(fields: Any) -> Manifest:
         encryption = Encryption(key_pair_id, _from_base64(data_key), _from_base64(fields["encryption"]["aad"]))
     if not isinstance(fields["compression"], bool):
         raise ValueError("compression is neither true nor false")
-    manifest = Manifest(size, chunk_bytes, positions, stored_size, fields["compression"], encryption, indexes)
+    identity = None
+    if segment := fields.get("remoteLogSegmentMetadata"):
+        identity = SegmentIdentity(segment["remoteLogSegmentId"]["id"], segment["startOffset"], segment["endOffset"])
+    manifest = Manifest(size, chunk_bytes, positions, stored_size, fields["compression"], encryption, indexes, identity)
     if manifest.is_plain and stored_size != size:
         raise ValueError(f"its chunks have {stored_size} bytes, but the segment has {size}")
     return manifest

@@ -10,7 +10,7 @@ Counterpart: RemoteLogMetadataCache, RemoteLogManager.isRemoteSegmentWithinLeade
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right, insort
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterator, Sequence
 from operator import attrgetter, itemgetter
 from typing import Final, NamedTuple
 
@@ -163,37 +163,27 @@ class RemotePartition:
         first = bisect_left(segments, start_offset - self._longest, key=_FIRST_OFFSET)
         return segments[first : bisect_left(segments, end_offset, key=_FIRST_OFFSET)]
 
-    def find(self, offset: int, lineage: Lineage) -> RemoteSegment | None:
-        """Returns a finished segment that has the log's record at the offset. It is valid up to `common_end`."""
+    def copies(self, offset: int, lineage: Lineage) -> Iterator[RemoteSegment]:
+        """Yields the finished segments that have the log's record at the offset. Each is valid up to `common_end`."""
         epoch = lineage.epoch_at(offset)
         for segment in self.ending_from(offset):
             if segment.end_offset - self._longest > offset:
                 break
             if segment.start_offset <= offset and segment.epoch_at(offset) == epoch:
-                return segment
-        return None
+                yield segment
 
-    def first_offset_from(self, offset: int, lineage: Lineage) -> int | None:
-        """Returns the log's first offset at or after `offset` that a finished segment has."""
-        if self.find(offset, lineage) is not None:
-            return offset
-        return min(
-            (
-                segment.start_offset
-                for segment in self.ending_from(offset)
-                if offset < segment.start_offset < lineage.common_end(segment)
-            ),
-            default=None,
-        )
+    def find(self, offset: int, lineage: Lineage) -> RemoteSegment | None:
+        return next(self.copies(offset, lineage), None)
 
-    def copied_end(self, offset: int, lineage: Lineage, limit: int) -> int:
+    def copied_end(self, offset: int, lineage: Lineage, limit: int, skipped: Container[Uuid] = ()) -> int:
         """Returns the end of the gapless run of finished segments from `offset` on. The search stops beyond `limit`.
 
         A segment that diverges from the log does not count, because a follower could not start after it."""
         for segment in self.ending_from(offset):
             if offset > limit or segment.end_offset - self._longest > offset:
                 break
-            if segment.start_offset <= offset <= segment.end_offset and lineage.includes(segment):
+            is_next = segment.start_offset <= offset <= segment.end_offset
+            if is_next and lineage.includes(segment) and segment.id not in skipped:
                 offset = segment.end_offset + 1
         return offset
 
@@ -209,6 +199,8 @@ class RemoteLogState:
     def __init__(self) -> None:
         self.partitions: dict[PartitionKey, RemotePartition] = {}
         """Only partitions with segments."""
+        self.deleted_ends: dict[PartitionKey, int] = {}
+        """The end of the last finished segment that a leader has deleted. Its log started there or later."""
 
     def partition(self, topic_id: Uuid, partition: int) -> RemotePartition:
         """Returns the partition's current state, which the caller must not keep across later events."""
@@ -219,7 +211,10 @@ class RemoteLogState:
         partition = self.partitions.get(key)
         if partition is None:
             partition = self.partitions[key] = RemotePartition()
+        known = partition.by_id.get(event.id)
         is_applied = partition.apply(event)
+        if is_applied and known is not None and known.state is SegmentState.COPY_FINISHED:
+            self.deleted_ends[key] = max(self.deleted_ends.get(key, 0), known.end_offset + 1)
         if not partition.by_id:
             del self.partitions[key]
         return is_applied

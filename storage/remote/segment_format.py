@@ -61,7 +61,7 @@ def segment_keys(segment: RemoteSegment) -> tuple[str, ...]:
 
 
 def manifest_fields(segment: RemoteSegment) -> dict[str, object]:
-    """Returns the copy of the segment's metadata that a manifest carries. Readers ignore it."""
+    """Returns the copy of the segment's metadata that a manifest carries."""
     partition = {"topic": segment.topic, "partition": segment.partition}
     return {
         "remoteLogSegmentId": {

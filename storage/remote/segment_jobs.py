@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
+from protocol.ids import uuid_to_string
 from protocol.wire import Buffer
 from storage import transaction_index
 from storage.files import File
@@ -16,7 +17,15 @@ from storage.offset_index import CorruptIndexError, OffsetIndex
 from storage.remote.errors import CorruptObjectError, ObjectNotFoundError, StoreAccessError
 from storage.remote.folder_store import DiskFolderStore
 from storage.remote.jobs import READ_BYTES, read_range
-from storage.remote.manifest import INDEX_NAMES, ByteRange, Encryption, Manifest, decode_manifest, encode_manifest
+from storage.remote.manifest import (
+    INDEX_NAMES,
+    ByteRange,
+    Encryption,
+    Manifest,
+    SegmentIdentity,
+    decode_manifest,
+    encode_manifest,
+)
 from storage.remote.object_store import ObjectStore
 from storage.remote.segment_format import (
     INDEXES_SUFFIX,
@@ -25,7 +34,9 @@ from storage.remote.segment_format import (
     KeyPair,
     SegmentFormat,
     SegmentIndexes,
+    segment_name,
 )
+from storage.remote.segment_metadata import RemoteSegment
 from storage.time_index import TimeIndex
 
 if TYPE_CHECKING:
@@ -33,6 +44,7 @@ if TYPE_CHECKING:
 
 Index: TypeAlias = OffsetIndex | TimeIndex | list[transaction_index.AbortedTransaction]
 
+_OFFSET_BYTES: Final = 8
 _MAGIC_POSITION: Final = 16
 _CODEC_POSITIONS: Final = {0: 17, 1: 17, 2: 22}
 """The byte of a batch that has its codec, by magic."""
@@ -136,19 +148,42 @@ def _limit_rate(parts: Iterator[Buffer], bytes_per_second: int | None) -> Iterat
 
 @dataclass(frozen=True, slots=True)
 class FetchIndexes:
-    name: str
+    segment: RemoteSegment
     key_pairs: tuple[KeyPair, ...] = ()
 
     def run(self, store: ObjectStore, files: Sequence[File]) -> SegmentIndexes:
-        manifest = read_manifest(store, self.name)
-        key = self.name + INDEXES_SUFFIX
-        data = store.get_range(key, 0, max(position + size for position, size in manifest.indexes.values()))
+        manifest, object_name = read_manifest(store, self.segment), segment_name(self.segment)
+        data = store.get_range(object_name + INDEXES_SUFFIX, 0, _indexes_size(manifest))
         found = {
-            name: _decrypt_index(data[position : position + size], manifest, self.key_pairs, self.name)
+            name: _decrypt_index(data[position : position + size], manifest, self.key_pairs, object_name)
             for name, (position, size) in manifest.indexes.items()
         }
         offset, timestamp, producer_snapshot, leader_epochs = (found[name] for name in INDEX_NAMES[:-1])
         return SegmentIndexes(offset, timestamp, producer_snapshot, leader_epochs, found.get("transaction"))
+
+
+def _indexes_size(manifest: Manifest) -> int:
+    return max(position + size for position, size in manifest.indexes.values())
+
+
+@dataclass(frozen=True, slots=True)
+class VerifySegment:
+    """Checks that the objects of a segment exist, are its own and can be read, without downloading its records."""
+
+    segment: RemoteSegment
+    key_pairs: tuple[KeyPair, ...] = ()
+
+    def run(self, store: ObjectStore, files: Sequence[File]) -> None:
+        segment, name = self.segment, segment_name(self.segment)
+        manifest = read_manifest(store, segment)
+        _open_cipher(manifest.encryption, self.key_pairs, name)
+        for suffix, size in ((INDEXES_SUFFIX, _indexes_size(manifest)), (LOG_SUFFIX, manifest.stored_size)):
+            if size:
+                store.get_range(name + suffix, size - 1, 1)
+        if manifest.is_plain and manifest.size:
+            offset = int.from_bytes(store.get_range(name + LOG_SUFFIX, 0, _OFFSET_BYTES), signed=True)
+            if not segment.start_offset <= offset <= segment.end_offset:
+                raise CorruptObjectError(f"{name}{LOG_SUFFIX} begins at offset {offset}, outside of its segment")
 
 
 class LoadedIndex(NamedTuple):
@@ -165,34 +200,41 @@ class LoadedIndex(NamedTuple):
 class LoadIndex:
     """Reads the manifest and decodes one index: `offset`, `timestamp` or `transaction`."""
 
-    name: str
+    segment: RemoteSegment
     index_name: str
-    base_offset: int
     key_pairs: tuple[KeyPair, ...] = ()
 
     def run(self, store: ObjectStore, files: Sequence[File]) -> LoadedIndex:
-        manifest = read_manifest(store, self.name)
-        key, place = self.name + INDEXES_SUFFIX, manifest.indexes.get(self.index_name, ByteRange(0, 0))
+        manifest, name = read_manifest(store, self.segment), segment_name(self.segment)
+        key, place = name + INDEXES_SUFFIX, manifest.indexes.get(self.index_name, ByteRange(0, 0))
         stored = store.get_range(key, *place) if place.size else b""
-        data = _decrypt_index(stored, manifest, self.key_pairs, self.name)
+        data = _decrypt_index(stored, manifest, self.key_pairs, name)
         try:
-            return LoadedIndex(self.name, manifest, self._decode(data, manifest), len(data))
+            return LoadedIndex(name, manifest, self._decode(data, manifest), len(data))
         except CorruptIndexError as error:
             damage = f"the {self.index_name} index in {key} is corrupt: {error}"
             if self.index_name == "transaction":
                 raise CorruptObjectError(damage) from None
-            return LoadedIndex(self.name, manifest, self._decode(b"", manifest), 0, damage)
+            return LoadedIndex(name, manifest, self._decode(b"", manifest), 0, damage)
 
     def _decode(self, data: bytes, manifest: Manifest) -> Index:
         if self.index_name == "offset":
-            return OffsetIndex.decode(self.base_offset, data, manifest.size)
+            return OffsetIndex.decode(self.segment.start_offset, data, manifest.size)
         if self.index_name == "timestamp":
-            return TimeIndex.decode(self.base_offset, data)
-        return transaction_index.decode(self.base_offset, data)
+            return TimeIndex.decode(self.segment.start_offset, data)
+        return transaction_index.decode(self.segment.start_offset, data)
 
 
-def read_manifest(store: ObjectStore, name: str) -> Manifest:
-    return decode_manifest(store.get(name + MANIFEST_SUFFIX), name + MANIFEST_SUFFIX)
+def read_manifest(store: ObjectStore, segment: RemoteSegment) -> Manifest:
+    """Raises CorruptObjectError also if the manifest is that of another segment."""
+    key = segment_name(segment) + MANIFEST_SUFFIX
+    manifest = decode_manifest(store.get(key), key)
+    expected = SegmentIdentity(uuid_to_string(segment.id), segment.start_offset, segment.end_offset)
+    if manifest.identity not in (None, expected):
+        raise CorruptObjectError(f"{key} belongs to another segment: {manifest.identity} instead of {expected}")
+    if manifest.size != segment.size:
+        raise CorruptObjectError(f"{key} describes {manifest.size} bytes, but its segment has {segment.size}")
+    return manifest
 
 
 def _decrypt_index(data: Buffer, manifest: Manifest, key_pairs: tuple[KeyPair, ...], name: str) -> bytes:

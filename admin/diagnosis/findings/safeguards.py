@@ -49,6 +49,40 @@ def _return_log_directory(case: Case) -> str:
 
 def _move_stray_log(case: Case) -> str:
     return f"{_move_folder(case)}. Delete it there if its topic was deleted or reassigned on purpose"
+def _resume_retention(case: Case) -> str:
+    unset = case.command("config", "unset", "cluster", names=("barnabas.retention.paused",))
+    return f"check the retention of the cluster and of each topic, and then: {unset}"
+
+
+def _correct_clock(case: Case) -> str:
+    return (
+        f"correct the clock of broker {case.broker} within the hour: timedatectl set-ntp true. If the new time is "
+        "right, do nothing"
+    )
+
+
+def _repair_copy(case: Case) -> str:
+    topic, _, partition = case.subject.rpartition("-")
+    elect = case.command("cluster", "elect", names=(f"{topic}:{partition}",))
+    return (
+        f"give broker {case.broker} the same barnabas.tiered.url as the others, and permission to read it. If the "
+        f"objects are lost, a leader copies its segments again: put broker {case.broker} first among the replicas, "
+        f"and run {elect}"
+    )
+
+
+def _trim(case: Case) -> str:
+    name, _, offset = case.subject.rpartition("@")
+    topic, _, partition = name.rpartition("-")
+    return case.command("topic", "trim", f"--partition={partition}", f"--before={offset}", names=(topic,))
+
+
+def _close_gap(case: Case) -> str:
+    return f"restore the cluster from its backup; or give up all records before the gap's end: {_trim(case)}"
+
+
+def _delete_unreferenced(case: Case) -> str:
+    return f"to delete them now, together with the log's own records before that offset: {_trim(case)}"
 
 
 _REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
@@ -57,6 +91,11 @@ _REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
     Reason.LOG_FOLDER_TAKEN: (Severity.CRITICAL, _free_log_folder),
     Reason.LOG_MISSING: (Severity.CRITICAL, _return_log_directory),
     Reason.STRAY_LOG: (Severity.NOTE, _move_stray_log),
+    Reason.RETENTION_PAUSED: (Severity.WARNING, _resume_retention),
+    Reason.CLOCK_STEPPED: (Severity.WARNING, _correct_clock),
+    Reason.REMOTE_COPY_UNREADABLE: (Severity.WARNING, _repair_copy),
+    Reason.REMOTE_SEGMENTS_MISSING: (Severity.CRITICAL, _close_gap),
+    Reason.REMOTE_SEGMENTS_UNREFERENCED: (Severity.WARNING, _delete_unreferenced),
 }
 assert _REMEDIES.keys() == set(Reason)
 _OF_LATER_RELEASE: Final = (Severity.WARNING, lambda case: f"search the log of broker {case.broker} for 'Safeguard'")

@@ -113,7 +113,7 @@ class CleanerPass:
     async def _run(
         self, segments: Sequence[Segment], cleaner_config: CleanerConfig, rate: Callable[[], float]
     ) -> CompactionResult | None:
-        log, now_ms = self._log, self._manager.clock.wall_ms()
+        log, now_ms = self._log, self._manager.retention_clock.wall_ms()
         try:
             job = await self._lane.run(_job, log, segments, self.cleanable, cleaner_config, rate(), now_ms)
         except (OSError, ApiError) as error:

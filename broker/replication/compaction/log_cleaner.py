@@ -289,7 +289,7 @@ class LogCleaner:
 
     async def _clean_dirtiest(self) -> bool:
         """Inspects the compacted logs, and starts a pass if one is due and a compactor is free."""
-        await self._refresh_inspections(self._clock.wall_ms())
+        await self._refresh_inspections(self._manager.retention_clock.wall_ms())
         dirtiest: tuple[float, Replica, _Inspection] | None = None
         largest_ratio, longest_delay_ms = 0.0, 0
         slicer = TimeSlicer(self._clock)
@@ -371,7 +371,7 @@ class LogCleaner:
                 logs.append(replica)
         for replicas in group_by(logs, lambda replica: replica.log.log_dir).values():
             for part in slices(replicas, INSPECTED_AT_ONCE):
-                await delete_old_segments(self._manager, part, self._clock)
+                await delete_old_segments(self._manager, part)
 
     # Passes.
 

@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterator, Sequence
-from functools import partial
 from typing import Final
 
 from broker.environment.environment import Clock, Executor
@@ -104,7 +103,7 @@ class LogMaintenance:
         """
         for _, replicas in self._by_directory():
             plain = [each for each in replicas if not each.log.config.is_compacted]
-            await delete_old_segments(self._manager, plain, self._clock)
+            await delete_old_segments(self._manager, plain)
 
     async def free_full_disks(self) -> None:
         """Applies retention and removes deleted files without the usual delays, while a disk is full."""
@@ -165,22 +164,54 @@ class LogMaintenance:
         replica.when_idle(do)
 
 
-async def delete_old_segments(manager: ReplicaManager, replicas: Sequence[Replica], clock: Clock) -> None:
+async def delete_old_segments(manager: ReplicaManager, replicas: Sequence[Replica]) -> None:
     """Deletes the segments that are past retention, for replicas in one directory."""
     if not replicas:
         return
-    lane = manager.executor.lane(f"{replicas[0].log.log_dir}:read")
-    for replica in await lane.run(_with_old_segments, replicas, clock.wall_ms()):
-        if not replica.is_stopped:
-            try:
-                while await replica.change_log(partial(_delete_some, replica, clock.wall_ms())) == DELETED_AT_ONCE:
-                    await asyncio.sleep(0)
-            except StorageError as error:
-                replica.storage_failed(error)
-            replica.wake_followers()
-            if replica.log.config.is_tiered and not replica.is_stopped:
-                manager.maybe_flush(replica)  # Retention may have rolled a segment, which must be synced to go.
+    log_dir = replicas[0].log.log_dir
+    lane = manager.executor.lane(f"{log_dir}:read")
+    due = await lane.run(_with_old_segments, replicas, manager.retention_clock.wall_ms())
+    # After a crash, a tiered log must not take segments that were deleted below its start for lost remote ones.
+    if tiered := [each.log for each in due if _has_unneeded_tiered_segments(each)]:
+        await manager.checkpoints.write(log_dir, tiered)
+    for replica in due:
+        await delete_log_segments(manager, replica)
+        if replica.log.config.is_tiered and manager.remote_tier is not None:
+            manager.remote_tier.apply_local_retention(replica)
         await asyncio.sleep(0)
+
+
+def _has_unneeded_tiered_segments(replica: Replica) -> bool:
+    log = replica.log
+    return not replica.is_stopped and log.config.is_tiered and log.log_start_offset > log.segments[0].base_offset
+
+
+async def delete_log_segments(
+    manager: ReplicaManager, replica: Replica, verified_end: Callable[[], int] = lambda: 0
+) -> int:
+    """Applies retention to one log, and returns the number of deleted segments. See `Log.delete_old_segments`."""
+
+    def delete_some() -> int:
+        now_ms = manager.retention_clock.wall_ms()
+        return 0 if replica.is_stopped else replica.log.delete_old_segments(now_ms, DELETED_AT_ONCE, verified_end())
+
+    if replica.is_stopped:
+        return 0
+    total, start_offset = 0, replica.log.log_start_offset
+    try:
+        while (count := await replica.change_log(delete_some)) == DELETED_AT_ONCE:
+            total += count
+            await asyncio.sleep(0)
+        total += count
+    except StorageError as error:
+        replica.storage_failed(error)
+    replica.wake_followers()
+    log = replica.log
+    if log.config.is_tiered and not replica.is_stopped:
+        manager.maybe_flush(replica)  # Retention may have rolled a segment, which must be synced to go.
+        if log.log_start_offset != start_offset:
+            manager.checkpoints.write(log.log_dir, [log])
+    return total
 
 
 def _with_old_segments(replicas: Sequence[Replica], now_ms: int) -> list[Replica]:
@@ -192,7 +223,3 @@ def _with_old_segments(replicas: Sequence[Replica], now_ms: int) -> list[Replica
         except (OSError, ApiError, StorageError):
             continue  # The log was closed or deleted meanwhile, or the loop will meet the same.
     return old
-
-
-def _delete_some(replica: Replica, now_ms: int) -> int:
-    return 0 if replica.is_stopped else replica.log.delete_old_segments(now_ms, DELETED_AT_ONCE)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import functools
 from unittest.mock import patch
 
 import pytest
@@ -22,26 +21,13 @@ from tests.unit.broker.tiering.tiered_cluster import (
     FAILED_COPY_DELAY_S,
     TOPIC,
     TieredCluster,
+    on_cluster,
     value_at,
     values,
 )
 
 BATCH_BYTES = 170
 SEGMENT_BYTES = 3 * BATCH_BYTES
-
-
-def on_cluster(size=1, settings=None):
-    """Runs the decorated coroutine function as the client of a new cluster."""
-
-    def decorate(test):
-        def run():
-            cluster = TieredCluster(size, settings)
-            cluster.run(functools.partial(test, cluster))
-
-        run.__name__ = test.__name__
-        return run
-
-    return decorate
 
 
 @on_cluster()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 import random
 
 from protocol.errors import ErrorCode
@@ -75,6 +76,13 @@ class TieredCluster(VirtualCluster):
         """Returns the start offsets of the stored segments."""
         return sorted(int(name.rpartition("/")[2][:20]) for name in self.store.objects if name.endswith(".log"))
 
+    def objects_of(self, start_offset, suffix=""):
+        return sorted(name for name in self.store.objects if f"/{start_offset:020d}-" in name and name.endswith(suffix))
+
+    def safeguards(self, machine=None):
+        active = (machine or self.leader()).node.broker.replicas.safeguards.listed()
+        return [(each.reason, each.subject) for each in active]
+
     # Requests.
 
     async def ask(self, request, version, response_type):
@@ -123,7 +131,9 @@ class TieredCluster(VirtualCluster):
         data = ProduceRequest.TopicProduceData(
             name=TOPIC, partition_data=[ProduceRequest.PartitionProduceData(records=batch)]
         )
-        response = await self.ask(ProduceRequest(acks=-1, timeout_ms=30_000, topic_data=[data]), 9, ProduceResponse)
+        transactional_id = "writer" if producer.get("is_transactional") else None
+        request = ProduceRequest(transactional_id=transactional_id, acks=-1, timeout_ms=30_000, topic_data=[data])
+        response = await self.ask(request, 9, ProduceResponse)
         result = response.responses[0].partition_responses[0]
         assert result.error_code == ErrorCode.NONE
         self.end_offset = max(self.end_offset, result.base_offset + 1)
@@ -183,3 +193,17 @@ class TieredCluster(VirtualCluster):
         request = ListOffsetsRequest(replica_id=-1, timeout_ms=timeout_ms, topics=[topic])
         result = (await self.ask(request, 11, ListOffsetsResponse)).topics[0].partitions[0]
         return ErrorCode(result.error_code).name if result.error_code else result.offset
+
+
+def on_cluster(size=1, settings=None):
+    """Runs the decorated coroutine function as the client of a new cluster."""
+
+    def decorate(test):
+        def run():
+            cluster = TieredCluster(size, settings)
+            cluster.run(functools.partial(test, cluster))
+
+        run.__name__ = test.__name__
+        return run
+
+    return decorate

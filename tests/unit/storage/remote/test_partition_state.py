@@ -65,7 +65,7 @@ def test_only_finished_segments_without_a_gap_count_as_copied():
     partition = partition_of(segment(0, 9), segment(5, 19), segment(30, 39), started=[segment(20, 29)])
     assert [partition.copied_end(each, ONE_EPOCH, 1000) for each in (0, 12, 20, 30)] == [20, 20, 20, 40]
     assert partition.find(25, ONE_EPOCH) is None
-    assert partition.first_offset_from(25, ONE_EPOCH) == 30
+    assert partition.copied_end(0, ONE_EPOCH, 1000, {partition.finished[1].id}) == 10
     assert partition.copied_end(0, Lineage([(0, 0)], 15), 15) == 10
 
 

@@ -1,0 +1,133 @@
+"""Deletes the local segments of a tiered log, once this broker has itself found their copies in its store.
+
+The record of a copy proves only that one broker once wrote to its own store. The objects may be gone by now, or this
+broker may have another store or no permission to read. So every replica checks each copy just before it deletes its
+segment, and waits for no other broker. If a copy is missing or wrong, the leader copies the segment again. The first
+copy stays recorded, because it may only be in another store.
+
+Apache Kafka has no counterpart: it deletes by the record alone.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from broker.replication.directories.maintenance import delete_log_segments
+from broker.replication.replica import Replica
+from broker.tiering.context import TieringContext, lineage_of
+from broker.tiering.metadata_topic import MetadataTopic
+from broker.tiering.storage_manager import RemoteStorageManager
+from broker.tiering.work_queue import WorkQueue
+from protocol.errors import ApiError, StorageError
+from protocol.ids import Uuid
+from protocol.safeguards import Reason
+from storage.remote.errors import DamagedCopyError, StoreError
+
+CHECKED_AT_ONCE: Final = 32
+"""The number of copies that a step checks before it deletes, so that the checks are recent."""
+CONCURRENCY: Final = 2
+RETRY_S: Final = 5.0
+COPIES_MAX: Final = 3
+"""A store that loses every object must not be filled with further attempts."""
+
+
+class _Failure(NamedTuple):
+    detail: str
+    retry_s: float
+    damaged: frozenset[Uuid]
+    """The copies that a new one should replace."""
+
+
+class LocalRetention:
+    def __init__(self, context: TieringContext, metadata: MetadataTopic, storage: RemoteStorageManager) -> None:
+        self._context = context
+        self._metadata = metadata
+        self._storage = storage
+        self.queue = WorkQueue("a check of remote segments", self._step, lambda: CONCURRENCY)
+        self._failures: dict[Replica, _Failure] = {}
+
+    def schedule(self, replica: Replica) -> None:
+        failure = self._failures.get(replica)
+        if failure is None or self._context.clock.monotonic() >= failure.retry_s:
+            self.queue.add(replica)
+
+    def retry_failures(self) -> None:
+        for replica in list(self._failures):
+            self.schedule(replica)
+
+    def damaged_copies(self, replica: Replica) -> frozenset[Uuid]:
+        """Returns the finished segments that must not count as copies, so that this broker makes another."""
+        failure = self._failures.get(replica)
+        is_copying = replica.state.is_leader and not replica.log.config.is_copy_disabled
+        return failure.damaged if failure is not None and is_copying else frozenset()
+
+    async def _step(self, replica: Replica) -> bool:
+        """Returns whether more may be left to delete."""
+        log, truncations = replica.log, replica.log.truncations
+        if replica.is_stopped or not log.config.is_tiered:
+            self._set_failure(replica, None)
+            return False
+        try:
+            due_end = await self._due_end(replica)
+            checked_end, failure = await self._check_copies(replica, due_end)
+        except (ApiError, OSError, StorageError):
+            return False  # The log was closed or its segments are not loaded, and the next retention check asks again.
+        self._set_failure(replica, failure)
+        if checked_end <= log.local_start_offset:
+            return False
+        deleted = await delete_log_segments(
+            self._context.replicas,
+            replica,
+            lambda: checked_end if replica.log is log and log.truncations == truncations else 0,
+        )
+        return deleted > 0 and failure is None and checked_end < due_end
+
+    async def _due_end(self, replica: Replica) -> int:
+        """Returns the offset up to which local retention would delete, if all recorded copies were good."""
+        log = replica.log
+        copied_end = self._metadata.segments_of(replica).copied_end(
+            max(log.local_start_offset, log.log_start_offset), lineage_of(log), log.log_end_offset
+        )
+        now_ms = self._context.replicas.retention_clock.wall_ms()
+        return await self._context.read_lane(log).run(log.local_retention_end, copied_end, now_ms)
+
+    async def _check_copies(self, replica: Replica, due_end: int) -> tuple[int, _Failure | None]:
+        """Returns the offset below which this broker has found all copies, and why it stopped early."""
+        log = replica.log
+        offset, checked = max(log.local_start_offset, log.log_start_offset), 0
+        # One local segment may span any number of remote ones, and only whole segments are deleted.
+        first_end = next((each.base_offset for each in log.segments if each.base_offset > offset), due_end)
+        while offset < due_end and (checked < CHECKED_AT_ONCE or offset < first_end):
+            found = await self._check_copy(replica, offset)
+            if isinstance(found, _Failure):
+                return offset, found
+            offset, checked = found, checked + 1
+        return offset, None
+
+    async def _check_copy(self, replica: Replica, offset: int) -> int | _Failure:
+        """Returns the end of a good copy that has the offset."""
+        lineage = lineage_of(replica.log)
+        copies = [
+            each for each in self._metadata.segments_of(replica).copies(offset, lineage) if lineage.includes(each)
+        ]
+        problem, damaged = f"no remote segment has offset {offset}", set()
+        for segment in copies:
+            try:
+                await self._storage.verify_segment(segment)
+            except StoreError as error:
+                problem = str(error)
+                if isinstance(error, DamagedCopyError):
+                    damaged.add(segment.id)
+            else:
+                return segment.end_offset + 1
+        detail = f"the local segments from offset {offset} on stay, because their copy cannot be read: {problem}"
+        is_replaced = len(damaged) == len(copies) < COPIES_MAX
+        return _Failure(detail, self._context.clock.monotonic() + RETRY_S, frozenset(damaged if is_replaced else ()))
+
+    def _set_failure(self, replica: Replica, failure: _Failure | None) -> None:
+        if failure is not None:
+            self._failures[replica] = failure
+        elif self._failures.pop(replica, None) is None:
+            return
+        detail = None if failure is None else failure.detail
+        self._context.replicas.safeguards.update(Reason.REMOTE_COPY_UNREADABLE, str(replica.topic_partition), detail)

@@ -1,0 +1,70 @@
+import pytest
+
+from broker.environment.retention_clock import STEP_MS, TRUSTED_AFTER_S, RetentionClock
+from broker.environment.safeguards import Safeguards
+from protocol.safeguards import Reason
+
+DAY_MS = 86_400_000
+
+
+class SteppingClock:
+    seconds, offset_ms = 10_000.0, 1_000 * DAY_MS
+
+    def monotonic(self):
+        return self.seconds
+
+    def wall_ms(self):
+        return int(self.seconds * 1000) + self.offset_ms
+
+
+@pytest.fixture
+def host():
+    return SteppingClock()
+
+
+@pytest.fixture
+def safeguards():
+    return Safeguards()
+
+
+@pytest.fixture
+def lag_ms(host, safeguards):
+    clock = RetentionClock(host, safeguards)
+
+    def measure():
+        lag = host.wall_ms() - clock.wall_ms()
+        assert safeguards.count(Reason.CLOCK_STEPPED) == (lag > 0)
+        return lag
+
+    return measure
+
+
+def test_small_corrections_apply_at_once(host, lag_ms):
+    for _ in range(3):
+        host.offset_ms += STEP_MS
+        assert lag_ms() == 0
+
+
+def test_a_step_forward_counts_only_after_an_hour(host, lag_ms):
+    host.offset_ms += DAY_MS
+    assert lag_ms() == DAY_MS
+    host.seconds += TRUSTED_AFTER_S - 1
+    assert lag_ms() == DAY_MS
+    host.seconds += 1
+    assert lag_ms() == 0
+
+
+def test_a_second_step_starts_the_hour_again(host, lag_ms):
+    for steps in (1, 2):
+        host.offset_ms += DAY_MS
+        assert lag_ms() == steps * DAY_MS
+        host.seconds += TRUSTED_AFTER_S - 1
+    assert lag_ms() == 2 * DAY_MS
+
+
+@pytest.mark.parametrize("step_ms", [DAY_MS, -DAY_MS])
+def test_a_corrected_step_leaves_no_doubt(host, lag_ms, step_ms):
+    host.offset_ms += step_ms
+    assert lag_ms() == max(step_ms, 0)
+    host.offset_ms -= step_ms
+    assert lag_ms() == 0

@@ -1,0 +1,264 @@
+"""A tiered log keeps its records if a file, an object, a setting or the clock is wrong."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+
+import pytest
+
+from broker.tiering.local_retention import CHECKED_AT_ONCE, COPIES_MAX
+from protocol.errors import ErrorCode
+from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
+from tests.simulation.object_store import SimulatedStore
+from tests.support import requests_in_memory as requests
+from tests.support.virtual_cluster import DATA
+from tests.unit.broker.tiering.tiered_cluster import TOPIC, TieredCluster, on_cluster, values
+
+EPOCHS_FILE = f"{DATA}/{TOPIC}-0/leader-epoch-checkpoint"
+STARTS_FILE = f"{DATA}/log-start-offset-checkpoint"
+KEEP_LOCAL = {"local.retention.bytes": "-2", "retention.ms": "-1"}
+UNREADABLE = [("remote-copy-unreadable", f"{TOPIC}-0")]
+BROKER_RESOURCE = 4
+
+
+async def restart(cluster, files):
+    await cluster.stop(*cluster.machines)
+    for path, data in files.items():
+        cluster.machines[0].disk.write_bytes(path, data)
+    await cluster.start(*cluster.machines)
+    await asyncio.sleep(5)
+
+
+async def copy_and_keep(cluster, count, replicas=None):
+    await cluster.create(KEEP_LOCAL, replicas)
+    await cluster.write_segments(count)
+    await cluster.until(lambda: cluster.log.tiered_end_offset == 3 * count)
+
+
+async def release_local(cluster):
+    assert await cluster.configure({"local.retention.bytes": "1"}) == ErrorCode.NONE
+
+
+def replace_with_first(cluster, suffixes):
+    for suffix in suffixes:
+        (source,), (target,) = cluster.objects_of(0, suffix), cluster.objects_of(3, suffix)
+        cluster.store.objects[target] = cluster.store.objects[source]
+
+
+@on_cluster()
+async def test_lost_leader_epochs_are_rebuilt_from_the_remote_metadata(cluster):
+    await cluster.create()
+    for _ in range(3):
+        await cluster.write_remote(1)
+        await restart(cluster, {})
+    epochs = cluster.log.leader_epochs.entries[:-1]
+    await restart(cluster, {EPOCHS_FILE: b""})
+    assert cluster.log.leader_epochs.entries[:-1] == epochs
+    assert cluster.stored_offsets() == [0, 3, 6]
+    assert await cluster.read() == values(0, 10)
+    assert cluster.safeguards() == []
+
+
+@pytest.mark.parametrize("is_tiered", [True, False])
+@pytest.mark.parametrize("wrong_start", [5, 900])
+def test_a_wrong_checkpoint_of_the_start_deletes_nothing(is_tiered, wrong_start):
+    cluster = TieredCluster()
+
+    async def test():
+        await cluster.create({} if is_tiered else {"remote.storage.enable": "", "local.retention.bytes": ""})
+        await cluster.write_segments(2)
+        assert await cluster.delete_records(1) == ErrorCode.NONE
+        await restart(cluster, {STARTS_FILE: f"0\n1\n{TOPIC} 0 {wrong_start}\n".encode()})
+        assert await cluster.list_offset(-2) == 1
+        assert await cluster.read(1) == values(1, 7)
+
+    cluster.run(test)
+
+
+@on_cluster()
+async def test_a_trim_survives_a_crash_and_then_a_clean_restart(cluster):
+    await cluster.create()
+    await cluster.write_remote(2)
+    assert await cluster.delete_records(1) == ErrorCode.NONE
+    cluster.machines[0].end(with_power=True)
+    await asyncio.sleep(1)
+    await cluster.start(*cluster.machines)
+    await restart(cluster, {})
+    assert await cluster.list_offset(-2) == 1
+
+
+@on_cluster()
+async def test_a_lost_checkpoint_of_the_start_is_no_gap(cluster):
+    await cluster.create()
+    await cluster.write_remote(2)
+    await cluster.delete_records(3)
+    await cluster.until(lambda: cluster.stored_offsets() == [3])
+    await restart(cluster, {STARTS_FILE: b"0\n0\n", EPOCHS_FILE: b"0\n1\n0 0\n"})
+    assert (await cluster.list_offset(-2), cluster.safeguards()) == (3, [])
+
+
+@on_cluster()
+async def test_lost_remote_metadata_never_raises_the_start(cluster):
+    await cluster.create()
+    await cluster.write_remote(2)
+    await requests.delete(await cluster.connect(cluster.machines[0]), REMOTE_LOG_METADATA_TOPIC)
+    await cluster.until(cluster.safeguards)
+    assert cluster.safeguards() == [("remote-segments-missing", f"{TOPIC}-0@6")]
+    assert (await cluster.list_offset(-2), cluster.stored_offsets()) == (0, [0, 3])
+    assert (await cluster.fetch(0)).error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    assert await cluster.delete_records(6) == ErrorCode.NONE
+    await cluster.until(lambda: not cluster.safeguards())
+
+
+@on_cluster()
+async def test_local_segments_stay_while_the_store_cannot_be_read(cluster):
+    await copy_and_keep(cluster, 2)
+    cluster.store.begin_outage(30)
+    await release_local(cluster)
+    await asyncio.sleep(25)
+    assert (cluster.log.local_start_offset, cluster.safeguards()) == (0, UNREADABLE)
+    await cluster.until(lambda: cluster.log.local_start_offset == 6)
+    assert (cluster.stored_offsets(), cluster.safeguards()) == ([0, 3], [])
+
+
+DAMAGE = {
+    "no manifest": lambda cluster: cluster.store.objects.pop(cluster.objects_of(3, ".rsm-manifest")[0]),
+    "no indexes": lambda cluster: cluster.store.objects.pop(cluster.objects_of(3, ".indexes")[0]),
+    "a short segment": lambda cluster: cluster.store.change(
+        name := cluster.objects_of(3, ".log")[0], cluster.store.objects[name][:-1]
+    ),
+    "another segment": lambda cluster: replace_with_first(cluster, [".log"]),
+    "another manifest": lambda cluster: replace_with_first(cluster, [".rsm-manifest"]),
+}
+
+
+@pytest.mark.parametrize("damage", DAMAGE)
+def test_a_damaged_copy_is_made_again_before_the_local_segment_goes(damage):
+    cluster = TieredCluster()
+
+    async def test():
+        await cluster.create(KEEP_LOCAL)
+        await cluster.write_segments(3, range(100, 110))
+        await cluster.until(lambda: cluster.log.tiered_end_offset == 9)
+        DAMAGE[damage](cluster)
+        await release_local(cluster)
+        await cluster.until(lambda: cluster.log.local_start_offset == 9)
+        assert cluster.stored_offsets() == [0, 3, 3, 6]
+        assert await cluster.read() == values(0, 10)
+        assert (await cluster.list_offset(104), cluster.safeguards()) == (4, [])
+
+    cluster.run(test)
+
+
+@on_cluster()
+async def test_a_store_that_loses_every_object_gets_few_copies(cluster):
+    await cluster.create()
+    await cluster.write_segments(1)
+    uploads = []
+    cluster.store.change = lambda name, data: uploads.append(name)
+    cluster.store.objects.clear()
+    await asyncio.sleep(60)
+    assert len(cluster.tiering.metadata.segments_of(cluster.replica()).finished) == COPIES_MAX
+    assert (cluster.log.local_start_offset, cluster.safeguards()) == (0, UNREADABLE)
+
+
+def test_a_follower_with_another_store_keeps_its_segments():
+    cluster = TieredCluster(2)
+    leader, follower = cluster.machines
+    follower.store = SimulatedStore(cluster.loop, random.Random(1))
+
+    async def test():
+        await cluster.create()
+        await cluster.write_remote(2)
+        await asyncio.sleep(20)
+        assert cluster.replica(follower).log.local_start_offset == 0
+        assert (cluster.safeguards(leader), cluster.safeguards(follower)) == ([], UNREADABLE)
+        assert not follower.store.objects
+
+    cluster.run(test)
+
+
+@on_cluster()
+async def test_a_long_backlog_leaves_the_disk_in_one_retention_check(cluster):
+    count = 2 * CHECKED_AT_ONCE + 1
+    await copy_and_keep(cluster, count)
+    await release_local(cluster)
+    await cluster.until(lambda: cluster.log.local_start_offset == 3 * count)
+    assert await cluster.read(3 * count - 2) == values(3 * count - 2, 3 * count + 1)
+
+
+@pytest.mark.parametrize("suffixes", [[".log"], [".log", ".indexes", ".rsm-manifest"]])
+def test_the_objects_of_another_segment_skip_no_records(suffixes):
+    cluster = TieredCluster()
+
+    async def test():
+        await cluster.create({"retention.ms": "-1"})
+        await cluster.write_remote(3, range(100, 110))
+        replace_with_first(cluster, suffixes)
+        assert (await cluster.fetch(3)).error_code == ErrorCode.KAFKA_STORAGE_ERROR
+        assert await cluster.list_offset(104) == "KAFKA_STORAGE_ERROR"
+
+    cluster.run(test)
+
+
+@on_cluster(3, {"replica.lag.time.max.ms": "2000", "unclean.leader.election.interval.ms": "1000"})
+async def test_discarded_segments_stay_and_are_listed_until_they_expire(cluster):
+    first, second, _ = cluster.machines
+    await cluster.create({"unclean.leader.election.enable": "true", "retention.ms": "-1"}, replicas=[1, 2])
+    await cluster.stop(second)
+    await cluster.write_remote(2)
+    await cluster.stop(first)
+    await cluster.start(second)
+    await cluster.until(lambda: cluster.leader() is second and cluster.safeguards())
+    await asyncio.sleep(10)
+    assert cluster.safeguards() == [("remote-segments-unreferenced", f"{TOPIC}-0@6")]
+    assert cluster.stored_offsets() == [0, 3]
+    assert await cluster.configure({"retention.ms": "1000"}) == ErrorCode.NONE
+    await cluster.until(lambda: not cluster.stored_offsets() and not cluster.safeguards())
+
+
+@on_cluster()
+async def test_paused_retention_keeps_records_and_the_objects_of_deleted_topics(cluster):
+    await cluster.create()
+    await cluster.write_remote(2)
+    assert await cluster.configure({"barnabas.retention.paused": "true"}, BROKER_RESOURCE, "") == ErrorCode.NONE
+    assert await cluster.configure({"retention.ms": "1", "retention.bytes": "1"}) == ErrorCode.NONE
+    await asyncio.sleep(10)
+    assert await cluster.read() == values(0, 7)
+    assert cluster.safeguards() == [("retention-paused", "barnabas.retention.paused")]
+    await requests.create(client := await cluster.connect(cluster.machines[0]), "other", {})
+    await requests.delete(client, TOPIC)
+    await asyncio.sleep(10)
+    assert cluster.stored_offsets() == [0, 3]
+    cluster.leader = lambda: cluster.machines[0]
+    assert await cluster.configure({"barnabas.retention.paused": "false"}, BROKER_RESOURCE, "") == ErrorCode.NONE
+    await cluster.until(lambda: not cluster.stored_offsets())
+
+
+@pytest.mark.parametrize("is_tiered", [True, False])
+def test_a_step_of_the_clock_expires_nothing(is_tiered):
+    cluster = TieredCluster()
+
+    async def test():
+        await cluster.create({} if is_tiered else {"remote.storage.enable": "", "local.retention.bytes": ""})
+        await cluster.write_segments(2)
+        await asyncio.sleep(5)
+        cluster.machines[0].life.skew_ms += 30 * 86_400_000
+        await asyncio.sleep(20)
+        assert await cluster.read() == values(0, 7)
+        assert cluster.safeguards() == [("clock-stepped", "the wall clock")]
+
+    cluster.run(test)
+
+
+@on_cluster()
+async def test_nothing_is_copied_from_the_start_of_an_open_transaction_on(cluster):
+    await cluster.create(KEEP_LOCAL)
+    await cluster.write_segments(1)
+    await cluster.configure({"transaction.partition.verification.enable": "false"}, BROKER_RESOURCE, "")
+    await cluster.produce(b"open", producer_id=7, producer_epoch=0, base_sequence=0, is_transactional=True)
+    await cluster.write_segments(2)
+    await asyncio.sleep(10)
+    assert cluster.log.last_stable_offset == 4
+    assert cluster.stored_offsets() == [0]
