@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Any
 
 from confluent_kafka import ConsumerGroupTopicPartitions, Producer, TopicPartition
@@ -26,6 +27,7 @@ from tests.conformance.client import Client
 from tests.conformance.inventory import codes
 from tests.support.librdkafka import DEADLINE_S, admin, create_topic, group_consumer, produce, read_topics
 from tests.support.registry import ask, record_schema
+from tests.support.tiering import EARLIEST_LOCAL, LATEST, QUICK_TIERING, offset_at
 from tests.support.waiting import wait_until
 
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
@@ -33,6 +35,7 @@ FOREVER = {"retention.ms": "-1"}
 TOPICS = {**dict.fromkeys(CODECS, 1), "orders": 3, "transfers": 1, "compacted": 1}
 GROUP = "readers"
 QUEUE = "workers"
+TIERED = "archive"
 PROTOCOLS = ("classic", "consumer")
 
 
@@ -106,6 +109,28 @@ def members_seen(bootstrap: str) -> dict[str, list[list[Any]]]:
     found = {protocol: _offsets(bootstrap, f"{protocol}-members") for protocol in PROTOCOLS}
     assert all(found.values())
     return found
+
+
+def tiered_settings(store: Path) -> dict[str, str]:
+    store.mkdir(parents=True, exist_ok=True)
+    return {**QUICK_TIERING, "barnabas.tiered.url": store.as_uri()}
+
+
+def write_tiered(bootstrap: str, name: str) -> None:
+    """Several segments that leave the disk, and one that stays."""
+    for number in range(3):
+        produce(bootstrap, TIERED, [f"{name} {number} {'x' * 600}".encode()], partition=0)
+    last_offset = offset_at(bootstrap, TIERED, LATEST) - 1
+    wait_until(lambda: offset_at(bootstrap, TIERED, EARLIEST_LOCAL) == last_offset, "the segments leave the disk")
+
+
+def create_tiered(bootstrap: str) -> None:
+    settings = {"remote.storage.enable": "true", "internal.segment.bytes": "1024", "local.retention.bytes": "1"}
+    create_topic(bootstrap, TIERED, config={**FOREVER, **settings, "local.retention.ms": "-1"})
+
+
+def tiered_seen(bootstrap: str) -> list[list[Any]]:
+    return [[each.offset, each.value.decode().rstrip("x")] for each in read_topics(bootstrap, {TIERED: 1})[TIERED]]
 
 
 def write_schemas(registry_port: int) -> None:

@@ -10,15 +10,19 @@ import tempfile
 from pathlib import Path
 
 from tests.released.history import (
+    create_tiered,
     levels,
     members_seen,
     queue_seen,
     schemas_seen,
     seen,
+    tiered_seen,
+    tiered_settings,
     write,
     write_members,
     write_queue,
     write_schemas,
+    write_tiered,
 )
 from tests.support.node import BarnabasNode
 from tests.support.ports import free_ports
@@ -35,9 +39,16 @@ def make(checkout: Path) -> Path:
         for end in ("clean", "killed"):
             (registry_port,) = free_ports(1)
             node = BarnabasNode(Path(name) / end, {**PROPERTIES, "gateway.registry.port": str(registry_port)})
+            node.properties |= tiered_settings(Path(name) / end / "store")
             node.checkout = checkout
             try:
                 node.start()
+                create_tiered(node.bootstrap)
+                write_tiered(node.bootstrap, "first epoch")
+                node.stop()
+                node.start()
+                write_tiered(node.bootstrap, "second epoch")
+                expected["tiered"] = tiered_seen(node.bootstrap)
                 write(node.bootstrap)
                 expected["levels"] = found = levels(node.bootstrap)
                 if "share.version" in found:
@@ -53,8 +64,10 @@ def make(checkout: Path) -> Path:
                 node.kill()
         (Path(name) / "expected.json").write_text(json.dumps(expected, indent=1))
         with tarfile.open(archive, "w:xz", preset=9) as kept:
-            for path, kept_name in (("clean/data", "clean"), ("killed/data", "killed"), ("expected.json",) * 2):
-                kept.add(Path(name) / path, kept_name, filter=without_owner)
+            kept.add(Path(name) / "expected.json", "expected.json", filter=without_owner)
+            for end in ("clean", "killed"):
+                kept.add(Path(name) / end / "data", end, filter=without_owner)
+                kept.add(Path(name) / end / "store", f"{end}-store", filter=without_owner)
     return archive
 
 

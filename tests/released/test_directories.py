@@ -8,7 +8,16 @@ from typing import Any
 
 import pytest
 
-from tests.released.history import levels, members_seen, queue_seen, schemas_seen, seen
+from tests.released.history import (
+    levels,
+    members_seen,
+    queue_seen,
+    schemas_seen,
+    seen,
+    tiered_seen,
+    tiered_settings,
+    write_tiered,
+)
 from tests.support.apache_kafka import ApacheKafka
 from tests.support.archives import unpack
 from tests.support.kafka_peer import EARLIER
@@ -28,6 +37,8 @@ def unpacked(archive: Path, end: str, directory: Path) -> tuple[BarnabasNode, An
     unpack(archive, directory / "kept")
     node = BarnabasNode(directory, PROPERTIES)
     node.data = directory / "kept" / end
+    if "tiered" in kept(directory):
+        node.properties = {**node.properties, **tiered_settings(directory / "kept" / f"{end}-store")}
     return node, kept(directory)[end]
 
 
@@ -54,6 +65,10 @@ def test_it_opens_whole(tmp_path: Path, archive: Path, end: str) -> None:
         assert len(again["read_committed"]["orders"]) == len(expected["read_committed"]["orders"]) + 1
         assert again["offsets"] == expected["offsets"]
         assert levels(node.bootstrap) == kept(tmp_path).get("levels", LEVELS)
+        if "tiered" in kept(tmp_path):
+            write_tiered(node.bootstrap, "now")
+            *earlier, _, _, last = tiered_seen(node.bootstrap)
+            assert (earlier, last) == (kept(tmp_path)["tiered"], [8, "now 2 "])
         if "queue" in kept(tmp_path):
             assert queue_seen(node.bootstrap) == kept(tmp_path)["queue"] == [[6, 32]]
         if "schemas" in kept(tmp_path):
