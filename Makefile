@@ -13,7 +13,7 @@ PACKAGES := admin barnabas broker client commands config fsck gateway protocol r
 .PHONY: help setup run cluster check format test test-all long unit conformance conformance-table secured-table tools-table crash sim
 .PHONY: kafka-tests bench stalls soak soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
 .PHONY: bench-backup tiering-kafka bench-tiering
-.PHONY: bench-capacity bench-groups churn directories zookeeper discovery pythons fuzz
+.PHONY: bench-capacity bench-groups churn directories zookeeper discovery pythons fuzz mutants
 
 help:
 	@echo "make run        start a node on 127.0.0.1:9092, with its data in ./data"
@@ -120,6 +120,9 @@ crash: setup
 SECONDS ?= 300
 sim: setup
 	$(BIN)/python -m tests.simulation --fixed --random $(SECONDS)
+
+mutants: setup
+	$(BIN)/python -m tests.mutation $(GUARDS)
 
 fuzz: setup
 	$(BIN)/python -m tests.fuzz.compiled --seconds $(SECONDS)

@@ -205,7 +205,7 @@ class PointWriter:
         if self.latest is None or (self._deletion is not None and not self._deletion.done()):
             return False
         header = self.latest.header
-        since_ms = self._clock.wall_ms() - self._context.config.barnabas_backup_window_ms
+        since_ms = self._context.replicas.retention_clock.wall_ms() - self._context.config.barnabas_backup_window_ms
         oldest = await self._store.run(FindOldest(header, since_ms))
         self._next_oldest = oldest if oldest.number > header.oldest else None
         return self._next_oldest is not None or not header.is_full

@@ -116,7 +116,7 @@ class BackupBuilder:
     def pending_batches(self, name):
         return self._pending[name, 0][1]
 
-    def point(self, **fields):
+    def point(self, *, is_full=False, **fields):
         """Writes the next point. Its time is as many seconds after START_MS as its number."""
         before = self._state
         number = 1 if before is None else before.header.number + 1
@@ -126,7 +126,7 @@ class BackupBuilder:
         self.store.put(metadata_key, [encode_metadata(encode_record(*each) for each in self._records)])
         header = PointHeader(
             number=number,
-            base=1,
+            base=number if is_full or before is None else before.header.base,
             time_ms=START_MS + 1000 * number,
             cluster_id=CLUSTER_ID,
             generation=CLUSTER_ID,
@@ -137,7 +137,9 @@ class BackupBuilder:
             **{"highest_leader_epoch": EPOCH, "next_producer_id": 1000, "last_complete": number, **fields},
         )
         self._state = BackupState(header, {each.key: each for each in self.partitions.values()}, self._sizes)
-        Chain(self.store).append(full_point(self._state) if before is None else incremental_point(before, self._state))
+        Chain(self.store).append(
+            full_point(self._state) if header.base == number else incremental_point(before, self._state)
+        )
         return number
 
     def _upload(self, key):

@@ -1,0 +1,70 @@
+"""The functions behind the table "Evidence for destroying data" in ARCHITECTURE.md, with their tests."""
+
+
+def _of(module, *names):
+    return [f"{module}:{name}" for name in names]
+
+
+GUARDS = [
+    (
+        ["storage/test_retention.py"],
+        [
+            *_of("storage.retention", "count_deletable", "_count_prefix", "_below_log_start", "_older_than"),
+            *_of("storage.log", "Log._count_deletable", "Log._count_below", "Log._has_local_retention"),
+            *_of("storage.log", "Log.advance_log_start_offset"),
+            *_of("storage.log_setup", "confirmed_start_offset"),
+        ],
+    ),
+    (
+        ["broker/environment/test_retention_clock.py"],
+        _of("broker.environment.retention_clock", "RetentionClock.wall_ms"),
+    ),
+    (
+        ["broker/metadata/test_dynamic_config.py"],
+        [
+            *_of("config.stored_settings", "select_usable", "_culprits"),
+            *_of("config.dynamic", "ConfigLayers.replaced_topic_key"),
+        ],
+    ),
+    (
+        ["storage/remote/test_partition_state.py", "storage/remote/test_remote_part.py"],
+        [
+            *_of("storage.remote.remote_part", "inspect_remote_part", "_predecessor"),
+            *_of("storage.remote.partition_state", "RemotePartition.copied_end", "RemoteLogState.apply"),
+            *_of("storage.remote.expiration", "retained_start", "_is_too_old", "_log_segments", "obsolete_segments"),
+            *_of("storage.remote.expiration", "failed_copies", "expired_unreferenced"),
+        ],
+    ),
+    (
+        ["broker/tiering"],
+        [
+            *_of("storage.remote.segment_jobs", "read_manifest", "VerifySegment.run"),
+            *_of("broker.tiering.local_retention", "LocalRetention._check_copy", "LocalRetention._check_copies"),
+            *_of("broker.tiering.copying", "SegmentCopier._has_candidate"),
+            *_of("broker.tiering.deletion", "SegmentDeleter._expired", "SegmentDeleter._abandoned"),
+            *_of("broker.tiering.deletion", "SegmentDeleter._is_abandoned", "SegmentDeleter._is_due"),
+            *_of("broker.tiering.remote_parts", "RemoteParts._apply"),
+            *_of("broker.tiering.segment_reader", "SegmentReader._search_start"),
+        ],
+    ),
+    (
+        ["broker/backup/test_guards.py", "broker/backup/test_tiered.py"],
+        [
+            *_of("broker.backup.jobs", "DeleteExpired.run", "FindOldest.run"),
+            *_of("broker.backup.participant", "_snapshots"),
+            *_of("broker.backup.service", "BackupService.is_expired", "BackupService.may_change_tiered_storage"),
+        ],
+    ),
+    (
+        ["broker/replication/follower/test_state_machine.py"],
+        _of("broker.replication.follower.state_machine", "_truncation_for"),
+    ),
+    (
+        ["broker/replication/compaction/test_cleanable_range.py"],
+        _of("broker.replication.compaction.cleanable_range", "cleanable"),
+    ),
+]
+"""Test paths below tests/unit, and functions."""
+
+UNOBSERVABLE = {}
+"""Mutants that no test can catch, each with the reason."""

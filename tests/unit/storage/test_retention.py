@@ -1,0 +1,107 @@
+"""Which segments retention deletes, and which ones it must keep."""
+
+import pytest
+
+from protocol.errors import ApiError
+from storage.leader_epochs import LeaderEpochs
+from storage.log_config import LogConfig
+from storage.log_setup import confirmed_start_offset
+from tests.unit.storage.logs import NOW, append, batch, new_log
+
+LATER = NOW + 1000
+KEEP = {"retention_ms": -1, "local_retention_ms": -1}
+TIERED = {"is_tiered": True, "has_remote_store": True}
+BATCH_BYTES = len(batch())
+
+
+def four_segments(**config):
+    """Each has one committed record, and the last is the active one."""
+    log = new_log(LogConfig(**{**KEEP, **config}))
+    for number in range(4):
+        log.roll(NOW)
+        append(log, batch(timestamp=NOW + number))
+    log.advance_high_watermark(4)
+    log.flush(NOW)
+    return log
+
+
+def starts_after(log, verified_end=0):
+    log.delete_old_segments(LATER, verified_end=verified_end)
+    return log.log_start_offset, log.segments[0].base_offset
+
+
+@pytest.mark.parametrize(
+    ("config", "start"),
+    [
+        ({}, 0),
+        ({"retention_ms": 1000}, 0),
+        ({"retention_ms": 999}, 1),
+        ({"retention_ms": 0}, 4),
+        ({"retention_bytes": 2 * BATCH_BYTES + 1}, 1),
+        ({"retention_ms": 0, "deletes_old_segments": False}, 0),
+        ({"retention_ms": 0, "local_retention_ms": 0, "is_tiered": True}, 0),
+        ({"retention_ms": 0, "is_tiered": True, "is_copy_disabled": True}, 0),
+        ({"retention_ms": 999, **TIERED, "is_copy_disabled": True}, 1),
+    ],
+)
+def test_only_the_topics_own_limits_delete(config, start):
+    assert starts_after(four_segments(**config), verified_end=4) == (start, start)
+
+
+def test_an_empty_active_segment_is_never_deleted():
+    log = four_segments(retention_ms=0)
+    assert [log.delete_old_segments(2 * LATER) for _ in range(2)] == [4, 0]
+
+
+def test_records_above_the_high_watermark_stay():
+    for config, expected in (({"retention_ms": 0}, (2, 2)), ({**TIERED, "local_retention_ms": 0}, (0, 2))):
+        log = four_segments(**config)
+        log.update_high_watermark(2)
+        assert starts_after(log, verified_end=3) == expected
+
+
+@pytest.mark.parametrize("attribute", ["is_being_compacted", "replacement"])
+def test_retention_waits_for_compaction(attribute):
+    log = four_segments(retention_ms=0)
+    setattr(log, attribute, True)
+    assert starts_after(log) == (0, 0)
+
+
+@pytest.mark.parametrize(("verified_end", "recovery_point", "local_start"), [(0, 4, 0), (2, 4, 2), (3, 1, 1)])
+@pytest.mark.parametrize("deletes", [True, False])
+def test_local_retention_needs_a_verified_copy_and_a_synced_next_segment(
+    verified_end, recovery_point, local_start, deletes
+):
+    log = four_segments(**TIERED, local_retention_ms=0, deletes_old_segments=deletes)
+    log.tiered_end_offset, log.recovery_point = 3, recovery_point
+    assert starts_after(log, verified_end) == (0, local_start)
+
+
+def test_a_remote_part_is_not_given_up_when_copying_is_disabled():
+    log = four_segments(**TIERED, local_retention_ms=0)
+    assert starts_after(log, verified_end=1) == (0, 1)
+    log.update_config(LogConfig(**TIERED, is_copy_disabled=True, retention_ms=0, local_retention_ms=0))
+    assert starts_after(log) == (0, 1)
+
+
+@pytest.mark.parametrize(
+    ("start", "is_disk_full", "local_start"), [(2, False, 2), (4, False, 3), (3, True, 3), (4, True, 4)]
+)
+def test_a_trim_deletes_the_active_segment_only_on_a_full_disk(start, is_disk_full, local_start):
+    log = four_segments()
+    log.space.is_low = is_disk_full
+    assert log.advance_log_start_offset(start)
+    assert starts_after(log) == (start, local_start)
+
+
+def test_the_start_moves_only_forward_and_only_over_committed_records():
+    log = four_segments()
+    with pytest.raises(ApiError):
+        log.advance_log_start_offset(5)
+    assert [log.advance_log_start_offset(each) for each in (2, 1)] == [True, False]
+    assert not four_segments(is_tiered=True).advance_log_start_offset(2)
+
+
+@pytest.mark.parametrize(("epochs", "start"), [([], 7), ([(0, 9)], 7), ([(0, 7)], 7), ([(0, 3), (1, 8)], 3)])
+def test_the_leader_epochs_must_confirm_the_checkpoint_of_the_start(epochs, start):
+    assert confirmed_start_offset("/data/t-0", 7, LeaderEpochs(epochs)) == start
