@@ -819,6 +819,8 @@ class TestOpen:
         log = new_log(SMALL, files)
         for _ in range(60):
             append(log)
+        log.advance_high_watermark(33)
+        log.advance_log_start_offset(33)
         log.close(NOW)
         again = open_log(files, SMALL, clean_shutdown=True, log_start_offset=33)
         assert (again.log_start_offset, again.high_watermark) == (33, 33)
@@ -830,7 +832,7 @@ class TestOpen:
         log = new_log(SMALL, files)
         append(log, batch(producer_id=3))
         log.close(NOW)
-        again = open_log(files, SMALL, clean_shutdown=True, log_start_offset=100)
+        again = open_log(files, SMALL, log_start_offset=100)
         assert (again.log_start_offset, again.log_end_offset) == (100, 100)
         assert not again.producer_state.producers
         append(again)

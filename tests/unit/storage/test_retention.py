@@ -48,6 +48,12 @@ def test_only_the_topics_own_limits_delete(config, start):
     assert starts_after(four_segments(**config), verified_end=4) == (start, start)
 
 
+def test_a_segment_goes_although_later_records_are_not_committed():
+    log = four_segments(retention_ms=0)
+    log.update_high_watermark(1)
+    assert starts_after(log) == (1, 1)
+
+
 def test_an_empty_active_segment_is_never_deleted():
     log = four_segments(retention_ms=0)
     assert [log.delete_old_segments(2 * LATER) for _ in range(2)] == [4, 0]

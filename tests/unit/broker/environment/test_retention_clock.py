@@ -40,6 +40,9 @@ def lag_ms(host, safeguards):
 
 
 def test_small_corrections_apply_at_once(host, lag_ms):
+    for step_ms in (-DAY_MS, DAY_MS):
+        host.offset_ms += step_ms
+        lag_ms()
     for _ in range(3):
         host.offset_ms += STEP_MS
         assert lag_ms() == 0

@@ -131,6 +131,7 @@ def test_a_contradiction_in_both_layers_is_ignored_in_both() -> None:
         ({"log.retention.ms": "70"}, {"log.retention.ms": "a year"}, -1),
         ({"log.retention.ms": "a year"}, {"log.retention.ms": "70"}, 70),
         ({"log.retention.ms": "70", "log.retention.hours": "9000"}, {}, 70),
+        ({"log.retention.hours": "9000"}, {"log.retention.ms": "70"}, 70),
         ({"log.segment.bytes": "many"}, {}, 5 * 3_600_000),
     ],
 )

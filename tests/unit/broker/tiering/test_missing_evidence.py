@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import random
+import struct
 
 import pytest
 
@@ -127,6 +128,9 @@ DAMAGE = {
     "no indexes": lambda cluster: cluster.store.objects.pop(cluster.objects_of(3, ".indexes")[0]),
     "a short segment": lambda cluster: cluster.store.change(
         name := cluster.objects_of(3, ".log")[0], cluster.store.objects[name][:-1]
+    ),
+    "a manifest of another size": lambda cluster: cluster.store.change(
+        name := cluster.objects_of(3, ".rsm-manifest")[0], cluster.store.objects[name].replace(b":510", b":340")
     ),
     "another segment": lambda cluster: replace_with_first(cluster, [".log"]),
     "another manifest": lambda cluster: replace_with_first(cluster, [".rsm-manifest"]),
@@ -262,3 +266,21 @@ async def test_nothing_is_copied_from_the_start_of_an_open_transaction_on(cluste
     await asyncio.sleep(10)
     assert cluster.log.last_stable_offset == 4
     assert cluster.stored_offsets() == [0]
+
+
+@on_cluster(settings={"rsm.config.compression.enabled": "true"})
+async def test_a_compressed_copy_passes_the_check(cluster):
+    await cluster.create()
+    await cluster.write_remote(1)
+    assert (cluster.stored_offsets(), await cluster.read()) == ([0], values(0, 4))
+
+
+@on_cluster()
+async def test_the_index_of_another_segment_skips_no_records(cluster):
+    await cluster.create({"index.interval.bytes": "1"})
+    await cluster.write_remote(1)
+    (name,) = cluster.objects_of(0, ".indexes")
+    data = cluster.store.objects[name]
+    assert data[:16] == struct.pack(">4i", 1, 170, 2, 340)
+    cluster.store.change(name, struct.pack(">4i", 0, 170, 1, 340) + data[16:])
+    assert await cluster.read(1) == values(1, 4)

@@ -61,6 +61,32 @@ def test_repeated_and_late_events_change_nothing():
     assert state.partitions == {}
 
 
+def test_only_the_deletion_of_a_finished_segment_shows_where_the_log_started():
+    state, first, failed = RemoteLogState(), segment(0, 9), segment(10, 19)
+    for event in (first, failed, *[update_of(first, FINISHED, 1, 0)] * 2, update_of(failed, DELETING, 1, 0)):
+        state.apply(event)
+    assert state.deleted_ends == {}
+    state.apply(update_of(first, DELETING, 1, 0))
+    assert list(state.deleted_ends.values()) == [10]
+
+
+def test_a_short_segment_after_a_gap_is_not_copied():
+    assert partition_of(segment(0, 49), segment(60, 69)).copied_end(0, ONE_EPOCH, 1000) == 50
+
+
+def test_a_log_without_epochs_lets_nothing_be_deleted():
+    partition, lineage = partition_of(segment(0, 9), started=[segment(0, 8)]), Lineage([], 20)
+    assert [*obsolete_segments(partition, lineage, 20), *failed_copies(partition, lineage, 20, 50)] == []
+
+
+def test_retention_never_lowers_the_start():
+    partition, config = partition_of(segment(0, 9), segment(10, 19)), LogConfig(retention_ms=-1, retention_bytes=5)
+    assert run_to_completion(retained_start(partition, ONE_EPOCH, config, 15, LocalPart(20, 5), 100)) == 20
+    partition = partition_of(segment(0, 9), segment(10, 19), segment(20, 29, max_timestamp_ms=100))
+    config = LogConfig(retention_ms=-1, retention_bytes=11)
+    assert run_to_completion(retained_start(partition, ONE_EPOCH, config, 10, LocalPart(30, 1), 100)) == 20
+
+
 def test_only_finished_segments_without_a_gap_count_as_copied():
     partition = partition_of(segment(0, 9), segment(5, 19), segment(30, 39), started=[segment(20, 29)])
     assert [partition.copied_end(each, ONE_EPOCH, 1000) for each in (0, 12, 20, 30)] == [20, 20, 20, 40]

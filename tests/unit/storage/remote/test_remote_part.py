@@ -44,6 +44,12 @@ def test_a_record_of_the_same_epoch_tells_the_history():
     assert inspect([DISCARDED, FIRST, SECOND, overlapping], [(5, 30)]) == (EPOCHS, 0, 0, [DISCARDED])
 
 
+def test_an_overlapping_segment_is_judged_by_the_epoch_at_the_local_start():
+    overlapping = segment(20, 39, (2, 20), (5, 30), (6, 35))
+    epochs = [(5, 30), (6, 35)]
+    assert inspect([DISCARDED, FIRST, SECOND, overlapping], epochs).epochs == [*EPOCHS, (6, 35)]
+
+
 def test_the_known_epochs_tell_the_history():
     assert inspect([DISCARDED, *ALL]) == (EPOCHS, 0, 0, [DISCARDED])
 
@@ -85,6 +91,7 @@ def test_epochs_that_begin_later_than_a_lost_checkpoint_raise_the_start():
 def test_segments_below_the_start_are_neither_a_gap_nor_unreferenced():
     assert inspect([FIRST, THIRD], [(2, 20), (5, 30)], start=20) == ([(2, 20), (5, 30)], 20, 20, [])
     assert inspect([FIRST], [(2, 15), (5, 30)], start=15, deleted_end=30)[1:3] == (30, 30)
+    assert inspect([FIRST, THIRD], [(2, 15), (5, 30)], start=12, deleted_end=20)[1:3] == (20, 20)
     later = segment(0, 9, (3, 0))
     assert inspect([later, THIRD], [(2, 20), (5, 30)], start=20).unreferenced == [later]
 

@@ -10,6 +10,7 @@ from pathlib import Path
 from broker.environment.compactors import Report
 from broker.environment.environment import Environment, SystemClock
 from broker.environment.local_compactor import LocalCompactor
+from broker.environment.retention_clock import RetentionClock
 from broker.replication.compaction.log_cleaner import LogCleaner
 from broker.replication.replica import Replica
 from protocol.errors import ErrorCode
@@ -122,6 +123,7 @@ class Cleaning:
         self.node = node
         self.clock = ClockAhead()
         node.replicas.clock = self.clock
+        node.replicas.retention_clock = RetentionClock(self.clock, node.replicas.safeguards)
         self.compactors = Compactors(node)
         self.cleaner = LogCleaner(node.replicas, self.compactors.new, node.dynamic_config.config)
         node.dynamic_config.add_listener(self.cleaner.reconfigure)
