@@ -49,6 +49,8 @@ def _return_log_directory(case: Case) -> str:
 
 def _move_stray_log(case: Case) -> str:
     return f"{_move_folder(case)}. Delete it there if its topic was deleted or reassigned on purpose"
+
+
 def _resume_retention(case: Case) -> str:
     unset = case.command("config", "unset", "cluster", names=("barnabas.retention.paused",))
     return f"check the retention of the cluster and of each topic, and then: {unset}"
