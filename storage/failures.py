@@ -80,3 +80,8 @@ def storage_error(directory: str, error: OSError, doing: str) -> StorageError:
     if error.errno in SHORTAGE or isinstance(error, RevokedFileError):
         return TransientStorageError(directory, message)
     return StorageError(directory, message)
+
+
+def repair_advice(log_directory: str) -> str:
+    """Returns the sentence that ends the message about a damaged log."""
+    return f"Stop the node, and run `barnabas fsck --repair {shlex.quote(os.path.dirname(log_directory))}`"

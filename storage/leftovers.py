@@ -64,9 +64,8 @@ def finished_among(leftovers: Sequence[str]) -> list[str]:
     return [name for name in leftovers if name.endswith(SWAP) and int(name[:20]) < cleaned_from]
 
 
-def tidy(files: Files, directory: str) -> list[str]:
-    """Removes or renames the leftovers. Returns the remaining names."""
-    names = files.list_dir(directory)
+def tidy(files: Files, directory: str, names: list[str]) -> list[str]:
+    """Removes or renames the leftovers among the directory's names. Returns the remaining names."""
     leftovers = leftovers_among(files, directory, names)
     if leftovers:
         finished = finished_among(leftovers)

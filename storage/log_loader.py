@@ -15,12 +15,13 @@ from struct import Struct
 from typing import Final, NamedTuple
 
 from storage.batch_search import end_of_batches
-from storage.failures import DISK_FULL
+from storage.failures import DISK_FULL, CorruptLogError, repair_advice
 from storage.files import Files
 from storage.leader_epochs import LeaderEpochs
 from storage.leftovers import segment_files, tidy
 from storage.log_config import LogConfig
 from storage.log_setup import RandRange, draw_jitter_ms
+from storage.lost_segments import find_lost_segments
 from storage.offset_index import ENTRY_BYTES, CorruptIndexError
 from storage.open_segments import OpenSegments
 from storage.producer_state import ProducerState
@@ -32,6 +33,7 @@ from storage.segment import (
     TIME_INDEX,
     TRANSACTION_INDEX,
     Segment,
+    file_name,
 )
 
 _INDEX_TAIL: Final = Struct(">ii")
@@ -84,7 +86,7 @@ class LogLoader:
         self._truncated_bytes = 0
 
     def load(self) -> LoadedLog:
-        names = [] if self._is_new else tidy(self._files, self._directory)
+        names = [] if self._is_new else self._tidy()
         segments = self._load_segments(names)
         if self._producer_state.snapshots.offsets:
             self._producer_state.remove_stray_snapshots({segment.base_offset for segment in segments})
@@ -117,6 +119,13 @@ class LogLoader:
 
     def _path(self, name: str) -> str:
         return f"{self._directory}/{name}"
+
+    def _tidy(self) -> list[str]:
+        names = self._files.list_dir(self._directory)
+        if lost := find_lost_segments(self._files, self._directory, names, self._log_start_offset):
+            problem = f"{file_name(lost[0], LOG)} is missing or empty, though its time index has entries"
+            raise CorruptLogError(self._directory, f"{problem}. {repair_advice(self._directory)}")
+        return tidy(self._files, self._directory, names)
 
     def _load_segments(self, names: list[str]) -> list[Segment]:
         found: dict[int, set[str]] = {}

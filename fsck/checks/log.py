@@ -29,6 +29,7 @@ from storage.checkpoints import PARTITION_METADATA, decode_partition_metadata, i
 from storage.failures import explain
 from storage.files import ReadableFiles
 from storage.leftovers import foreign_among
+from storage.lost_segments import find_lost_segments
 from storage.offset_index import CorruptIndexError
 from storage.producer_snapshot import SUFFIX, snapshot_offsets
 from storage.segment import LOG, TIME_INDEX, TRANSACTION_INDEX, file_name
@@ -174,6 +175,7 @@ class LogCheck:
         found = find_segments(files, directory, names, findings)
         self._segments = [segment for segment in found if segment.is_whole]
         self._orphans = [segment for segment in found if not segment.is_whole]
+        self._lost = find_lost_segments(files, directory, names, state.log_start_offset)
         foreign = foreign_among(names)
         if foreign:
             problem = f"Apache Kafka does not start with files of such names: {', '.join(foreign[:_NAMED_MAX])}"
@@ -239,7 +241,7 @@ class LogCheck:
         return self._segments[self._number + 1] if self._number + 1 < len(self._segments) else None
 
     def _check_segment(self, segment: SegmentFiles) -> None:
-        is_scanned = self._number >= self._scanned_from
+        is_scanned = self._number >= self._scanned_from and segment.base_offset not in self._lost
         following = self._following
         end_offset = self._end_offset if following is None else following.base_offset
         check = SegmentCheck(
@@ -299,7 +301,7 @@ class LogCheck:
 
     def _report_orphan(self, segment: SegmentFiles) -> None:
         path = f"{self._directory}/{segment.base_offset:020d}{LOG}"
-        if self._state.is_clean:
+        if self._state.is_clean or segment.base_offset in self._lost:
             problem = "it is missing, though its indexes are there"
             self._findings.add(FindingKind.DAMAGE, path, problem, COPY_ANEW, offset=segment.base_offset)
         else:

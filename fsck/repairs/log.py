@@ -133,7 +133,7 @@ class LogStep:
         if plan is not None:
             leftovers = leftovers_among(files, path, names)
             if leftovers and not damaged_swaps(files, path, names):
-                tidy(files, path)
+                tidy(files, path, files.list_dir(path))
                 plan = plan_salvage(files, path, plan.end_offset, is_end_exact=True)
             self._replace_segments(plan)
             self._remove(set(leftovers).intersection(files.list_dir(path)))

@@ -1,0 +1,52 @@
+"""A segment that was deleted or emptied from outside must not pass for a gap that compaction has left."""
+
+from __future__ import annotations
+
+import pytest
+
+from storage.failures import CorruptLogError
+from tests.support.files_check import damage_in
+from tests.support.memory_files import MemoryFiles
+from tests.unit.storage.logs import DIRECTORY, NOW, append, new_log, offsets, open_log
+
+
+@pytest.fixture
+def files():
+    files = MemoryFiles()
+    log = new_log(files=files)
+    for _ in range(3):
+        append(log)
+        log.roll(NOW)
+    log.close(NOW)
+    return files
+
+
+def segment(base_offset):
+    return f"{DIRECTORY}/{base_offset:020d}.log"
+
+
+@pytest.mark.parametrize("is_clean", [True, False])
+@pytest.mark.parametrize("base_offset", [0, 1])
+@pytest.mark.parametrize("content", [None, b""])
+def test_a_log_with_a_lost_segment_is_not_opened(files, content, base_offset, is_clean):
+    files.tamper(segment(base_offset), content)
+    names = files.list_dir(DIRECTORY)
+    with pytest.raises(CorruptLogError, match=rf"{base_offset:020d}.log is missing or empty.*fsck --repair /data"):
+        open_log(files, clean_shutdown=is_clean)
+    assert files.list_dir(DIRECTORY) == names
+
+
+@pytest.mark.parametrize("content", [None, b""])
+def test_fsck_finds_a_lost_segment_after_a_crash(files, content):
+    files.tamper(segment(1), content)
+    assert segment(1) in [each.path for each in damage_in(files, ["/data"])]
+
+
+def test_a_lost_segment_below_the_log_start_is_no_damage(files):
+    files.tamper(segment(0), None)
+    assert offsets(open_log(files, log_start_offset=1)) == [(1, 1), (2, 2)]
+
+
+def test_a_deletion_that_apache_kafka_began_is_finished(files):
+    files.rename(segment(0), segment(0) + ".deleted")
+    assert offsets(open_log(files)) == [(1, 1), (2, 2)]
