@@ -43,9 +43,10 @@ class Check:
         self.world.violation(f"{type(self).__name__}: {text}")
 
 
-def running(machines: list[Machine]) -> Iterator[tuple[Machine, Node]]:
+def running(machines: list[Machine], *, with_damaged: bool = False) -> Iterator[tuple[Machine, Node]]:
     for machine in machines:
-        if machine.is_alive and machine.node is not None and not machine.disk.is_dead:
+        is_wanted = with_damaged or not machine.is_damaged
+        if is_wanted and machine.is_alive and machine.node is not None and not machine.disk.is_dead:
             yield machine, machine.node
 
 
@@ -56,11 +57,15 @@ def raft_of(node: Node) -> RaftDriver | None:
 
 
 def replicas_of(node: Node) -> Iterator[Replica]:
+    return (replica for replica in all_replicas_of(node) if replica.topic_partition.topic in TOPICS)
+
+
+def all_replicas_of(node: Node) -> Iterator[Replica]:
     manager = getattr(getattr(node, "broker", None), "replicas", None)
     if manager is None or not node._logs.is_loaded or node._is_stopping:
         return
     for replica in list(manager):
-        if replica.topic_partition.topic in TOPICS and not replica.is_stopped:
+        if not replica.is_stopped:
             yield replica
 
 

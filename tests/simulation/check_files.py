@@ -20,7 +20,7 @@ class FileCheck(Check):
     def watch(self) -> None:
         for machine in self.world.machines:
             # The disk hears of a death a moment later.
-            if machine.is_alive or machine.disk.crash_at_step is not None:
+            if machine.is_alive or machine.is_damaged or machine.disk.crash_at_step is not None:
                 continue
             if self._checked.get(machine.id) != machine.lives:
                 self._checked[machine.id] = machine.lives

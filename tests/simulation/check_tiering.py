@@ -1,4 +1,5 @@
-"""Tiered storage. A record that has left a replica's disk is in a complete object, and the log keeps its start.
+"""Tiered storage. A record that has left a replica's disk is in a complete object that has been readable, and the log
+keeps its start.
 
 In the end all closed segments are copied, and the store has exactly the objects of the finished segments: none of a
 failed copy, of an expired segment or of a deleted topic. The objects of another cluster on the same prefix are intact.
@@ -12,10 +13,10 @@ from typing import TYPE_CHECKING, Any, Final
 from unittest.mock import patch
 
 from protocol.ids import TopicPartition
-from protocol.records.batch import iter_batches
 from storage.log import Log
 from storage.remote.segment_format import segment_keys
 from tests.simulation.check import Check, replicas_of, running, whole_log
+from tests.simulation.clients import valid_batches
 from tests.simulation.plan import STORE_PREFIX
 
 if TYPE_CHECKING:
@@ -58,7 +59,7 @@ class TieringCheck(Check):
         elif name.endswith(".log") and data is not None:
             self.world.counts["segments uploaded"] += 1
             self._batches[name] = {
-                each.base_offset: (each.next_offset, bytes(each.buffer)) for each in iter_batches(data)
+                each.base_offset: (each.next_offset, bytes(each.buffer)) for each in valid_batches(data)
             }
         elif data is None:
             self._checked.clear()
@@ -81,7 +82,7 @@ class TieringCheck(Check):
 
     def _remote_part(self, log: Log) -> bytes:
         topic, partition = log.topic_partition
-        objects = self.world.store.objects
+        objects = self.world.store.was_readable
         batches: dict[int, tuple[int, bytes]] = {}
         for name, of_object in self._batches.items():
             is_of_log = name.startswith(f"{STORE_PREFIX}{topic}-") and name.split("/")[-2] == str(partition)
@@ -90,7 +91,7 @@ class TieringCheck(Check):
         parts, offset = [], 0
         while offset < log.segments[0].base_offset:
             if offset not in batches:
-                self.violation(f"offset {offset} of {log!r} is neither local nor in a complete remote segment")
+                self.violation(f"offset {offset} of {log!r} is neither local nor in a remote segment that was readable")
                 break
             offset, data = batches[offset]
             parts.append(data)
@@ -99,6 +100,8 @@ class TieringCheck(Check):
     def why_not_settled(self) -> str:
         if not self.world.plan.is_tiered:
             return ""
+        if self.world.plan.is_combined:
+            return self._why_not_copied()  # After a step of a clock, the remains of a failed copy may stay for hours.
         stored = {name for name in self.world.store.objects if name.endswith(SUFFIXES) and name not in FOREIGN}
         for machine, node in running(self.world.brokers):
             assert node.broker.tiering is not None
@@ -110,9 +113,13 @@ class TieringCheck(Check):
                 named.update(STORE_PREFIX + key for segment in partition.finished for key in segment_keys(segment))
             if named != stored:
                 return f"stored but unknown to {machine}: {sorted(stored - named)}; missing: {sorted(named - stored)}"
+        return self._why_not_copied() or ("writes have yet to land" if self.world.store.late_writes else "")
+
+    def _why_not_copied(self) -> str:
+        for _, node in running(self.world.brokers):
             for replica in replicas_of(node):
                 log = replica.log
                 is_copied = log.active.base_offset <= log.tiered_end_offset or len(log.segments) == 1
                 if log.config.is_tiered and replica.state.is_leader and not is_copied:
                     return f"{log!r} is copied only up to {log.tiered_end_offset}"
-        return "writes have yet to land" if self.world.store.late_writes else ""
+        return ""

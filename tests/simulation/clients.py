@@ -8,16 +8,19 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from itertools import takewhile
 from typing import Any, Final, NamedTuple, TypeAlias, TypeVar, cast
 
 from broker.network.peer import Peer, PeerSettings
-from protocol.errors import ErrorCode
+from protocol.errors import DecodeError, ErrorCode
 from protocol.messages.fetch import FetchRequest, FetchResponse
+from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest as AlterConfigs
 from protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.messages.produce import ProduceRequest, ProduceResponse
-from protocol.records.batch import iter_batches
+from protocol.records.batch import RecordBatch, iter_batches
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
 from protocol.schema import Message, UnsupportedVersionError
@@ -84,6 +87,8 @@ class Client:
         """Of the leaders, by partition; the highest that was heard of."""
         self.is_stopping = False
         self.request_timeout_s = 8.0
+        self.expects_damage = False
+        """Whether faults may damage batches. It then asks again for a batch with a wrong checksum."""
 
     def peer(self, host: str, port: int = BROKER_PORT) -> Peer:
         peer = self._peers.get((host, port))
@@ -168,7 +173,17 @@ class Client:
         if answer.error_code:
             self.forget(partition)
             return answer if answer.error_code == ErrorCode.OFFSET_OUT_OF_RANGE else None
+        if self.expects_damage and answer.records:
+            answer.records = self.intact(answer.records)
+            if not answer.records:
+                self.forget(partition)
+                return None
         return answer
+
+    def intact(self, records: Any) -> bytes:
+        """Returns the fetched batches, up to the first in which a client would notice damage."""
+        data = bytes(records or b"")
+        return b"".join(each.buffer for each in valid_batches(data)) if self.expects_damage else data
 
     def heard_of(self, partition: int, epoch: int) -> None:
         """Of a leader's epoch, from somebody else: the leader of an earlier one is none."""
@@ -211,6 +226,22 @@ class Client:
             return None
         assert isinstance(response, ProduceResponse)
         return response.responses[0].partition_responses[0]
+
+
+def valid_batches(data: bytes) -> Iterator[RecordBatch]:
+    """Yields the batches before the first that is incomplete, malformed or has a wrong checksum."""
+    with suppress(DecodeError):
+        yield from takewhile(RecordBatch.is_valid_crc, iter_batches(data, partial_tail=True))
+
+
+def alter_configs_request(kind: int, name: str, settings: Mapping[str, str | None]) -> AlterConfigs:
+    """A value of None deletes the setting."""
+    configs = [
+        AlterConfigs.AlterableConfig(name=key, config_operation=int(value is None), value=value)
+        for key, value in settings.items()
+    ]
+    resource = AlterConfigs.AlterConfigsResource(resource_type=kind, resource_name=name, configs=configs)
+    return AlterConfigs(resources=[resource])
 
 
 def last_epoch(answer: FetchedData) -> int:

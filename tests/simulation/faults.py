@@ -1,16 +1,18 @@
 """What goes wrong in a run: drawn from the seed, one after the other, overlapping as chance wants it.
 
-Every fault is a method `_KIND`; it strikes, and says when it is over by scheduling the remedy. Nodes that died, for
-whatever reason, are started again after a moment, as a supervisor would.
+Every fault is a method `_KIND`; it strikes, and says when it is over by scheduling the remedy. A fault that is a
+coroutine ends before the next one strikes. Nodes that died, for whatever reason, are started again after a moment, as a
+supervisor would. `operator_faults.py` and `damage_faults.py` add more kinds.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Coroutine
 from functools import partial
+from inspect import isawaitable
 from typing import TYPE_CHECKING, Any, Final
 
-from broker.metadata.image import MetadataImage
+from broker.metadata.image import MetadataImage, ResourceType
 from protocol.coordinator.partitioning import SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.errors import ErrorCode
 from protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
@@ -18,14 +20,23 @@ from protocol.messages.alter_partition_reassignments import AlterPartitionReassi
 from protocol.messages.alter_partition_reassignments import AlterPartitionReassignmentsResponse
 from protocol.messages.alter_replica_log_dirs import AlterReplicaLogDirsRequest as MoveRequest
 from protocol.messages.alter_replica_log_dirs import AlterReplicaLogDirsResponse
-from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest as AlterConfigs
 from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
 from protocol.messages.remove_raft_voter import RemoveRaftVoterRequest, RemoveRaftVoterResponse
 from protocol.messages.unregister_broker import UnregisterBrokerRequest, UnregisterBrokerResponse
-from tests.simulation.clients import TOPIC, Client
+from tests.simulation.clients import TOPIC, Client, alter_configs_request
 from tests.simulation.machine import Machine
 from tests.simulation.object_store import StoreFaults
-from tests.simulation.plan import BACKUP_FAULTS, ELECTION_FAULTS, LAST_REPLICA_FAULTS, STORE_FAULTS, Plan
+from tests.simulation.plan import (
+    BACKUP_FAULTS,
+    COMBINED_FAULTS,
+    DIRECTORY_FAULTS,
+    ELECTION_FAULTS,
+    LAST_REPLICA_FAULTS,
+    OBJECT_FAULTS,
+    STORE_FAULTS,
+    TIERING_FAULTS,
+    Plan,
+)
 
 if TYPE_CHECKING:
     from tests.simulation.world import World
@@ -49,7 +60,8 @@ HELP: Final = {
 """What brings about that of which there is not enough."""
 ALL: Final = (
     *ALWAYS, *WITH_DIRECTORIES, *WITH_VOTERS, *WITH_POWER, *WITH_ELIGIBLE_LEADERS, *WITH_WORKERS, *LAST_REPLICA_FAULTS,
-    *ELECTION_FAULTS, *BACKUP_FAULTS, *STORE_FAULTS,
+    *ELECTION_FAULTS, *BACKUP_FAULTS, *STORE_FAULTS, *COMBINED_FAULTS, *OBJECT_FAULTS, *TIERING_FAULTS,
+    *DIRECTORY_FAULTS,
 )  # fmt: skip
 SUPERVISE_S: Final = 0.25
 FAULTS_MAX: Final = 25
@@ -77,8 +89,10 @@ class Faults:
         while struck < plan.faults or (struck < FAULTS_MAX and self._kinds_that_help()):
             struck += 1
             kind = self._rng.choice(kinds if struck <= plan.faults else self._kinds_that_help())
-            strike: Callable[[], str | None] = getattr(self, f"_{kind}")
-            detail = strike()
+            detail = getattr(self, f"_{kind}")()
+            if isawaitable(detail):
+                self._world.say(f"{kind} begins")
+                detail = await detail
             if detail is not None:
                 self._world.counts["faults"] += 1
                 self._world.counts[kind] += 1
@@ -94,11 +108,14 @@ class Faults:
         return [kind for name, kinds in HELP.items() if name in lacks for kind in kinds if kind in self._kinds]
 
     def end(self) -> None:
-        world = self._world
         self._is_over = True
-        world.network.heal()
-        world.store.end_faults()
-        for machine in world.machines:
+        self._world.store.end_faults()
+        self._heal()
+
+    def _heal(self) -> None:
+        """Ends the faults of the network and the disks."""
+        self._world.network.heal()
+        for machine in self._world.machines:
             machine.slowness.delay_s_max = machine.slowness.usual_s
             machine.disk.capacity_bytes = None
             machine.disk.crash_at_step = None if machine.is_alive else machine.disk.crash_at_step
@@ -554,8 +571,11 @@ class Faults:
         return f"{partition} to {replicas}"
 
     def _move_directory(self) -> str | None:
-        machine, (name, partition) = self._rng.choice(self._world.brokers), self._partition()
-        directory = self._rng.choice(machine.directories)
+        machine, partition = self._rng.choice(self._world.brokers), self._partition()
+        return self._move_to_directory(machine, partition, self._rng.choice(machine.directories))
+
+    def _move_to_directory(self, machine: Machine, topic_partition: tuple[str, int], directory: str) -> str:
+        name, partition = topic_partition
         topic = MoveRequest.AlterReplicaLogDirTopic(name=name, partitions=[partition])
         request = MoveRequest(dirs=[MoveRequest.AlterReplicaLogDir(path=directory, topics=[topic])])
         self._ask(lambda admin: admin.ask(machine.host, request, AlterReplicaLogDirsResponse))
@@ -618,9 +638,7 @@ class Faults:
 
     def _set_topic_config(self, name: str, value: str) -> str:
         topic, _ = self._partition()
-        config = AlterConfigs.AlterableConfig(name=name, config_operation=0, value=value)
-        resource = AlterConfigs.AlterConfigsResource(resource_type=2, resource_name=topic, configs=[config])
-        request = AlterConfigs(resources=[resource])
+        request = alter_configs_request(ResourceType.TOPIC, topic, {name: value})
         self._ask(lambda admin: admin.ask_any(request, IncrementalAlterConfigsResponse))
         return f"{name}={value} of {topic}"
 

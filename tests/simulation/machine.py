@@ -71,6 +71,8 @@ class Machine:
         self.node: Node | None = None
         self.is_started = False
         """The node of this life serves."""
+        self.is_damaged = False
+        """A fault has damaged one of its files, and nobody has repaired it yet."""
         self.slowness = Slowness(0.002)
         self.rate = 1.0
         self.store: SimulatedStore | None = None
@@ -112,6 +114,13 @@ class Machine:
             no_initial_controllers=is_left_out,
         )
         self._format_options = options
+        format_directories(self._config, options, self.disk, self._random, WALL_START_MS)
+
+    def format_again(self, directory: str) -> None:
+        """Writes a new meta.properties into a directory that has lost it."""
+        if self.disk.exists(path := f"{directory}/{META_PROPERTIES}"):
+            self.disk.remove(path)
+        options = self._format_options._replace(ignore_formatted=True)
         format_directories(self._config, options, self.disk, self._random, WALL_START_MS)
 
     def replace_disk(self) -> None:

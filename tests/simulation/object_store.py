@@ -8,8 +8,9 @@ One `SimulatedStore` serves all machines of a world and outlives their processes
     late         a write times out, and takes effect up to `LATE_S` later, even if its process has died
     killed       the I/O process dies before this request, and all of its jobs fail
     outage       every request fails, for one host or for all
+    refused      every request of one kind fails, as without a permission
 
-Listings come in random order.
+Listings come in random order. Objects can be damaged or lost (`tamper`, `loses_writes`) until `restore_objects`.
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ from storage.remote.errors import (
     CorruptObjectError,
     ObjectExistsError,
     ObjectNotFoundError,
+    StoreAccessError,
     StoreError,
     StoreProcessError,
     StoreUnavailableError,
@@ -74,6 +76,13 @@ class SimulatedStore:
         """Called with the name and the new content before an object changes; None for a deletion."""
         self.late_writes = 0
         """The number of writes that have yet to land."""
+        self.loses_writes = False
+        """Whether objects vanish as soon as they are written."""
+        self.was_readable: set[str] = set()
+        """The objects that a node could read at some time, and that no node has deleted."""
+        self.refused_verb: str | None = None
+        self._originals: dict[str, bytes] = {}
+        """The true content of the damaged and lost objects."""
         self.loop = loop
         self.rng = rng
         self._clients: dict[str, SimulatedStoreClient] = {}
@@ -98,6 +107,32 @@ class SimulatedStore:
         """Late writes still land."""
         self.faults = StoreFaults()
         self._outage_ends.clear()
+        self.refuse(None)
+        self.restore_objects()
+
+    def refuse(self, verb: str | None) -> None:
+        """Refuses all requests of one kind from now on; with None, no more."""
+        self.refused_verb = verb
+        self._note_readable(self.objects)
+
+    def tamper(self, name: str, data: bytes | None) -> None:
+        """Replaces an object's content, or removes the object with None, without a request and unseen by listeners."""
+        self._originals.setdefault(name, self.objects[name])
+        if data is None:
+            del self.objects[name]
+        else:
+            self.objects[name] = data
+
+    def restore_objects(self) -> None:
+        """Brings back the damaged and lost objects, except those that a node has deleted or replaced since."""
+        self.loses_writes = False
+        self.objects.update(self._originals)
+        self._originals.clear()
+        self._note_readable(self.objects)
+
+    def _note_readable(self, names: Iterable[str]) -> None:
+        if self.refused_verb != "get":
+            self.was_readable.update(name for name in names if name not in self._originals)
 
     def view(self, location: StoreLocation) -> _Requests:
         """Returns an ObjectStore without faults, for checks and commands."""
@@ -106,12 +141,17 @@ class SimulatedStore:
     def change(self, name: str, data: bytes | None) -> None:
         for listener in self.on_change:
             listener(name, data)
+        self._originals.pop(name, None)
         if data is None:
+            self.was_readable.discard(name)
             self.objects.pop(name, None)
             self.modified_ms.pop(name, None)
         else:
             self.objects[name] = data
             self.modified_ms[name] = WALL_START_MS + int(self.loop.now * 1000)
+            if self.loses_writes:
+                self.tamper(name, None)
+            self._note_readable([name])
 
     def land_later(self, write: Callable[[], object]) -> None:
         def land() -> None:
@@ -223,6 +263,9 @@ class _Requests:
         if client is None:
             return effect()
         store.counts[f"store {verb}"] += 1
+        if verb == store.refused_verb:
+            store.counts["store refused"] += 1
+            raise StoreAccessError(f"the simulated store refuses every {verb}")
         fault = self._draw_fault(client, is_write)
         if fault is None:
             return effect()

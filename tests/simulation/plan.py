@@ -55,6 +55,10 @@ class Plan:
     """The strict limit, the backoff and the delay of that group."""
     is_tiered: bool = False
     """Whether the topics of clients are tiered, with small segments and little local retention."""
+    is_combined: bool = False
+    """Whether files and objects may be damaged. Such a run has a `Resumer`, and `KeptRecordsCheck` watches it."""
+    cluster_settings: dict[str, str] = field(default_factory=dict)
+    """The dynamic defaults of all brokers, which are set before the first topic is created."""
     floor: dict[str, int] = field(default_factory=dict)
     """Faults go on until so much of each has happened, within reason."""
     kinds: tuple[str, ...] = ()
@@ -109,6 +113,25 @@ TIERED: Final = range(5_000_000, 6_000_000)
 operators, and topics that expire and are deleted."""
 STORE_PREFIX: Final = "simulated/tiered/"
 STORE_FAULTS: Final = ("store_faults", "store_faults", "store_outage", "store_outage", "kill_store_process")
+COMBINED: Final = range(7_000_000, 8_000_000)
+"""These seeds have a random subset of the features, a light load, and faults that damage files and objects."""
+COMBINED_FLOOR: Final = {"acknowledged": 100, "faults": 3}
+RESERVED_BYTES: Final = 256 << 10
+COMBINED_PROPERTIES: Final = {
+    "barnabas.disk.reserved.bytes": str(RESERVED_BYTES),
+    # A broker that forgets the cluster's settings deletes records at once.
+    "log.retention.ms": "60000",
+    "log.retention.check.interval.ms": "700",
+    "log.initial.task.delay.ms": "0",
+}
+COMBINED_SETTINGS: Final = {"log.retention.ms": "-1"}
+COMBINED_FAULTS: Final = (
+    *("damage_file",) * 7, "recreate_topic", "trim", "change_settings", "rebalance", "decommission_broker",
+    "step_clock", "full_disk", "kill_leader", "isolate", "reassign",
+)  # fmt: skip
+OBJECT_FAULTS: Final = ("damage_object", "damage_object", "lose_objects", "refuse_requests", "refuse_requests")
+TIERING_FAULTS: Final = ("fill_disks_in_outage", "store_outage")
+DIRECTORY_FAULTS: Final = ("decommission_directory", "move_directory")
 ELECTION_FAULTS: Final = (
     "move_back", "move_back", "reassign_freely", "reassign_freely", "cancel_reassignment", "change_min_isr",
     "replace_disk", "last_loses_disk", "unregister", "end_in_turn", "kill_leader", "isolate", "kill_controller",
@@ -121,6 +144,16 @@ LAST_REPLICA_FAULTS: Final = (
 
 _ONE_NODE_IN = 20
 _SIZES = (2, 3, 3, 3, 3, 3, 3, 4, 5)
+_COMBINED_CLUSTERS = (
+    ((1,), (1,), 1),
+    ((1,), (2, 3), 2),
+    ((1,), (2, 3), 2),
+    ((1,), (2, 3, 4), 2),
+    ((1,), (2, 3, 4), 2),
+    ((1,), (2, 3, 4), 3),
+    ((1, 2, 3), (1, 2, 3), 3),
+)
+"""Controllers, brokers and the replication factor."""
 _RATES = (150, 200, 300)
 """Records a second that the producers write together while nothing hinders them."""
 _RECORDS = (1 + BATCH_MAX) / 2
@@ -131,6 +164,8 @@ _ANSWER_S = 0.01
 
 def plan_of(seed: int, rng: random.Random) -> Plan:
     plan = draw_plan(rng)
+    if seed in COMBINED:
+        return combine_features(plan, rng)
     if seed in BACKUPS:
         return _with_backup(seed, plan)
     if seed in TIERED:
@@ -148,6 +183,48 @@ def plan_of(seed: int, rng: random.Random) -> Plan:
     if seed in SCHEDULED:
         plan = replace(plan, queue_settings=_draw_queue_settings(rng))
     return replace(plan, workers=plan.members, members=0, committers=0) if seed in QUEUES else plan
+
+
+def combine_features(plan: Plan, rng: random.Random) -> Plan:
+    """Turns on a random subset of tiering, backup, compaction, transactions, queues and several log directories."""
+    is_tiered, has_backup, has_tables, has_transactions, has_queue, has_directories = (
+        rng.random() < chance for chance in (0.6, 0.3, 0.3, 0.3, 0.3, 0.4)
+    )
+    controllers, brokers, replication_factor = rng.choice(_COMBINED_CLUSTERS)
+    kinds = (
+        *COMBINED_FAULTS,
+        *(OBJECT_FAULTS if is_tiered or has_backup else ()),
+        *(TIERING_FAULTS if is_tiered else ()),
+        *(DIRECTORY_FAULTS if has_directories else ()),
+        *(("power_cut",) if plan.is_synced else ()),
+    )
+    return replace(
+        plan,
+        controllers=controllers,
+        brokers=brokers,
+        left_out=0,
+        replication_factor=replication_factor,
+        min_insync=2 if replication_factor == 3 else 1,
+        partitions=1,
+        producers=1,
+        think_s=0.8,
+        members=0,
+        recreators=0,
+        copiers=0,
+        transactors=int(has_transactions),
+        tables=int(has_tables),
+        keeps_deletions=True,
+        workers=int(has_queue),
+        directories=1 + has_directories,
+        is_tiered=is_tiered,
+        is_combined=True,
+        faults=4,
+        calm_s=1.5,
+        kinds=kinds,
+        floor=COMBINED_FLOOR,
+        cluster_settings=COMBINED_SETTINGS,
+        properties={**plan.properties, **COMBINED_PROPERTIES, **(BACKUP_PROPERTIES if has_backup else {})},
+    )
 
 
 def _with_backup(seed: int, plan: Plan) -> Plan:
@@ -192,6 +269,8 @@ def counts_for(seed: int) -> dict[str, int]:
     """Returns the least of everything that a run of this seed shows to count."""
     if seed in BACKUPS:
         return BACKUP_FLOOR
+    if seed in COMBINED:
+        return COMBINED_FLOOR
     return {name: least for name, least in FLOOR.items() if name not in _left_out(seed)}
 
 

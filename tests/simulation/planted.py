@@ -30,6 +30,7 @@ from storage.producer_entry import ProducerAppendInfo, ProducerStateEntry
 from storage.producer_state import ProducerState
 from tests.simulation.planted_backups import BACKUP_BUGS
 from tests.simulation.planted_compaction import COMPACTION_BUGS
+from tests.simulation.planted_damage import DAMAGE_BUGS
 from tests.simulation.planted_groups import GROUP_BUGS
 from tests.simulation.planted_queues import QUEUE_BUGS
 from tests.simulation.planted_tiering import TIERING_BUGS
@@ -285,5 +286,6 @@ PLANTED: Final = {
         *QUEUE_BUGS,
         *BACKUP_BUGS,
         *TIERING_BUGS,
+        *DAMAGE_BUGS,
     )
 }  # fmt: skip

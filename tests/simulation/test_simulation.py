@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.simulation.damage_faults import DamageFaults
 from tests.simulation.faults import ALL
 from tests.simulation.planted import PLANTED
 from tests.simulation.seeds import CAUGHT_BY, REGRESSIONS, SHORT, catch
@@ -55,9 +56,7 @@ def test_other_seed_other_trace() -> None:
 
 
 def test_every_fault_can_strike() -> None:
-    from tests.simulation.faults import Faults
-
-    assert all(callable(getattr(Faults, f"_{kind}")) for kind in ALL)
+    assert all(callable(getattr(DamageFaults, f"_{kind}")) for kind in ALL)
 
 
 def test_every_planted_bug_has_a_seed() -> None:

@@ -23,10 +23,16 @@ EXPIRING: Final = {"internal.segment.bytes": "2048", "retention.bytes": str(RETA
 class Rereader(Consumer):
     """Jumps back to an earlier offset from time to time. After `read_once_more`, it reads everything from the start."""
 
-    _restarts: frozenset[int] | None = None
+    def __init__(self, *arguments: Any, **options: Any) -> None:
+        super().__init__(*arguments, **options)
+        self._restarts: frozenset[int] | None = None
+        self._jumps: set[int] = set()
 
     def read_once_more(self) -> None:
         self._restarts = frozenset(self.positions)
+
+    def jump_to_start(self) -> None:
+        self._jumps = set(self.positions)
 
     @property
     def has_restarted(self) -> bool:
@@ -34,7 +40,11 @@ class Rereader(Consumer):
 
     async def _read(self, partition: int) -> None:
         while not self.is_stopping:
-            if self._restarts is None:
+            if partition in self._jumps:
+                self._jumps.remove(partition)
+                self.positions[partition] = 0
+                self.forget(partition)
+            elif self._restarts is None:
                 await self.pause(0.6)
                 if self.rng.random() < 0.1:
                     self.positions[partition] = self.rng.randint(0, self.positions[partition])

@@ -98,6 +98,7 @@ class TransactorLineage(Lineage):
     def beget(self, life: Life) -> Transactor:
         producer = self.make_producer(life, LEDGER)
         consumer = Client(*self.part_of(life), topic=LEDGER, life=life)
+        consumer.expects_damage = self.expects_damage
         if isinstance(self._youngest, Transactor):
             self._positions = self._youngest.positions
         return Transactor(producer, consumer, self._recorder, self._positions)

@@ -21,7 +21,7 @@ from protocol.messages.share_acknowledge import ShareAcknowledgeRequest, ShareAc
 from protocol.messages.share_fetch import ShareFetchRequest, ShareFetchResponse
 from protocol.messages.share_group_heartbeat import ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse
 from protocol.records.batch import iter_batches
-from tests.simulation.clients import BROKER_PORT, TOPIC
+from tests.simulation.clients import BROKER_PORT, TOPIC, alter_configs_request
 from tests.simulation.group_client import GroupClient
 from tests.simulation.queue_history import QueueHistory, Verdict
 from tests.simulation.register import Register
@@ -63,9 +63,7 @@ def settings_request(rng: random.Random, more: dict[str, str]) -> AlterConfigs:
         "errors.deadletterqueue.topic.name": DEAD_LETTERS,
         **more,
     }
-    configs = [AlterConfigs.AlterableConfig(name=name, value=value) for name, value in settings.items()]
-    resource = AlterConfigs.AlterConfigsResource(resource_type=GROUP_RESOURCE, resource_name=QUEUE, configs=configs)
-    return AlterConfigs(resources=[resource])
+    return alter_configs_request(GROUP_RESOURCE, QUEUE, settings)
 
 
 class Worker(GroupClient):
@@ -184,6 +182,8 @@ class Worker(GroupClient):
             return []
         (data,) = answer.responses[0].partitions
         assert isinstance(data.records, bytes | bytearray | memoryview)
+        if len(self.intact(data.records)) < len(data.records):
+            return []
         values = {each.offset: each.value for batch in iter_batches(bytes(data.records)) for each in batch.records()}
         offsets = [at for each in data.acquired_records for at in range(each.first_offset, each.last_offset + 1)]
         for offset in offsets:

@@ -16,20 +16,22 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 from unittest.mock import patch
 
+from broker.metadata.image import ResourceType
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.errors import ErrorCode
 from protocol.features import ELIGIBLE_LEADER_REPLICAS_VERSION
-from protocol.ids import uuid_to_string
+from protocol.ids import Uuid, uuid_to_string
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsResponse
 from protocol.topic_names import is_internal
-from tests.simulation.check import Check
+from tests.simulation.check import Check, running
 from tests.simulation.check_backup import BackupCheck
 from tests.simulation.check_consumers import ConsumerCheck
 from tests.simulation.check_files import FileCheck
 from tests.simulation.check_groups import EpochHistory, GroupCheck, GroupHistory
 from tests.simulation.check_health import HealthCheck
 from tests.simulation.check_images import ImageCheck
+from tests.simulation.check_kept_records import KeptRecordsCheck
 from tests.simulation.check_offsets import OffsetCheck
 from tests.simulation.check_queues import QueueCheck
 from tests.simulation.check_raft import RaftCheck
@@ -39,11 +41,11 @@ from tests.simulation.check_tables import TableCheck
 from tests.simulation.check_tiering import TieringCheck
 from tests.simulation.check_topics import TopicCheck
 from tests.simulation.check_transactional import CopyCheck, TransactionCheck
-from tests.simulation.clients import TOPIC, Client, Consumer, PipeliningProducer, Producer
+from tests.simulation.clients import TOPIC, Client, Consumer, PipeliningProducer, Producer, alter_configs_request
 from tests.simulation.committer import Committer
 from tests.simulation.consumer_members import ConsumerMember
 from tests.simulation.copiers import COPIES, CopierLineage
-from tests.simulation.faults import Faults
+from tests.simulation.damage_faults import DamageFaults
 from tests.simulation.group_member import SESSION_S, GroupMember
 from tests.simulation.loop import Stuck, VirtualLoop
 from tests.simulation.machine import DrawnRandom, Machine
@@ -54,6 +56,7 @@ from tests.simulation.plan import FOCUSED, STORE_PREFIX, Plan, counts_for, plan_
 from tests.simulation.queue_history import QueueHistory
 from tests.simulation.recreator import PipeliningRecreator, Recreator
 from tests.simulation.register import Register, Violation
+from tests.simulation.resumer import Resumer
 from tests.simulation.stable_reads import StableReader
 from tests.simulation.table_history import TableHistory
 from tests.simulation.tables import TABLE, TABLE_PARTITIONS, TableLineage, TableReader
@@ -166,6 +169,7 @@ class World:
         self.committers: list[Committer] = []
         self.members: list[GroupMember] = []
         self.recreators: list[Recreator] = []
+        self.resumers: list[Resumer] = []
         self.workers: list[Worker] = []
         self.queue_history = QueueHistory(self.violation, LOCK_S * (1 - self.plan.drift))
         self.uses_consumer_protocol = seed % 3 == 2 or seed in FOCUSED
@@ -208,12 +212,15 @@ class World:
             self.topic_check,
             self.queue_check,
         ]
-        self.backup_check = BackupCheck(self) if self.plan.has_backup else None
+        if self.plan.is_combined:
+            self.checks.insert(0, KeptRecordsCheck(self))
+        # That check needs a store of its own, and logs without damage.
+        self.backup_check = BackupCheck(self) if self.plan.has_backup and not self.plan.is_combined else None
         if self.backup_check is not None:
             self.checks.append(self.backup_check)
             self.store = self.backup_check.store
         self.health = HealthCheck(self)
-        self.faults = Faults(self)
+        self.faults = DamageFaults(self)
         self.loop.set_exception_handler(self._on_loop_error)
 
     # What happened.
@@ -402,6 +409,12 @@ class World:
 
     async def _create(self, admin: Client) -> None:
         plan = self.plan
+        while plan.cluster_settings:
+            request = alter_configs_request(ResourceType.BROKER, "", plan.cluster_settings)
+            altered = await admin.ask_any(request, IncrementalAlterConfigsResponse)
+            if altered is not None and not altered.responses[0].error_code:
+                break
+            await admin.pause(0.5)
         configs = {**plan.topic_configs, "min.insync.replicas": str(plan.min_insync)}
         topics = [
             CreateTopicsRequest.CreatableTopic(
@@ -447,6 +460,7 @@ class World:
         number = len(self.clients) + 1
         rng = random.Random(self.rng.randrange(1 << 60))
         client = kind(self.loop, name, f"10.0.1.{number}", rng, hosts, **options)
+        client.expects_damage = self.plan.is_combined
         self.clients.append(client)
         return client
 
@@ -471,12 +485,17 @@ class World:
                 self.client(f"worker{number}", Worker, group=QUEUE, history=self.queue_history, **common)
             )
         configs = {key: value for key, value in plan.topic_configs.items() if key == "flush.messages"}
-        if plan.is_tiered:
+        if plan.is_tiered or plan.is_combined:
             self.rereaders.append(self.client("rereader", Rereader, **common))
+        if plan.is_tiered:
             recreator, configs = ExpiringRecreator, {**configs, **TIERED_TOPIC}
         replicas = {"replication_factor": plan.replication_factor, "configs": configs}
         for number in range(plan.recreators):
             self.recreators.append(self.client(f"recreator{number}", recreator, register=self.register, **replicas))
+        if plan.is_combined:
+            options = {"register": self.register, "is_known": self._is_topic_known, **replicas}
+            self.resumers.append(self.client("resumer", Resumer, **options))
+            self.recreators += self.resumers
         self._make_transactional_clients()
         for number in range(plan.tables):
             options = {"counts": self.counts, "history": self.table_history}
@@ -486,6 +505,10 @@ class World:
         for client in (*self.writers, *self.copiers, *self.workers, *self.readers, *self.table_readers):
             self.running[client] = task = self.loop.live(client.life, client.run())
             task.add_done_callback(self._on_client_done)
+
+    def _is_topic_known(self, topic_id: Uuid) -> bool:
+        nodes = (node for machine, node in running(self.brokers, with_damaged=True) if machine.is_started)
+        return any(topic_id in node.quorum.cache.image.topics.by_id for node in nodes)
 
     def _make_transactional_clients(self) -> None:
         plan = self.plan

@@ -1,0 +1,41 @@
+"""What docs/repair.md tells an operator to do with the damaged files of a stopped node."""
+
+from __future__ import annotations
+
+import posixpath
+import random
+
+from commands.fsck.node_plan import plan_node
+from fsck.checks.directory import check_directories
+from fsck.checks.findings import Finding, Findings
+from fsck.metadata_check import check_metadata_log
+from fsck.repairs.archive import Archive, archive_name
+from fsck.repairs.directory import run_repair
+from storage.checkpoints import CLEAN_SHUTDOWN, META_PROPERTIES
+from storage.directory_names import parse_name
+from tests.simulation.machine import DrawnRandom, Machine
+
+
+def repair(machine: Machine, rng: random.Random, now_ms: int) -> list[str]:
+    """Runs `barnabas fsck --repair`, and follows its advice for the damage that it leaves. Returns what it did."""
+    disk, directories = machine.disk, machine.directories
+    findings: list[Finding] = []
+    reports = check_directories(disk, directories, Findings(findings.append), check_metadata_log=check_metadata_log)
+    plan = plan_node(disk, reports, findings, new_uuid=DrawnRandom(rng).uuid, now_ms=now_ms)
+    archives = {path: Archive(disk, path, archive_name(str(now_ms))) for path in directories}
+    failed = run_repair(disk, plan.steps, archives, on_step=lambda _: None)
+    done = [f"{step.path}: {step.text}" for step in plan.steps]
+    for left in (*plan.left, *failed):
+        directory, folder = posixpath.split(left.path)
+        if left in plan.left and parse_name(folder) is not None:
+            disk.remove_tree(left.path)
+            if disk.exists(f"{directory}/{CLEAN_SHUTDOWN}"):
+                disk.remove(f"{directory}/{CLEAN_SHUTDOWN}")
+            disk.sync_dir(directory)
+            done.append(f"{left.path} is deleted")
+        elif folder == META_PROPERTIES:
+            machine.format_again(directory)
+            done.append(f"{directory} is formatted again")
+        else:
+            done.append(f"{left.path} is left: {left.problem}")
+    return done
