@@ -59,6 +59,11 @@ def ensure_topic_id(files: Files, directory: str, topic_id: Uuid | None) -> Uuid
     return known
 
 
+def is_damaged_topic_id(found: Uuid, expected: Uuid) -> bool:
+    """Whether the ids differ in one character of partition.metadata. Random ids never do, so the file is damaged."""
+    return sum(a != b for a, b in zip(uuid_to_string(found), uuid_to_string(expected), strict=True)) == 1
+
+
 def read_leader_epochs(files: Files, directory: str) -> LeaderEpochs | None:
     """Reads the leader epochs. Returns None if the file is missing or damaged: then the batches tell the epochs."""
     try:

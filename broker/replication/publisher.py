@@ -51,6 +51,7 @@ from storage.directory import LoadJob, LogDirectory
 from storage.failures import ForeignFolderError, TransientStorageError
 from storage.log import Log
 from storage.log_config import LogConfig
+from storage.log_setup import is_damaged_topic_id
 
 logger = logging.getLogger(__name__)
 
@@ -290,6 +291,9 @@ class ReplicaPublisher:
             return False
         if partition_log.topic_id is None:
             partition_log.assign_topic_id(wanted.topic_id)
+        elif is_damaged_topic_id(partition_log.topic_id, wanted.topic_id):
+            logger.warning("%s: one character of the topic id is damaged; it is corrected", partition_log.directory)
+            partition_log.correct_topic_id(wanted.topic_id)
         if partition_log.topic_id != wanted.topic_id:
             logger.warning("%s belongs to another topic of this name; it is renamed as stray", partition_log.directory)
             self._mark_stray(name)

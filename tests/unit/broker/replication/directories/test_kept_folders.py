@@ -155,3 +155,13 @@ async def test_a_deletion_spares_the_log_of_another_topic_id(tmp_path):
     async with mini_node(tmp_path, known=topic_records("t", TOPIC_ID)) as node:
         node.publisher._delete(TopicPartition("t", 0), Uuid(b"o" * 16))
         assert node.replicas.find("t", 0) and names(tmp_path / "data-0") == {"t-0"}
+
+
+async def test_a_log_with_one_damaged_character_in_its_topic_id_is_not_set_aside(tmp_path):
+    path = await write_log(tmp_path) / "t-0/partition.metadata"
+    right = path.read_bytes()
+    path.write_bytes(right.replace(b"topic_id: d", b"topic_id: e"))
+    assert path.read_bytes() != right
+    async with mini_node(tmp_path, known=topic_records("t", TOPIC_ID)) as node:
+        assert node.replicas.find("t", 0).log.log_end_offset == 1
+        assert not active(node) and path.read_bytes() == right
