@@ -11,6 +11,8 @@ from tests.simulation.clients import BATCH_MAX, PLENTY
 
 @dataclass(frozen=True)
 class Plan:
+    """Its `repr` is part of the trace, so a new field that shows there changes the trace of every seed."""
+
     controllers: tuple[int, ...]
     brokers: tuple[int, ...]
     replication_factor: int
@@ -55,9 +57,9 @@ class Plan:
     """The strict limit, the backoff and the delay of that group."""
     is_tiered: bool = False
     """Whether the topics of clients are tiered, with small segments and little local retention."""
-    is_combined: bool = False
+    is_combined: bool = field(default=False, repr=False)
     """Whether files and objects may be damaged. Such a run has a `Resumer`, and `KeptRecordsCheck` watches it."""
-    cluster_settings: dict[str, str] = field(default_factory=dict)
+    cluster_settings: dict[str, str] = field(default_factory=dict, repr=False)
     """The dynamic defaults of all brokers, which are set before the first topic is created."""
     floor: dict[str, int] = field(default_factory=dict)
     """Faults go on until so much of each has happened, within reason."""

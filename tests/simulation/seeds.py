@@ -5,15 +5,15 @@ from __future__ import annotations
 import random
 from typing import Final
 
-from tests.simulation.plan import BACKUPS, ELECTIONS, FOCUSED, QUEUES, SCHEDULED, TIERED, draw_plan
+from tests.simulation.plan import BACKUPS, COMBINED, ELECTIONS, FOCUSED, QUEUES, SCHEDULED, TIERED, draw_plan
 from tests.simulation.planted import PLANTED
 from tests.simulation.world import Result, World
 
 SHORT: Final = (
     4, 10, 13, 3, 9, 16, 27, 31, 39, 2003725, FOCUSED[2], QUEUES[1], QUEUES[3], SCHEDULED[1], ELECTIONS[9],
-    ELECTIONS[23], BACKUPS[0], BACKUPS[1], TIERED[2], TIERED[3],
+    ELECTIONS[23], BACKUPS[0], BACKUPS[1], TIERED[2], TIERED[3], COMBINED[310], COMBINED[330], COMBINED[332],
 )  # fmt: skip
-"""In `make test-all`, and a few in `make test`. Together they have every fault and every size of a cluster."""
+"""In `make test-all`, and a few in `make test`. Together they have most faults and every size of a cluster."""
 FIXED: Final = (
     *range(1, 101),
     *FOCUSED[:30],
@@ -22,6 +22,7 @@ FIXED: Final = (
     *ELECTIONS[:60],
     *BACKUPS[:40],
     *TIERED[:20],
+    *COMBINED[:40],
 )
 """In `make sim`."""
 
@@ -104,6 +105,9 @@ CAUGHT_BY: Final = {
     "follower-forgets-epochs": 1,
     "remote-aborts-forgotten": 1,
     "remote-metadata-not-synced": 2,
+    "lost-segments-overlooked": 6,
+    "trims-too-far": 1,
+    "offsets-belong-to-names": 1,
 }
 """For every planted bug the seed by which it was caught last. What changes the order of events moves it to another
 one: `python -m tests.simulation.search` tells to which."""
