@@ -18,10 +18,12 @@ from broker.environment.child_priority import lower_priority
 from broker.environment.store_channel import ProcessChannel
 from storage.files import DiskFile
 from storage.remote.errors import StoreError
+from storage.remote.idle_connections import MONITOR
 from storage.remote.jobs import StoreJob, run_job
 from storage.remote.location import StoreLocation
 from storage.remote.object_store import ObjectStore
 from storage.remote.opening import open_store
+from storage.remote.upload_pacer import PACER
 
 UPLOAD_NICENESS: Final = 10
 """Uploads yield the CPU to the node. Reads do not, because consumers wait for them."""
@@ -31,6 +33,7 @@ _MAX_THREADS_PER_LANE: Final = 64
 
 def main() -> int:
     lower_priority(0)
+    PACER.is_enabled = MONITOR.is_enabled = True
     channel = ProcessChannel(socket.socket(fileno=0))
     runner = _JobRunner(channel)
     while True:

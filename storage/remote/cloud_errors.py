@@ -7,6 +7,7 @@ from typing import Final
 
 from storage.remote.errors import (
     CorruptObjectError,
+    InvalidKeyError,
     ObjectExistsError,
     ObjectNotFoundError,
     StoreAccessError,
@@ -20,6 +21,7 @@ _NO_BUCKET: Final = re.compile(r"NoSuchBucket|ContainerNotFound|InvalidBucketNam
 _WRONG_REGION: Final = re.compile(
     r"AuthorizationHeaderMalformed|PermanentRedirect|IllegalLocationConstraint|InvalidRegion|redirect without LOCATION"
 )
+_INVALID_KEY_CODES: Final = ("KeyTooLongError", "XMinioInvalidObjectName", "InvalidResourceName")
 _RETRIABLE_CODES: Final = ("RequestTimeout", "ExpiredToken", "NoSuchUpload", "IncompleteBody", "BadDigest")
 _CREDENTIAL_PROBLEMS: Final = {
     "InvalidAccessKeyId": "the server does not know the access key id from {source}",
@@ -46,6 +48,8 @@ def translate(error: Exception, location: StoreLocation, action: str, source: st
     if code in _CREDENTIAL_PROBLEMS:
         error_class = StoreUnavailableError if code in _RETRIABLE_CODES else StoreAccessError
         return error_class(prefix + _CREDENTIAL_PROBLEMS[code].format(source=source))
+    if code in _INVALID_KEY_CODES:
+        return InvalidKeyError(f"{prefix}{server} refuses the name as too long or invalid ({code}): cannot {action}")
     if kind in ("AlreadyExistsError", "PreconditionError") and action.startswith("create"):
         return ObjectExistsError(f"{prefix}cannot {action}: it already exists")
     if isinstance(error, FileNotFoundError) and action.startswith(("read", "copy")):

@@ -1,7 +1,7 @@
 """S3, Google Cloud Storage and Azure Blob Storage, through obstore.
 
-obstore repeats a failed request a few times within seconds, so that one 503 does not fail a large upload. Longer
-outages are left to the callers, who retry whole jobs and report the failure meanwhile.
+obstore repeats a request that fails or hangs a few times, so that one part does not fail a large upload. Longer outages
+are left to the callers, who retry whole jobs and report the failure meanwhile.
 """
 
 from __future__ import annotations
@@ -11,8 +11,9 @@ import json
 import os
 import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from datetime import UTC, datetime, timedelta
+from functools import cached_property
 from typing import Any, Final
 from urllib.parse import urlsplit
 
@@ -21,17 +22,24 @@ from obstore.store import AzureStore, GCSStore, S3Store
 
 from protocol.wire import Buffer
 from storage.remote.cloud_errors import first_line, translate
-from storage.remote.credentials import AwsKeys, CredentialSource, choose_source, endpoint_of
-from storage.remote.errors import CorruptObjectError, StoreAccessError, StoreError
+from storage.remote.credentials import AwsKeys, CredentialSource, choose_source, endpoint_of, only_variables_of
+from storage.remote.errors import CorruptObjectError, InvalidKeyError, StoreAccessError, StoreError
+from storage.remote.idle_connections import MONITOR
 from storage.remote.location import StoreLocation
 from storage.remote.object_store import ObjectInfo
 
 PART_BYTES: Final = 5 << 20
 """S3's minimum. Its 10,000 parts are enough for any segment."""
 _PARTS_IN_FLIGHT: Final = 2
+_SMALL_BYTES: Final = 64 << 10
+"""An upload up to this size is sent at once on any link, and has the timeouts of other requests."""
+_SLOWEST_BYTES_PER_SECOND: Final = 4 << 10
 _KEYS_PER_REQUEST: Final = 1000
 _RELOAD_KEYS_S: Final = 10
+_GOOGLE_TYPES: Final = ("service_account", "authorized_user")
 _SERVERS: Final = {"s3": "Amazon S3", "gs": "Google Cloud Storage", "az": "Azure Blob Storage"}
+
+_Store = S3Store | GCSStore | AzureStore
 
 
 class CloudStore:
@@ -42,8 +50,19 @@ class CloudStore:
         endpoint = endpoint_of(location, os.environ)
         self._server = endpoint or _SERVERS[location.scheme]
         self._attributes: dict[str, str] = {"Storage-Class": location.storage_class} if location.storage_class else {}
+        self._endpoint = endpoint
+        self._store = self._open(_options(location, endpoint))
+
+    @cached_property
+    def _upload_store(self) -> _Store:
+        """A client for requests with large bodies, whose timeout `idle_connections.py` replaces."""
+        return self._open(_upload_options(self._location, self._endpoint))
+
+    def _open(self, options: dict[str, Any]) -> _Store:
+        location = self._location
         try:
-            self._store = _OPENERS[location.scheme](location, endpoint, self._source)
+            with only_variables_of(self._source, location.scheme):
+                return _OPENERS[location.scheme](location, self._endpoint, self._source, options)
         except StoreError:
             raise
         except Exception as error:
@@ -53,11 +72,11 @@ class CloudStore:
         source = _UploadSource(parts)
         head = source.read(PART_BYTES)
         try:
-            with self._translating(f"write {key}"):
+            with self._writing(f"write {key}", source.size) as store:
                 # One request instead of the three of a multipart upload.
                 is_small = source.is_exhausted
                 obstore.put(
-                    self._store,
+                    store,
                     self._prefix + key,
                     b"".join(head) if is_small else itertools.chain(_drain(head), source),
                     attributes=self._attributes,
@@ -72,8 +91,8 @@ class CloudStore:
         return source.size
 
     def create(self, key: str, data: Buffer) -> None:
-        with self._translating(f"create {key}"):
-            obstore.put(self._store, self._prefix + key, data, attributes=self._attributes, mode="create")
+        with self._writing(f"create {key}", len(data)) as store:
+            obstore.put(store, self._prefix + key, data, attributes=self._attributes, mode="create")
 
     def get(self, key: str) -> bytes:
         with self._translating(f"read {key}"):
@@ -103,7 +122,7 @@ class CloudStore:
     def delete(self, keys: Iterable[str]) -> None:
         # One request per key, because not every S3 server has bulk deletion, and Azure's fails for a missing key.
         for key in keys:
-            with self._translating(f"delete {key}"):
+            with suppress(InvalidKeyError), self._translating(f"delete {key}"):
                 try:
                     obstore.delete(self._store, self._prefix + key)
                 except FileNotFoundError as error:
@@ -113,6 +132,16 @@ class CloudStore:
     def copy(self, source: str, target: str) -> None:
         with self._translating(f"copy {source}"):
             obstore.copy(self._store, self._prefix + source, self._prefix + target)
+
+    @contextmanager
+    def _writing(self, action: str, size: int) -> Iterator[_Store]:
+        if size <= _SMALL_BYTES:
+            with self._translating(action):
+                yield self._store
+            return
+        store = self._upload_store
+        with self._translating(action), MONITOR.watching(self._location.timeout_s):
+            yield store
 
     @contextmanager
     def _translating(self, action: str) -> Iterator[None]:
@@ -164,7 +193,7 @@ def _drain(parts: list[Buffer]) -> Iterator[Buffer]:
         yield parts.pop(0)
 
 
-def _common_options(location: StoreLocation, endpoint: str | None) -> dict[str, Any]:
+def _options(location: StoreLocation, endpoint: str | None) -> dict[str, Any]:
     silence = timedelta(seconds=location.timeout_s)
     return {
         "client_options": {
@@ -178,16 +207,26 @@ def _common_options(location: StoreLocation, endpoint: str | None) -> dict[str, 
         "retry_config": {
             "backoff": {"init_backoff": timedelta(milliseconds=100), "max_backoff": timedelta(seconds=2), "base": 2},
             "max_retries": 4,
-            "retry_timeout": silence,
+            # It must exceed the timeout, or a request that hangs is never repeated.
+            "retry_timeout": 1.5 * silence,
         },
     }
+
+
+def _upload_options(location: StoreLocation, endpoint: str | None) -> dict[str, Any]:
+    options = _options(location, endpoint)
+    longest = timedelta(seconds=location.timeout_s + PART_BYTES / _SLOWEST_BYTES_PER_SECOND)
+    options["client_options"]["read_timeout"] = longest
+    # A part that finally fails restarts its whole segment.
+    options["retry_config"] |= {"max_retries": 8, "retry_timeout": longest}
+    return options
 
 
 def _present(**values: object) -> Any:
     return {name: value for name, value in values.items() if value is not None}
 
 
-def _open_s3(location: StoreLocation, endpoint: str | None, source: CredentialSource) -> S3Store:
+def _open_s3(location: StoreLocation, endpoint: str | None, source: CredentialSource, options: Any) -> S3Store:
     path_style = location.path_style
     if path_style is None:
         path_style = endpoint is not None or "." in location.bucket
@@ -209,7 +248,7 @@ def _open_s3(location: StoreLocation, endpoint: str | None, source: CredentialSo
     if source.load_aws_keys is not None:
         source.load_aws_keys()
         provider = _KeyProvider(source.load_aws_keys)
-    return S3Store(location.bucket, config=config, credential_provider=provider, **_common_options(location, endpoint))
+    return S3Store(location.bucket, config=config, credential_provider=provider, **options)
 
 
 class _KeyProvider:
@@ -224,14 +263,18 @@ class _KeyProvider:
         return {**self._load()._asdict(), "expires_at": datetime.fromtimestamp(time.time() + _RELOAD_KEYS_S, UTC)}
 
 
-def _open_gcs(location: StoreLocation, endpoint: str | None, source: CredentialSource) -> GCSStore:
-    options = _common_options(location, endpoint)
+def _open_gcs(location: StoreLocation, endpoint: str | None, source: CredentialSource, options: Any) -> GCSStore:
     config = _present(base_url=endpoint and endpoint.rstrip("/"), bearer_token=location.token)
-    path = location.credentials_file
+    path = source.google_file
     if location.secret_key is not None:
         config["service_account_key"] = location.secret_key
-    elif path is not None and "access_token" in _read_json(path):
+    elif path is not None and "access_token" in (credentials := _read_json(path)):
         options["credential_provider"] = _TokenFileProvider(path)
+    elif path is not None and credentials.get("type", _GOOGLE_TYPES[0]) not in _GOOGLE_TYPES:
+        raise StoreAccessError(
+            f"{path} has credentials of the type {credentials['type']}, which is not supported; use the key of a "
+            "service account, or a file with an access_token that another program keeps fresh"
+        )
     elif path is not None:
         config["application_credentials"] = path
     return GCSStore(location.bucket, config=config, **options)
@@ -253,23 +296,26 @@ class _TokenFileProvider:
 def _read_json(path: str) -> Any:
     try:
         with open(path, "rb") as file:
-            return json.load(file)
+            fields = json.load(file)
     except OSError as error:
         raise StoreAccessError(f"cannot read the credentials in {path}: {error.strerror}") from None
     except ValueError:
         raise StoreAccessError(f"the credentials file {path} is not JSON") from None
+    if not isinstance(fields, dict):
+        raise StoreAccessError(f"the credentials file {path} is not a JSON object")
+    return fields
 
 
-def _open_azure(location: StoreLocation, endpoint: str | None, source: CredentialSource) -> AzureStore:
+def _open_azure(location: StoreLocation, endpoint: str | None, source: CredentialSource, options: Any) -> AzureStore:
     if location.account is None and not os.environ.get("AZURE_STORAGE_ACCOUNT_NAME"):
         raise StoreAccessError(f"{location}: name the storage account with ?account= or AZURE_STORAGE_ACCOUNT_NAME")
     config = _present(
         endpoint=endpoint, account_name=location.account, account_key=location.secret_key, sas_key=location.token
     )
-    return AzureStore(location.bucket, config=config, **_common_options(location, endpoint))
+    return AzureStore(location.bucket, config=config, **options)
 
 
-_OPENERS: Final[dict[str, Callable[[StoreLocation, str | None, CredentialSource], S3Store | GCSStore | AzureStore]]] = {
+_OPENERS: Final[dict[str, Callable[[StoreLocation, str | None, CredentialSource, Any], _Store]]] = {
     "s3": _open_s3,
     "gs": _open_gcs,
     "az": _open_azure,

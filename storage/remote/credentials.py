@@ -1,15 +1,18 @@
 """Chooses the source of credentials for a cloud store.
 
-obstore reads keys, web identities and container credentials from the environment, and otherwise asks the instance's
-metadata service. This module adds the files that it does not know, and names the source for error messages. With a
-server other than the cloud's own, missing credentials are an error at once instead of a timeout of that service.
+obstore reads credentials from the environment in an order of its own, and otherwise asks the instance's metadata
+service, also if a source is only half set. So this module chooses the source, checks that it is complete, and hides the
+variables of all others while a store is opened. With a server other than the cloud's own, missing credentials are an
+error at once instead of a timeout of that service.
 """
 
 from __future__ import annotations
 
 import configparser
 import os
-from collections.abc import Callable, Mapping
+import threading
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
 from functools import partial
 from typing import Final, NamedTuple
 from urllib.parse import urlsplit
@@ -31,25 +34,43 @@ _ENDPOINT_VARIABLES: Final = {
     "gs": ("GOOGLE_BASE_URL",),
     "az": ("AZURE_STORAGE_ENDPOINT", "AZURE_ENDPOINT"),
 }
-_CREDENTIAL_VARIABLES: Final = {
-    "s3": ("AWS_ACCESS_KEY_ID", "AWS_WEB_IDENTITY_TOKEN_FILE"),
-    "gs": (
-        "GOOGLE_SERVICE_ACCOUNT",
-        "GOOGLE_SERVICE_ACCOUNT_PATH",
-        "GOOGLE_SERVICE_ACCOUNT_KEY",
-        "GOOGLE_APPLICATION_CREDENTIALS",
-    ),
-    "az": (
-        "AZURE_STORAGE_ACCOUNT_KEY",
-        "AZURE_STORAGE_ACCESS_KEY",
-        "AZURE_STORAGE_SAS_KEY",
-        "AZURE_STORAGE_SAS_TOKEN",
-        "AZURE_STORAGE_TOKEN",
-        "AZURE_FEDERATED_TOKEN_FILE",
-        "AZURE_CLIENT_SECRET",
-    ),
+_AZURE_IDS: Final = (
+    ("AZURE_CLIENT_ID", "AZURE_STORAGE_CLIENT_ID"),
+    ("AZURE_TENANT_ID", "AZURE_STORAGE_TENANT_ID", "AZURE_AUTHORITY_ID", "AZURE_STORAGE_AUTHORITY_ID"),
+)
+_Variables = Mapping[str, tuple[tuple[str, ...], ...]]
+"""The variable that chooses each source, in order of precedence, with the others that it needs in any spelling."""
+_CREDENTIAL_VARIABLES: Final[Mapping[str, _Variables]] = {
+    "s3": {"AWS_ACCESS_KEY_ID": (("AWS_SECRET_ACCESS_KEY",),), "AWS_WEB_IDENTITY_TOKEN_FILE": (("AWS_ROLE_ARN",),)},
+    "gs": {
+        "GOOGLE_SERVICE_ACCOUNT": (),
+        "GOOGLE_SERVICE_ACCOUNT_PATH": (),
+        "GOOGLE_SERVICE_ACCOUNT_KEY": (),
+        "GOOGLE_APPLICATION_CREDENTIALS": (),
+        "GOOGLE_BEARER_TOKEN": (),
+    },
+    "az": {
+        "AZURE_STORAGE_ACCOUNT_KEY": (),
+        "AZURE_STORAGE_ACCESS_KEY": (),
+        "AZURE_STORAGE_MASTER_KEY": (),
+        "AZURE_STORAGE_SAS_KEY": (),
+        "AZURE_STORAGE_SAS_TOKEN": (),
+        "AZURE_STORAGE_TOKEN": (),
+        "AZURE_FEDERATED_TOKEN_FILE": _AZURE_IDS,
+        "AZURE_CLIENT_SECRET": _AZURE_IDS,
+        "AZURE_STORAGE_CLIENT_SECRET": _AZURE_IDS,
+    },
 }
-_CONTAINER_VARIABLES: Final = ("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", "AWS_CONTAINER_CREDENTIALS_FULL_URI")
+_CONTAINER_VARIABLES: Final[_Variables] = {
+    "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": (),
+    "AWS_CONTAINER_CREDENTIALS_FULL_URI": (("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",),),
+}
+_GOOGLE_FILE_VARIABLES: Final = (
+    "GOOGLE_SERVICE_ACCOUNT",
+    "GOOGLE_SERVICE_ACCOUNT_PATH",
+    "GOOGLE_APPLICATION_CREDENTIALS",
+)
+_ENVIRONMENT_LOCK: Final = threading.Lock()
 _ADVICE: Final = {
     "s3": "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
     "gs": "set GOOGLE_APPLICATION_CREDENTIALS",
@@ -68,6 +89,25 @@ class CredentialSource(NamedTuple):
     """It completes "the credentials from ..."."""
     load_aws_keys: Callable[[], AwsKeys] | None = None
     """Returns the current keys, or raises StoreAccessError. It is None if obstore finds the credentials itself."""
+    google_file: str | None = None
+
+
+@contextmanager
+def only_variables_of(source: CredentialSource, scheme: str) -> Iterator[None]:
+    """Hides the other sources from obstore, which reads the environment only while it opens a store."""
+    names = {*_CREDENTIAL_VARIABLES[scheme], *_CONTAINER_VARIABLES} - {source.name}
+    if source.name != "AWS_ACCESS_KEY_ID":
+        names.add("AWS_SECRET_ACCESS_KEY")
+    with _ENVIRONMENT_LOCK:
+        # Not through os.environ, so that other threads still choose by all variables.
+        hidden = {name: os.environ[name] for name in names if name in os.environ}
+        for name in hidden:
+            os.unsetenv(name)
+        try:
+            yield
+        finally:
+            for name, value in hidden.items():
+                os.putenv(name, value)
 
 
 def endpoint_of(location: StoreLocation, environ: Mapping[str, str]) -> str | None:
@@ -99,24 +139,22 @@ def _aws_source(location: StoreLocation, environ: Mapping[str, str]) -> Credenti
     shared = environ.get("AWS_SHARED_CREDENTIALS_FILE") or os.path.join(_home(environ), ".aws", "credentials")
     if location.profile is not None:
         return _file_source(shared, profile)
-    if environ.get("AWS_ACCESS_KEY_ID") and not environ.get("AWS_SECRET_ACCESS_KEY"):
-        raise StoreAccessError(f"{location}: AWS_ACCESS_KEY_ID is set, but AWS_SECRET_ACCESS_KEY is not")
-    if (source := _variable_source(_CREDENTIAL_VARIABLES["s3"], environ)) is not None:
+    if (source := _variable_source(location, _CREDENTIAL_VARIABLES["s3"], environ)) is not None:
         return source
     if profile or _has_default_profile(shared):
         return _file_source(shared, profile)
-    return _variable_source(_CONTAINER_VARIABLES, environ)
+    return _variable_source(location, _CONTAINER_VARIABLES, environ)
 
 
 def _other_source(location: StoreLocation, environ: Mapping[str, str]) -> CredentialSource | None:
     if location.secret_key is not None or location.token is not None:
         return CredentialSource("the node's settings")
     if location.credentials_file is not None:
-        return CredentialSource(location.credentials_file)
-    source = _variable_source(_CREDENTIAL_VARIABLES[location.scheme], environ)
+        return CredentialSource(location.credentials_file, google_file=location.credentials_file)
+    source = _variable_source(location, _CREDENTIAL_VARIABLES[location.scheme], environ)
     gcloud = os.path.join(_home(environ), ".config", "gcloud", "application_default_credentials.json")
     if source is None and location.scheme == "gs" and os.path.exists(gcloud):
-        return CredentialSource(gcloud)
+        return CredentialSource(gcloud, google_file=gcloud)
     return source
 
 
@@ -124,8 +162,16 @@ def _home(environ: Mapping[str, str]) -> str:
     return environ.get("HOME") or os.path.expanduser("~")
 
 
-def _variable_source(names: tuple[str, ...], environ: Mapping[str, str]) -> CredentialSource | None:
-    return next((CredentialSource(name) for name in names if environ.get(name)), None)
+def _variable_source(
+    location: StoreLocation, variables: _Variables, environ: Mapping[str, str]
+) -> CredentialSource | None:
+    name = next((each for each in variables if environ.get(each)), None)
+    if name is None:
+        return None
+    for spellings in variables[name]:
+        if not any(map(environ.get, spellings)):
+            raise StoreAccessError(f"{location}: {name} is set, but {spellings[0]} is not")
+    return CredentialSource(name, google_file=environ[name] if name in _GOOGLE_FILE_VARIABLES else None)
 
 
 def _file_source(path: str, profile: str | None) -> CredentialSource:

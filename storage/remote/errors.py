@@ -26,6 +26,10 @@ class StoreAccessError(StoreError):
     """The bucket does not exist, or the region, the credentials or their permissions are wrong."""
 
 
+class InvalidKeyError(StoreAccessError):
+    """The store refuses the name of an object, so there is no such object."""
+
+
 class DamagedCopyError(StoreError):
     """The store works, but one object is missing or wrong. Another copy of the data may be good."""
 

@@ -19,6 +19,7 @@ from protocol.wire import Buffer
 from storage.files import DiskFile, DiskFiles, File, Files, make_dirs_durably
 from storage.remote.errors import (
     CorruptObjectError,
+    InvalidKeyError,
     ObjectExistsError,
     ObjectNotFoundError,
     StoreAccessError,
@@ -93,7 +94,7 @@ class FolderStore:
         folders: dict[str, str] = {}
         for key in keys:
             path = self._path(key)
-            with self._translating("delete", key):
+            with suppress(InvalidKeyError), self._translating("delete", key):
                 with suppress(FileNotFoundError):
                     self._files.remove(path)
                 # A killed writer leaves its temporary file.
@@ -102,7 +103,7 @@ class FolderStore:
                         self._files.remove(temporary)
             folders[os.path.dirname(path)] = key
         for folder, key in folders.items():
-            with self._translating("delete", key), suppress(FileNotFoundError):
+            with suppress(InvalidKeyError), self._translating("delete", key), suppress(FileNotFoundError):
                 self._files.sync_dir(folder)
             self._remove_empty_folders(folder)
 
@@ -181,6 +182,8 @@ class FolderStore:
                 self._check_root()
                 if verb == "read":
                     raise ObjectNotFoundError(f"{path} does not exist") from None
+            if error.errno == errno.ENAMETOOLONG:
+                raise InvalidKeyError(f"the file system refuses the name as too long: cannot {verb} {path}") from None
             kind = StoreAccessError if error.errno in _ACCESS_ERRORS else StoreUnavailableError
             raise kind(f"cannot {verb} {path}: {error.strerror or error}") from None
 

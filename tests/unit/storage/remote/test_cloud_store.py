@@ -1,23 +1,33 @@
 """The requests of the cloud stores, and their errors, against a scripted HTTP server on the loopback interface."""
 
 import json
+import sys
 import threading
+import time
 from dataclasses import replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
 
+from broker.environment.environment import Environment, SystemClock, SystemRandom, ThreadExecutor
+from broker.environment.store_clients import Lane, ProcessStoreClient
+from storage.files import DiskFiles
 from storage.remote import cloud_store
 from storage.remote.errors import ObjectNotFoundError, StoreAccessError, StoreUnavailableError
+from storage.remote.jobs import PutObject
 from storage.remote.location import parse_url
 from storage.remote.opening import open_store
 
 SILENCE = 0
+PIECE_BYTES = 64 << 10
 
 
 class Handler(BaseHTTPRequestHandler):
     def do_PUT(self):
-        body = self.rfile.read(int(self.headers.get("content-length", 0)))
+        body, size = b"", int(self.headers.get("content-length", 0))
+        while len(body) < size and (piece := self.rfile.read(min(size - len(body), PIECE_BYTES))):
+            body += piece
+            time.sleep(self.server.pause_s)
         self.server.requests.append((self.command, self.path, self.headers.get("authorization", ""), body))
         status, code = self.server.script.pop(0) if self.server.script else (200, "")
         if status == SILENCE:
@@ -30,7 +40,7 @@ class Handler(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(content)
 
-    do_GET = do_PUT
+    do_GET = do_DELETE = do_PUT
 
     def log_message(self, *_):
         pass
@@ -39,7 +49,7 @@ class Handler(BaseHTTPRequestHandler):
 @pytest.fixture
 def server():
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as made:
-        made.requests, made.script, made.ended = [], [], threading.Event()
+        made.requests, made.script, made.ended, made.pause_s = [], [], threading.Event(), 0
         thread = threading.Thread(target=made.serve_forever, args=(0.01,))
         thread.start()
         yield made
@@ -85,10 +95,51 @@ def test_a_throttled_write_is_repeated_and_errors_have_their_types(server, tmp_p
         assert "\n" not in str(caught.value)
 
 
+def test_a_sas_in_the_settings_is_sent_although_the_environment_has_a_key(server, tmp_path, monkeypatch):
+    monkeypatch.setenv("AZURE_STORAGE_ACCOUNT_KEY", "b3RoZXI=")
+    open_store(replace(location_of("az", server, tmp_path), secret_key=None, token="sig=own")).put("key", [b"x"])
+    ((_, path, authorization, _),) = server.requests
+    assert (path.partition("?")[2], authorization) == ("sig=own", "")
+
+
 def test_a_silent_server_is_a_retriable_error(server, tmp_path):
     server.script = [(SILENCE, "")] * 10
     with pytest.raises(StoreUnavailableError, match="does not respond in time"):
         open_store(replace(location_of("s3", server, tmp_path), timeout_s=0.05)).get("key")
+
+
+def test_a_request_that_hangs_is_repeated(server, tmp_path):
+    server.script = [(SILENCE, "")]
+    open_store(replace(location_of("s3", server, tmp_path), timeout_s=1)).put("key", [b"small"])
+    assert [body for *_, body in server.requests] == [b"small"] * 2
+
+
+def test_an_upload_may_take_longer_than_the_timeout(server, tmp_path):
+    server.pause_s, data = 0.05, bytes(10 * PIECE_BYTES)
+    open_store(replace(location_of("s3", server, tmp_path), timeout_s=0.1)).put("key", [data])
+    assert [body for *_, body in server.requests] == [data]
+
+
+def test_a_name_that_the_store_refuses_is_reported_and_needs_no_deletion(server, tmp_path):
+    store, server.script = open_store(location_of("s3", server, tmp_path)), [(400, "XMinioInvalidObjectName")] * 2
+    with pytest.raises(StoreAccessError, match="refuses the name as too long or invalid"):
+        store.put("key", [b"x"])
+    store.delete(["key"])
+    assert [method for method, *_ in server.requests] == ["PUT", "DELETE"]
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="only Linux has the counters")
+async def test_the_io_process_repeats_a_large_upload_that_hangs(server, tmp_path):
+    server.script, data = [(SILENCE, "")], bytes(2 * PIECE_BYTES)
+    location = replace(location_of("s3", server, tmp_path), timeout_s=0.5)
+    executor = ThreadExecutor(1)
+    client = ProcessStoreClient(Environment(SystemClock(), SystemRandom(), DiskFiles(), executor))
+    try:
+        await client.run(location, PutObject("key", data), Lane.COPY)
+    finally:
+        await client.close()
+        executor.close()
+    assert len(server.requests) > 1 and server.requests[-1][3] == data
 
 
 def test_a_changed_credentials_file_takes_effect(server, tmp_path, monkeypatch):

@@ -189,7 +189,7 @@ def test_the_order_of_aws_credentials(tmp_path):
         choose_source(replace(location, profile="typo"), environ).load_aws_keys()
 
     environ |= {"AWS_ACCESS_KEY_ID": "f", "AWS_SECRET_ACCESS_KEY": "g"}
-    assert choose_source(location, environ) == ("AWS_ACCESS_KEY_ID", None)
+    assert choose_source(location, environ)[:2] == ("AWS_ACCESS_KEY_ID", None)
 
     properties = tmp_path / "aiven.properties"
     properties.write_text("rsm.config.storage.aws.access.key.id=h\naws.secret.access.key=i\\=\n")

@@ -1,0 +1,83 @@
+"""Ends the connections of uploads that have been idle for too long, so that the library repeats their requests.
+
+obstore's read timeout runs from the start of a request, also while the body is sent. It would end every large upload
+on a slow link. So those get a long timeout, and this thread watches the kernel's byte counters instead. That needs
+Linux, and a process whose TCP connections all go to object stores. Ending an idle connection of the pool does no harm.
+"""
+
+from __future__ import annotations
+
+import os
+import socket
+import sys
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import Final
+
+_BYTE_COUNTERS: Final = slice(120, 136)
+"""tcpi_bytes_acked and tcpi_bytes_received in `struct tcp_info`."""
+_CHECKS_PER_TIMEOUT: Final = 4
+_DESCRIPTORS: Final = "/proc/self/fd"
+
+
+class IdleConnectionMonitor:
+    def __init__(self) -> None:
+        self.is_enabled = False
+        self._lock = threading.Lock()
+        self._timeouts_s: list[float] = []
+        """Of the running uploads. The longest applies, because a connection cannot be told from another."""
+        self._thread: threading.Thread | None = None
+
+    @contextmanager
+    def watching(self, timeout_s: float) -> Iterator[None]:
+        with self._lock:
+            self._timeouts_s.append(timeout_s)
+            if self.is_enabled and self._thread is None and os.path.isdir(_DESCRIPTORS):
+                self._thread = threading.Thread(target=self._run, name="idle connections", daemon=True)
+                self._thread.start()
+        try:
+            yield
+        finally:
+            with self._lock:
+                self._timeouts_s.remove(timeout_s)
+
+    def _run(self) -> None:
+        seen: dict[tuple[int, bytes], float] = {}
+        while (timeout_s := self._timeout_s()) is not None:
+            now_s, earlier, seen = time.monotonic(), seen, {}
+            for connection, state in _connections():
+                seen[state] = earlier.get(state, now_s)
+                if now_s - seen[state] >= timeout_s:
+                    with suppress(OSError):
+                        connection.shutdown(socket.SHUT_RDWR)
+            time.sleep(timeout_s / _CHECKS_PER_TIMEOUT)
+
+    def _timeout_s(self) -> float | None:
+        """Returns None once no upload is running, and the thread then ends."""
+        with self._lock:
+            if not self._timeouts_s:
+                self._thread = None
+            return max(self._timeouts_s, default=None)
+
+
+def _connections() -> Iterator[tuple[socket.socket, tuple[int, bytes]]]:
+    """Yields each TCP connection with its inode and its byte counters."""
+    if sys.platform == "linux":
+        for name in os.listdir(_DESCRIPTORS):
+            with suppress(OSError):
+                # A duplicate stays the same connection, even if the library closes its own and reuses the number.
+                descriptor = os.dup(int(name))
+                try:
+                    connection = socket.socket(fileno=descriptor)
+                except OSError:
+                    os.close(descriptor)
+                    continue
+                with connection:
+                    info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _BYTE_COUNTERS.stop)
+                    if len(info) == _BYTE_COUNTERS.stop:
+                        yield connection, (os.fstat(descriptor).st_ino, info[_BYTE_COUNTERS])
+
+
+MONITOR: Final = IdleConnectionMonitor()

@@ -1,0 +1,57 @@
+"""Limits the bytes per second of all segment uploads of a node's I/O process, also within a segment."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from protocol.wire import Buffer
+from storage.files import File
+from storage.remote.object_store import ObjectStore
+
+_RECHECK_S: Final = 0.5
+_PART_S: Final = 1.0
+"""A part is split so that the limit allows each piece in about this time."""
+
+
+class UploadPacer:
+    def __init__(self) -> None:
+        self.is_enabled = False
+        """Only the I/O process waits. In simulated time a job runs in one step, and the node spaces the segments."""
+        self.bytes_per_second = 1 << 62
+        self._lock = threading.Lock()
+
+    def pace(self, parts: Iterator[Buffer]) -> Iterator[Buffer]:
+        for part in parts:
+            position = 0
+            while self.is_enabled and len(part) - position > (size := int(self.bytes_per_second * _PART_S)):
+                self._wait(size)
+                yield part[position : position + size]
+                position += size
+            if self.is_enabled:
+                self._wait(len(part) - position)
+            yield part[position:] if position else part
+
+    def _wait(self, size: int) -> None:
+        """Uploads take turns, and each waits for the time of its own bytes, at the limit of the moment."""
+        with self._lock:
+            left = float(size)
+            while (wait_s := min(left / (rate := self.bytes_per_second), _RECHECK_S)) > 1e-4:
+                time.sleep(wait_s)
+                left -= wait_s * rate
+
+
+PACER: Final = UploadPacer()
+
+
+@dataclass(frozen=True, slots=True)
+class LimitUploads:
+    """Changes the limit, also for the uploads that are running."""
+
+    bytes_per_second: int
+
+    def run(self, store: ObjectStore, files: Sequence[File]) -> None:
+        PACER.bytes_per_second = self.bytes_per_second
