@@ -1,43 +1,69 @@
-"""The remote sizes and the copy lag of tiered partitions. Only Barnabas reports them."""
+"""The remote sizes, the copy lag and the objects of tiered partitions. Only Barnabas reports them."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from typing import TypeVar
 
 import msgspec
 
 from client.client import Client
 from client.configs import BROKER
-from client.errors import ClientError, check
+from client.errors import ClientError, RefusedError, check
+from client.offsets import leaders
+from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
-from protocol.tiering_status import PARTITIONS_KEY, TieredPartition
+from protocol.tiering_status import PARTITIONS_KEY, VERIFY_KEY, TieredPartition, VerifiedPart
+
+T = TypeVar("T")
 
 
 def tiered_partitions_of(client: Client, broker: int) -> list[TieredPartition]:
     """Returns the tiered partitions that a broker leads. Nothing is retried."""
+    return _ask(client, broker, PARTITIONS_KEY, TieredPartition)
+
+
+def verify_remote_segments(client: Client, partition: TopicPartition) -> Iterator[VerifiedPart]:
+    """Lets the leader check that the objects of a partition exist, and yields the result part by part."""
+    offset: int | None = 0
+
+    def attempt() -> VerifiedPart:
+        leader = leaders(client, [partition.topic]).get(partition)
+        if leader is None:
+            raise RefusedError(ErrorCode.LEADER_NOT_AVAILABLE, f"{partition} has no leader")
+        key = f"{VERIFY_KEY}{partition.topic}:{partition.partition}:{offset}"
+        for part in _ask(client, leader, key, VerifiedPart):
+            return part
+        raise ClientError(f"broker {leader} cannot check remote segments: it has no store, or is another release")
+
+    while offset is not None:
+        part = client.retry(attempt)
+        yield part
+        offset = part.next_offset
+
+
+def _ask(client: Client, broker: int, key: str, kind: type[T]) -> list[T]:
     resource = DescribeConfigsRequest.DescribeConfigsResource(
-        resource_type=BROKER, resource_name=str(broker), configuration_keys=[PARTITIONS_KEY]
+        resource_type=BROKER, resource_name=str(broker), configuration_keys=[key]
     )
     found = []
     for result in client.ask(DescribeConfigsRequest(resources=[resource]), DescribeConfigsResponse, broker).results:
         check(result.error_code, result.error_message, "describe-configs")
         try:
             found += [
-                msgspec.json.decode(each.value or "", type=TieredPartition)
-                for each in result.configs
-                if each.name.startswith(PARTITIONS_KEY)
+                msgspec.json.decode(each.value or "", type=kind) for each in result.configs if each.name.startswith(key)
             ]
         except msgspec.DecodeError as error:
             raise ClientError(f"broker {broker} reports an invalid state of tiered storage: {error}") from None
     return found
 
 
-def tiered_partitions(client: Client, leaders: Iterable[int | None]) -> dict[TopicPartition, TieredPartition]:
-    """Returns the tiered partitions of the leaders, and omits those of a leader that fails or refuses."""
+def tiered_partitions(client: Client, brokers: Iterable[int | None]) -> dict[TopicPartition, TieredPartition]:
+    """Returns the tiered partitions that the brokers lead, and omits those of one that fails or refuses."""
     found: dict[TopicPartition, TieredPartition] = {}
-    for broker in sorted({each for each in leaders if each is not None}):
+    for broker in sorted({each for each in brokers if each is not None}):
         with suppress(ClientError):
             found |= {TopicPartition(each.topic, each.partition): each for each in tiered_partitions_of(client, broker)}
     return found

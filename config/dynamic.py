@@ -204,8 +204,7 @@ class ConfigLayers:
         shortest, longest = values["min.compaction.lag.ms"], values["max.compaction.lag.ms"]
         if as_int(shortest) > as_int(longest):
             raise ConfigError(f"min.compaction.lag.ms ({shortest}) must not be above max.compaction.lag.ms ({longest})")
-        was_tiered = bool(self.topic_values(old_overrides or {})[tiered_topics.ENABLE])
-        tiered_topics.check_topic(values, was_tiered=was_tiered, config=self.effective)
+        tiered_topics.check_topic(values, self.topic_values(old_overrides or {}), self.effective)
 
     def check_broker(self, settings: Mapping[str, str], stored: Mapping[str, str], *, is_cluster_default: bool) -> None:
         """Raises ConfigError unless this broker can run with these dynamic settings, per-broker or cluster-wide, in

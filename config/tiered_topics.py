@@ -100,12 +100,14 @@ def local_retention(values: Mapping[str, ConfigValue], unit: str) -> int:
 
 def copy_lag(values: Mapping[str, ConfigValue], unit: str) -> int:
     """Returns the effective remote.copy.lag.ms or remote.copy.lag.bytes; negative if it does not apply."""
-    lag = as_int(values[f"remote.copy.lag.{unit}"])
-    return local_retention(values, unit) if lag < 0 else lag
+    lag, limit = as_int(values[f"remote.copy.lag.{unit}"]), local_retention(values, unit)
+    # A segment expires only after its copy, so a longer lag would extend the retention.
+    return limit if lag < 0 or 0 <= limit < lag else lag
 
 
-def check_topic(values: Mapping[str, ConfigValue], *, was_tiered: bool, config: NodeConfig) -> None:
-    """Raises ConfigError unless a topic may have these values."""
+def check_topic(values: Mapping[str, ConfigValue], before: Mapping[str, ConfigValue], config: NodeConfig) -> None:
+    """Raises ConfigError unless a topic may have these values in place of the earlier ones."""
+    was_tiered = before[ENABLE]
     if not values[ENABLE]:
         if was_tiered and not values["remote.log.delete.on.disable"]:
             raise ConfigError(
@@ -124,6 +126,16 @@ def check_topic(values: Mapping[str, ConfigValue], *, was_tiered: bool, config: 
         raise ConfigError(f"a topic with {ENABLE} = true cannot be compacted")
     for unit in ("bytes", "ms"):
         _check_local_retention(values, unit)
+        # Earlier releases accepted any lag, and that must not block other changes of such a topic.
+        if (problem := _copy_lag_problem(values, unit)) and not (was_tiered and _copy_lag_problem(before, unit)):
+            raise ConfigError(problem)
+
+
+def _copy_lag_problem(values: Mapping[str, ConfigValue], unit: str) -> str | None:
+    lag, limit = as_int(values[f"remote.copy.lag.{unit}"]), local_retention(values, unit)
+    if 0 <= limit < lag and not values["remote.log.copy.disable"]:
+        return f"remote.copy.lag.{unit} ({lag}) must not be above the effective local.retention.{unit} ({limit})"
+    return None
 
 
 def _check_local_retention(values: Mapping[str, ConfigValue], unit: str) -> None:

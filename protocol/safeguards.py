@@ -27,6 +27,7 @@ class Reason(StrEnum):
     RETENTION_PAUSED = "retention-paused"
     CLOCK_STEPPED = "clock-stepped"
     REMOTE_COPY_UNREADABLE = "remote-copy-unreadable"
+    TIERING_OFF_UNCONFIRMED = "tiering-off-unconfirmed"
     REMOTE_SEGMENTS_MISSING = "remote-segments-missing"
     REMOTE_SEGMENTS_UNREFERENCED = "remote-segments-unreferenced"
 

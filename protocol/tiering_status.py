@@ -15,6 +15,9 @@ STORE_ERROR_KEY: Final = "barnabas.tiered.status.error"
 PARTITIONS_KEY: Final = "barnabas.tiered.status.partitions"
 """If a request names only this key, the response has an entry with a `TieredPartition` in JSON for each tiered
 partition that the broker leads. The entries are spread over several results."""
+VERIFY_KEY: Final = "barnabas.tiered.verify."
+"""If a request names only this key, followed by `TOPIC:PARTITION:OFFSET`, the partition's leader checks some remote
+segments from that offset on. The response has that entry, with a `VerifiedPart` in JSON."""
 
 
 class TieredPartition(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -29,3 +32,20 @@ class TieredPartition(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     """How long a segment has been due for copying, without any copy finishing."""
     cause: str = ""
     """Why copying does not advance, if that is known."""
+    is_refused: bool = False
+    """Whether the store has refused the latest copy, so that waiting does not help."""
+
+
+class UnreadableRange(msgspec.Struct, frozen=True):
+    first_offset: int
+    last_offset: int
+    problem: str
+    is_local: bool
+    """Whether the leader still has the records on its disk."""
+
+
+class VerifiedPart(msgspec.Struct, frozen=True):
+    segments: int
+    unreadable: list[UnreadableRange]
+    next_offset: int | None
+    """Where the check continues; None at the end."""

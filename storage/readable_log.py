@@ -29,7 +29,7 @@ from storage.log_config import LogConfig
 from storage.log_slice import LogSlice
 from storage.open_segments import OpenSegments
 from storage.segment import Segment
-from storage.time_lookup import TimestampAndOffset, first_at_or_after, first_with_largest
+from storage.time_lookup import TimestampAndOffset, first_at_or_after, first_with_largest, largest_from
 from storage.transaction_index import AbortedTransaction
 
 NO_TIMESTAMP: Final = -1
@@ -227,6 +227,15 @@ class ReadableLog:
             segments = self.segments
             try:
                 return first_with_largest(segments, max_decompressed_bytes)
+            except OSError as e:
+                self._check_replaced(segments, e)
+
+    def largest_timestamp(self, max_decompressed_bytes: int) -> int:
+        """Returns the largest timestamp of the local records from the log start offset on."""
+        while True:
+            segments = self.segments
+            try:
+                return largest_from(segments, self.log_start_offset, max_decompressed_bytes)
             except OSError as e:
                 self._check_replaced(segments, e)
 

@@ -56,7 +56,7 @@ def count_deletable(
         rest = segments[count:]
         count += count_prefix(rest, _in_excess(sum(segment.size for segment in rest) - retention_bytes))
     if retention_ms >= 0:
-        count += count_prefix(segments[count:], _older_than(retention_ms, now_ms))
+        count += count_prefix(segments[count:], _older_than(retention_ms, now_ms, tiered_end_offset is not None))
     return count
 
 
@@ -75,15 +75,21 @@ def _below_log_start(log_start_offset: int, includes_active: bool) -> Rule:
     )
 
 
-def _older_than(retention_ms: int, now_ms: int) -> Rule:
+def _older_than(retention_ms: int, now_ms: int, is_copied: bool) -> Rule:
     def is_old(segment: Segment, following: Segment | None) -> bool:
         timestamp = segment.largest_timestamp()
-        if timestamp > now_ms + _CLOCKS_APART_MS and not segment.is_future_logged:
-            segment.is_future_logged = True
-            logger.warning("%r has timestamps in the future (%d) and cannot expire", segment, timestamp)
+        if is_copied and timestamp > now_ms:
+            timestamp = segment.modified_ms()  # Its records stay in remote storage (KAFKA-20609).
+        _warn_of_future(segment, timestamp, now_ms)
         return now_ms - timestamp > retention_ms
 
     return is_old
+
+
+def _warn_of_future(segment: Segment, timestamp: int, now_ms: int) -> None:
+    if timestamp > now_ms + _CLOCKS_APART_MS and not segment.is_future_logged:
+        segment.is_future_logged = True
+        logger.warning("%r has timestamps in the future (%d) and cannot expire", segment, timestamp)
 
 
 def _in_excess(excess_bytes: int) -> Rule:

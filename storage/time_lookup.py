@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from protocol.errors import ApiError, DecodeError, ErrorCode
 from protocol.records.batch import RecordBatch
-from protocol.records.record import Record
+from protocol.records.record import NO_TIMESTAMP, Record
 from storage.segment import Segment
 
 
@@ -47,6 +47,36 @@ def first_in_batch(
             if record.timestamp >= timestamp and record.offset >= start_offset:
                 return _timestamp_and_offset(batch, record)
     return None
+
+
+def largest_in_batch(batch: RecordBatch, start_offset: int, max_decompressed_bytes: int) -> int:
+    records = _records(batch, max_decompressed_bytes)
+    return max((each.timestamp for each in records if each.offset >= start_offset), default=NO_TIMESTAMP)
+
+
+def largest_from(segments: Sequence[Segment], start_offset: int, max_decompressed_bytes: int) -> int:
+    """Returns the largest timestamp of the records from `start_offset` on. It reads a segment only if the record
+    with that segment's largest timestamp lies before the offset."""
+    largest = NO_TIMESTAMP
+    for segment, following in zip(segments, [*segments[1:], None], strict=True):
+        timestamp, offset = segment.max_timestamp_and_offset()
+        if timestamp <= largest or (following is not None and following.base_offset <= start_offset):
+            continue
+        # The index has the last offset of that record's batch, which may begin before the offset.
+        if segment.base_offset >= start_offset or _batch_start(segment, offset) >= start_offset:
+            largest = timestamp
+            continue
+        for batch in segment.batches(segment.offset_index.lookup(start_offset)):
+            if batch.base_offset >= start_offset:
+                largest = max(largest, batch.max_timestamp)
+            elif batch.last_offset >= start_offset:
+                largest = max(largest, largest_in_batch(batch, start_offset, max_decompressed_bytes))
+    return largest
+
+
+def _batch_start(segment: Segment, offset: int) -> int:
+    place = segment.find(offset)
+    return segment.base_offset if place is None else place.base_offset
 
 
 def first_with_largest(segments: Sequence[Segment], max_decompressed_bytes: int) -> TimestampAndOffset | None:

@@ -51,8 +51,9 @@ class Lane(enum.Enum):
     """Small requests: deletions, listings and checks."""
 
 
-CONCURRENCY: Final = {Lane.READ: 4, Lane.COPY: 2, Lane.BACKUP: 2, Lane.CONTROL: 4}
-"""An upload buffers up to three parts, and a read one chunk. These limits bound the memory of the I/O process."""
+CONCURRENCY: Final = {Lane.READ: 64, Lane.COPY: 2, Lane.BACKUP: 2, Lane.CONTROL: 4}
+"""An upload buffers up to three parts, and a read one chunk. These limits bound the memory of the I/O process.
+remote.log.reader.threads limits the reads further."""
 
 
 class StoreClient(Protocol):

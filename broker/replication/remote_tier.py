@@ -11,7 +11,7 @@ from storage.transaction_index import AbortedTransaction
 
 if TYPE_CHECKING:
     from broker.replication.replica import Replica
-    from protocol.tiering_status import TieredPartition
+    from protocol.tiering_status import TieredPartition, VerifiedPart
 
 
 class RemoteRecords(NamedTuple):
@@ -80,6 +80,10 @@ class RemoteStatus(Protocol):
 
     def describe(self, replica: Replica) -> TieredPartition | None:
         """Returns None unless the replica is the leader of a tiered partition."""
+        ...
+
+    async def verify(self, replica: Replica, offset: int) -> VerifiedPart:
+        """Checks the objects of some segments from the offset on. Raises ApiError."""
         ...
 
 

@@ -1,4 +1,4 @@
-"""The disk cache of remote segments. A block is a few megabytes of a segment, decompressed and decrypted.
+"""The disk cache of remote segments. A block is a megabyte or a few of a segment, decompressed and decrypted.
 
 Each block is a file without a name, on the disk of a log directory. So responses are file ranges for `sendfile`,
 eviction only drops a reference while senders keep theirs, and a crash leaves nothing to clean up.
@@ -16,7 +16,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from broker.environment.environment import Environment
-from broker.environment.store_clients import CONCURRENCY, Lane
+from broker.environment.errors import StartupError
 from broker.tiering.download_cache import DownloadCache
 from broker.tiering.store_settings import StoreSettings
 from storage.files import File
@@ -27,6 +27,8 @@ from storage.remote.segment_jobs import DownloadRange
 _TEMPORARY_NAME: Final = ".remote-block-{node_id}.tmp"
 _FREE_SPACE_SHARE: Final = 4
 """The cache takes at most a quarter of the space that the logs leave free."""
+_HELD_SHARE: Final = 0.5
+"""The rest of the cache keeps the blocks that a response has only begun."""
 PASSED_BLOCKS: Final = 8
 """How many passed blocks stay, for consumers close behind."""
 
@@ -67,7 +69,7 @@ class SegmentBlocks:
         size = min(self._cache.settings.read_ahead_bytes, blocks.limits.max_bytes // 4)
         start = first * self.block_bytes
         for position in range(start, min(start + size, self.size), self.block_bytes):
-            if blocks.download_count >= CONCURRENCY[Lane.READ]:
+            if self._cache.is_contended or blocks.download_count >= self._cache.parallel_downloads():
                 return
             number = position // self.block_bytes
             blocks.prefetch((self.name, number), partial(self._download, number))
@@ -95,8 +97,13 @@ class BlockCache:
         environment: Environment,
         directories: Sequence[str],
         run_download: Callable[[DownloadRange, Sequence[File]], Awaitable[None]],
+        parallel_downloads: Callable[[], int],
     ) -> None:
+        """Raises StartupError if the configured folder cannot be used."""
         self.settings = settings
+        self.parallel_downloads = parallel_downloads
+        self.is_contended = False
+        """Whether reads wait for room, so that a block that is downloaded ahead would be evicted unread."""
         self._files = environment.files
         self._directories = [settings.cache_path] if settings.cache_path else list(directories)
         self._run_download = run_download
@@ -107,6 +114,23 @@ class BlockCache:
         )
         self._passed: deque[_BlockKey] = deque()
         self._ever_passed: OrderedDict[_BlockKey, None] = OrderedDict()
+        if settings.cache_path:
+            try:
+                self._create_file(self._directories)[0].close()
+            except LocalFileError as error:
+                raise StartupError(f"rsm.config.fetch.chunk.cache.path: {error}") from None
+
+    def can_hold(self, size: int) -> bool:
+        """Whether another read may keep that many bytes of blocks, cached or not. One always may."""
+        held, limits = self.blocks.reserved_bytes, self.blocks.limits
+        max_bytes = min(limits.max_bytes, limits.max_entries * self.settings.block_bytes)
+        return not held or held + size <= max_bytes * _HELD_SHARE
+
+    def hold(self, size: int) -> None:
+        """Counts blocks that reads keep, or with a negative size give up. Cached blocks make room for them."""
+        self.blocks.reserved_bytes += size
+        if size > 0:
+            self.blocks.trim()
 
     def is_new(self, key: _BlockKey) -> bool:
         """Whether the block is cached, and no consumer is known to have passed it."""

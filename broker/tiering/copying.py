@@ -2,8 +2,8 @@
 
     write COPY_STARTED -> upload the objects -> write COPY_FINISHED -> the reader applies it -> local retention
 
-So the metadata names every object before it exists, and a local segment outlives the record of its copy. Each attempt
-has a new id, because a write that timed out may still land. `deletion.py` removes the remains of failed attempts.
+So the metadata names every object before it exists, and a local segment outlives the record of its copy. No copy starts
+while the check of the store fails. `failed_copies.py` limits the attempts, and `deletion.py` removes their remains.
 
 Counterpart: RemoteLogManager.RLMCopyTask.
 """
@@ -18,6 +18,7 @@ from msgspec.structs import replace
 
 from broker.replication.replica import Replica
 from broker.tiering.context import TieringContext, lineage_of
+from broker.tiering.failed_copies import FailedCopies
 from broker.tiering.metadata_topic import MetadataTopic, key_of
 from broker.tiering.quota import ByteQuota
 from broker.tiering.segment_files import KnownProducers, SegmentFiles, collect_files
@@ -29,7 +30,7 @@ from raft.log_throttle import LogThrottle
 from storage.log import Log
 from storage.log_config import LogConfig
 from storage.readable_log import floor_of
-from storage.remote.errors import StoreError
+from storage.remote.errors import StoreAccessError, StoreError
 from storage.remote.partition_state import Lineage
 from storage.remote.segment_metadata import RemoteSegment, SegmentState, update_of
 from storage.segment import Segment
@@ -75,8 +76,7 @@ class SegmentCopier:
         self.queue = WorkQueue(
             "a copy to remote storage", self._step, lambda: context.config.remote_log_manager_copier_thread_pool_size
         )
-        self.last_errors: dict[Replica, str] = {}
-        """Why the latest attempt failed. `TieringStatus` shows and prunes it."""
+        self.failures: dict[Replica, FailedCopies] = {}
         self._error_throttle = LogThrottle(ERROR_INTERVAL_S)
         self._waiting_since_s: dict[Replica, float] = {}
         self._producers: dict[Replica, KnownProducers] = {}
@@ -96,7 +96,7 @@ class SegmentCopier:
 
     def _end_wait(self, replica: Replica) -> None:
         self._waiting_since_s.pop(replica, None)
-        self.last_errors.pop(replica, None)
+        self.failures.pop(replica, None)
 
     def lag(self, replica: Replica) -> CopyLag:
         """Returns the closed segments that are not copied."""
@@ -118,12 +118,14 @@ class SegmentCopier:
         return segments[following].base_offset if following < len(segments) else None
 
     def _has_candidate(self, replica: Replica) -> bool:
-        end_offset = self._next_end_offset(replica)
+        end_offset, failures = self._next_end_offset(replica), self.failures.get(replica)
         return (
             end_offset is not None
             and end_offset <= replica.log.last_stable_offset
             and self._metadata.is_loaded(key_of(replica))
             and self._context.guards.may_write()
+            and self._storage.is_usable
+            and (failures is None or failures.may_try(self._context.clock.monotonic()))
         )
 
     async def _step(self, replica: Replica) -> bool:
@@ -144,7 +146,8 @@ class SegmentCopier:
     def _report(self, replica: Replica, error: Exception) -> None:
         name = replica.topic_partition
         self._context.counters[name.topic].copy_errors += 1
-        self.last_errors[replica] = str(error) or repr(error)
+        failures = self.failures.setdefault(replica, FailedCopies())
+        failures.error, failures.is_refused = str(error) or repr(error), isinstance(error, StoreAccessError)
         if self._error_throttle.is_due(name.topic, self._context.clock.monotonic()):
             is_expected = isinstance(error, StoreError | ApiError | StorageError | OSError)
             message = "Error occurred while copying log segments of partition %s, which stay on the local disk: %s"
@@ -162,15 +165,19 @@ class SegmentCopier:
             return True  # Another copy has started meanwhile.
         self.quota.record(segment.size)
         files = await lane.run(collect_files, log, prefix, lineage, known)
-        remote = self._describe(replica, segment, end_offset, files, lineage)
-        await self._metadata.write([remote])
+        remote = await self._begin_attempt(replica, self._describe(replica, segment, end_offset, files, lineage))
         counters = context.counters[remote.topic]
         counters.copy_requests += 1
-        custom_metadata = await self._storage.copy_segment(remote, files.file, files.indexes)
+        try:
+            custom_metadata = await self._storage.copy_segment(remote, files.source, files.indexes)
+        except StoreError:
+            settled_s = context.clock.monotonic() + context.config.barnabas_tiered_failed_copy_delete_delay_ms / 1000
+            self.failures.setdefault(replica, FailedCopies()).add(remote, settled_s)
+            raise
         if replica.log is not log or log.truncations != truncations:
             return False  # The file may have changed while it was read.
         await self._finish(replace(remote, custom_metadata=custom_metadata))
-        self.last_errors.pop(replica, None)
+        self.failures.pop(replica, None)
         counters.copy_bytes += remote.size
         message = "%s: Copied %020d.log to remote storage with segment-id %s"
         logger.info(message, replica.topic_partition, segment.base_offset, uuid_to_string(remote.id))
@@ -180,6 +187,18 @@ class SegmentCopier:
         self._waiting_since_s[replica] = context.clock.monotonic()
         self._producers[replica] = KnownProducers(end_offset, files.indexes.producer_snapshot)
         return True
+
+    async def _begin_attempt(self, replica: Replica, new: RemoteSegment) -> RemoteSegment:
+        """Returns a recorded attempt: a failed one with the same records if there are many, or else the new one."""
+        failures = self.failures.get(replica)
+        failed = None if failures is None else failures.take_settled()
+        is_same = failed is not None and failed == replace(
+            new, id=failed.id, event_timestamp_ms=failed.event_timestamp_ms
+        )
+        if failed is not None and is_same and failed.id in self._metadata.segments_of(replica).copying:
+            return failed
+        await self._metadata.write([new])
+        return new
 
     def _describe(
         self, replica: Replica, segment: Segment, end_offset: int, files: SegmentFiles, lineage: Lineage
@@ -194,7 +213,7 @@ class SegmentCopier:
             max_timestamp_ms=files.max_timestamp_ms,
             broker_id=self._context.config.node_id,
             event_timestamp_ms=self._context.clock.wall_ms(),
-            size=segment.size,
+            size=files.size,
             leader_epochs=lineage.epochs_between(segment.base_offset, end_offset),
             is_txn_index_empty=files.indexes.transaction is None,
         )

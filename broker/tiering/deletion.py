@@ -17,6 +17,7 @@ from itertools import chain, islice
 from typing import Final
 
 from broker.environment.time_slicing import compute_in_slices
+from broker.metadata.image import ConfigResource, MetadataImage, ResourceType
 from broker.replication.replica import Replica
 from broker.tiering.context import TieringContext, advance_log_start, lineage_of
 from broker.tiering.copying import uncopied_segments
@@ -24,7 +25,10 @@ from broker.tiering.metadata_topic import EVENTS_PER_BATCH, MetadataTopic
 from broker.tiering.remote_parts import RemoteParts
 from broker.tiering.storage_manager import RemoteStorageManager
 from broker.tiering.work_queue import WorkQueue
+from config.tiered_topics import ENABLE
 from protocol.errors import ApiError, StorageError
+from protocol.ids import Uuid
+from protocol.safeguards import Reason
 from raft.log_throttle import LogThrottle
 from storage.log import Log
 from storage.remote.errors import StoreError
@@ -51,6 +55,34 @@ class SegmentDeleter:
             lambda: context.config.remote_log_manager_expiration_thread_pool_size,
         )
         self._error_throttle = LogThrottle(ERROR_INTERVAL_S)
+        self._disabled: set[Uuid] = set()
+        """The topics whose tiering this broker has seen being turned off."""
+
+    def on_configs(self, before: MetadataImage, after: MetadataImage, changed: Iterable[ConfigResource]) -> None:
+        """Notes that tiering was turned off. The controller allows that only with the confirmation, which the user
+        may remove again before the objects are gone."""
+        layers = self._context.layers()
+        for resource in changed:
+            old, new = (each.topics.by_name.get(resource.name) for each in (before, after))
+            if resource.type != ResourceType.TOPIC or old is None or new is None or old.id != new.id:
+                continue
+            was_tiered, is_tiered = (layers.topic_values(each.configs.of(resource))[ENABLE] for each in (before, after))
+            if is_tiered:
+                self._disabled.discard(new.id)
+            elif was_tiered:
+                self._disabled.add(new.id)
+
+    def report(self) -> None:
+        """Reports the topics that are not tiered, but whose objects stay for lack of a confirmation."""
+        context, details = self._context, {}
+        self._disabled.intersection_update(context.image().topics.by_id)
+        for key in self._metadata.state.partitions:
+            replica = context.replicas.find_by_id(*key)
+            is_local = replica is not None and replica.state.is_leader and not replica.log.config.is_tiered
+            if replica is not None and is_local and not self._is_disabled(replica):
+                detail = "it is not tiered, but has remote segments, and nothing confirms that they may be deleted"
+                details[replica.topic_partition.topic] = detail
+        context.replicas.safeguards.replace(Reason.TIERING_OFF_UNCONFIRMED, details)
 
     def schedule(self, key: PartitionKey) -> None:
         if self._is_responsible(key):
@@ -127,12 +159,14 @@ class SegmentDeleter:
             return False  # A repair of the metadata may have lost the topic.
         if self._is_topic_deleted(key):
             return True
-        if replica is None or not replica.state.is_leader or replica.is_stopped:
-            return False
+        return replica is not None and replica.state.is_leader and not replica.is_stopped and self._is_disabled(replica)
+
+    def _is_disabled(self, replica: Replica) -> bool:
         overrides = self._context.image().configs.of_topic(replica.topic_partition.topic)
         values = self._context.layers().topic_values(overrides)
-        # Without the confirmation, the topic has lost its settings, for example in a repair of the metadata.
-        return bool(values["remote.log.delete.on.disable"]) and not values["remote.storage.enable"]
+        # Without a confirmation, the topic has lost its settings, for example in a repair of the metadata.
+        is_confirmed = bool(values["remote.log.delete.on.disable"]) or replica.topic_id in self._disabled
+        return is_confirmed and not values[ENABLE]
 
     @property
     def _failed_copy_delay_ms(self) -> int:

@@ -37,6 +37,8 @@ class DownloadCache(Generic[V]):
         """`dispose` gets the only reference to a list of evicted values."""
         self.limits = limits
         self.size = 0
+        self.reserved_bytes = 0
+        """The part of the limit that is used outside of the cache."""
         self._clock = clock
         self._size_of = size_of
         self._dispose = dispose
@@ -98,7 +100,7 @@ class DownloadCache(Generic[V]):
         evicted: list[V] = []
         limits, now = self.limits, self._clock.monotonic()
         while self._entries:
-            is_full = len(self._entries) > limits.max_entries or self.size > limits.max_bytes
+            is_full = len(self._entries) > limits.max_entries or self.size + self.reserved_bytes > limits.max_bytes
             used_s = next(iter(self._entries.values()))[1]
             if not (is_full and len(self._entries) > 1) and now - used_s < limits.max_idle_s:
                 break

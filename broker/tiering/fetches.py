@@ -1,9 +1,15 @@
 """The remote reads of Fetch requests.
 
 A fetch never waits for the store itself. It starts a read, and treats the partition as one without data. The read
-outlives the fetch, and its result is kept for the same or the next one. So other partitions are not delayed, and a
+outlives the fetch, and its result is kept for the same or a later one. So other partitions are not delayed, and a
 consumer makes progress however slow the store is. Apache Kafka discards a result that comes after
-remote.fetch.max.wait.ms. Counterpart: DelayedRemoteFetch, RemoteLogReader.
+remote.fetch.max.wait.ms.
+
+A result holds blocks on the disk, which count against the cache's size. If other reads wait for that space, a result
+is dropped once its consumer seems gone: it has not asked for twice as long as it has ever paused. A slow consumer
+loses its first result that way, but asks again, and its pause is then known.
+
+Counterpart: DelayedRemoteFetch, RemoteLogReader.
 """
 
 from __future__ import annotations
@@ -16,42 +22,63 @@ from typing import Final
 from broker.environment.counters import DurationHistogram
 from broker.replication.remote_tier import RemoteReader, RemoteRecords
 from broker.replication.replica import Replica
+from broker.tiering.block_cache import BlockCache
 from broker.tiering.context import TieringContext
 from protocol.errors import ApiError, ErrorCode
 
 logger = logging.getLogger(__name__)
 
-RESULT_EXPIRY_S: Final = 5.0
+PAUSE_MIN_S: Final = 2.5
+PAUSE_MAX_S: Final = 900.0
+"""A consumer's longest pause between fetches is assumed to be within these limits."""
 TAKEN_EXPIRY_S: Final = 1.0
 """A fetch reads all its partitions again if one has to wait for the disk, so a result must survive its first use."""
-WAITING_MAX: Final = 20_000
+SWEEP_S: Final = 1.0
+KNOWN_MAX: Final = 20_000
+"""The limit on waiting reads, on results, and on remembered pauses."""
+BLOCKS_PER_READ: Final = 2
+"""A running read holds its first batch, which may cross the end of a block."""
 
 _ReadKey = tuple[Replica, int, bool]
 """With the offset, and whether the isolation level is read_committed."""
 
 
 class _Read:
-    __slots__ = ("expiry", "result", "task", "truncations")
+    __slots__ = ("asked_s", "held_bytes", "max_bytes", "pause_s", "result", "truncations")
 
-    def __init__(self, task: asyncio.Task[None], truncations: int) -> None:
-        self.task = task
-        self.truncations = truncations
+    def __init__(self, max_bytes: int, now_s: float) -> None:
+        self.max_bytes = max_bytes
+        self.asked_s = now_s
+        self.pause_s = PAUSE_MIN_S
+        """The longest time between two requests for it."""
+        self.truncations = 0
+        self.held_bytes = 0
         self.result: RemoteRecords | ErrorCode | None = None
-        self.expiry: asyncio.TimerHandle | None = None
+
+    def ask(self, now_s: float) -> None:
+        self.pause_s = min(max(self.pause_s, now_s - self.asked_s), PAUSE_MAX_S)
+        self.asked_s = now_s
+
+    def is_abandoned(self, now_s: float) -> bool:
+        return now_s - self.asked_s > 2 * self.pause_s
 
 
 class PendingFetches:
-    """A `RemoteFetches`."""
+    """A `RemoteFetches`. A read goes from `_waiting` over `_running` and `_finished` to `_taken`. An abandoned one
+    goes to `_dropped`, and from there back to `_waiting`."""
 
-    def __init__(self, context: TieringContext, reader: RemoteReader) -> None:
+    def __init__(self, context: TieringContext, reader: RemoteReader, cache: BlockCache) -> None:
         self._context = context
         self._reader = reader
-        self._reads: dict[_ReadKey, _Read] = {}
-        self._taken: dict[_ReadKey, _Read] = {}
-        self._waiting: OrderedDict[_ReadKey, tuple[int, float]] = OrderedDict()
-        """Reads beyond the limit, with their size and the time of the latest request. They start in order of arrival,
-        so that a consumer of many partitions cannot starve the others."""
-        self.running = 0
+        self._cache = cache
+        self._waiting: OrderedDict[_ReadKey, _Read] = OrderedDict()
+        """They start in order of arrival, so that a consumer of many partitions cannot starve the others."""
+        self._running: dict[_ReadKey, _Read] = {}
+        self._finished: dict[_ReadKey, _Read] = {}
+        self._taken: OrderedDict[_ReadKey, _Read] = OrderedDict()
+        self._dropped: OrderedDict[_ReadKey, _Read] = OrderedDict()
+        self._tasks: set[asyncio.Task[None]] = set()
+        self._sweep_timer: asyncio.TimerHandle | None = None
         self.durations = DurationHistogram()
 
     @property
@@ -59,80 +86,127 @@ class PendingFetches:
         return self._context.config.remote_fetch_max_wait_ms
 
     @property
-    def _limit(self) -> int:
-        config = self._context.config
-        return config.remote_log_reader_threads + config.remote_log_reader_max_pending_tasks
+    def running(self) -> int:
+        return len(self._running)
 
     def poll(self, replica: Replica, offset: int, max_bytes: int, is_read_committed: bool) -> RemoteRecords | None:
-        key = replica, offset, is_read_committed
-        read = self._reads.get(key) or self._taken.get(key)
+        key, now_s = (replica, offset, is_read_committed), self._context.clock.monotonic()
+        read = self._waiting.get(key) or self._running.get(key) or self._finished.get(key) or self._taken.get(key)
         if read is None:
-            if key in self._waiting or len(self._waiting) < WAITING_MAX:
-                self._waiting[key] = max_bytes, self._context.clock.monotonic()
-            self._start_waiting()
+            if len(self._waiting) < KNOWN_MAX:
+                self._waiting[key] = self._dropped.pop(key, _Read(max_bytes, now_s))
+                self._waiting[key].ask(now_s)
+                self._start_waiting()
             return None
-        if read.result is not None and read.truncations != replica.log.truncations:
-            read.result = ErrorCode.NOT_LEADER_OR_FOLLOWER
-        if isinstance(read.result, ErrorCode):
-            self._drop(key)
-            raise ApiError(read.result)
-        return read.result
+        if key not in self._taken:
+            read.ask(now_s)
+        result = read.result
+        if result is not None and read.truncations != replica.log.truncations:
+            result = ErrorCode.NOT_LEADER_OR_FOLLOWER
+        if isinstance(result, ErrorCode):
+            self._discard(key)
+            self._start_waiting()
+            raise ApiError(result)
+        return result
 
     def is_ready(self, replica: Replica, offset: int, is_read_committed: bool) -> bool:
         key = replica, offset, is_read_committed
-        read = self._reads.get(key) or self._taken.get(key)
-        return read is not None and read.result is not None
+        return key in self._finished or key in self._taken
 
     def release(self, replica: Replica, offset: int, is_read_committed: bool) -> None:
         key = replica, offset, is_read_committed
-        read = self._reads.get(key)
+        read = self._finished.get(key)
         if read is None:
             return
-        self._drop(key)
-        if isinstance(read.result, RemoteRecords) and read.result.size:
-            if len(self._taken) >= self._limit:
-                self._drop(next(iter(self._taken)))
-            self._taken[key] = read
-            read.expiry = asyncio.get_running_loop().call_later(TAKEN_EXPIRY_S, self._drop, key)
+        if read.held_bytes:
+            self._taken[key] = self._finished.pop(key)
+        else:
+            self._discard(key)  # An empty result says nothing about later fetches.
+        # Not at once, because this fetch may have to read its partitions again, and the result could make room.
+        if self._waiting:
+            asyncio.get_running_loop().call_soon(self._start_waiting)
 
-    def _drop(self, key: _ReadKey) -> None:
-        read = self._reads.pop(key, None) or self._taken.pop(key)
-        if read.expiry is not None:
-            read.expiry.cancel()
-        self._start_waiting()
+    def _discard(self, key: _ReadKey) -> _Read:
+        read = self._finished.pop(key, None) or self._taken.pop(key)
+        self._hold(read, 0)
+        read.result = None
+        return read
+
+    def _hold(self, read: _Read, size: int) -> None:
+        self._cache.hold(size - read.held_bytes)
+        read.held_bytes = size
+
+    def _remember(self, key: _ReadKey, read: _Read) -> None:
+        self._dropped[key] = read
+        if len(self._dropped) > KNOWN_MAX:
+            self._dropped.popitem(last=False)
 
     def _start_waiting(self) -> None:
-        while self._waiting and len(self._reads) < self._limit:
-            key, (max_bytes, asked_s) = self._waiting.popitem(last=False)
-            replica = key[0]
-            if not replica.is_stopped and self._context.clock.monotonic() - asked_s < RESULT_EXPIRY_S:
-                task = asyncio.get_running_loop().create_task(self._run(key, max_bytes))
-                self._reads[key] = _Read(task, replica.log.truncations)
+        config, now_s = self._context.config, self._context.clock.monotonic()
+        limit = config.remote_log_reader_threads + config.remote_log_reader_max_pending_tasks
+        size = BLOCKS_PER_READ * self._cache.settings.block_bytes
+        while self._waiting and len(self._running) < limit and len(self._finished) < KNOWN_MAX:
+            while not self._cache.can_hold(size) and self._taken:
+                self._discard(next(iter(self._taken)))
+            if not self._cache.can_hold(size):
+                break
+            key, read = self._waiting.popitem(last=False)
+            if read.is_abandoned(now_s) or key[0].is_stopped:
+                self._remember(key, read)
+                continue
+            self._running[key], read.truncations = read, key[0].log.truncations
+            self._hold(read, size)
+            task = asyncio.get_running_loop().create_task(self._run(key, read))
+            self._tasks.add(task)
+            task.add_done_callback(self._tasks.discard)
+        self._cache.is_contended = bool(self._waiting)
+        self._schedule_sweep()
 
-    async def _run(self, key: _ReadKey, max_bytes: int) -> None:
+    async def _run(self, key: _ReadKey, read: _Read) -> None:
         replica, offset, is_read_committed = key
-        read, started_s = self._reads[key], self._context.clock.monotonic()
+        started_s = self._context.clock.monotonic()
         result: RemoteRecords | ErrorCode
-        self.running += 1
         try:
-            result = await self._reader.read(replica, offset, max_bytes, is_read_committed=is_read_committed)
+            result = await self._reader.read(replica, offset, read.max_bytes, is_read_committed=is_read_committed)
         except ApiError as error:
             result = error.code
         except Exception:
             logger.exception("a remote read of %s failed", replica.topic_partition)
             result = ErrorCode.UNKNOWN_SERVER_ERROR
-        finally:
-            self.running -= 1
-        self.durations.add(self._context.clock.monotonic() - started_s)
-        read.result = result
-        read.expiry = asyncio.get_running_loop().call_later(RESULT_EXPIRY_S, self._drop, key)
+        now_s = self._context.clock.monotonic()
+        self.durations.add(now_s - started_s)
+        self._finished[key] = self._running.pop(key)
+        # The time that the store took is no pause of the consumer.
+        read.result, read.asked_s = result, now_s
+        self._hold(read, 0 if isinstance(result, ErrorCode) else len(result.ranges) * self._cache.settings.block_bytes)
+        self._start_waiting()
         self._context.replicas.has_news(replica)
+
+    def _schedule_sweep(self) -> None:
+        if self._sweep_timer is None and (self._waiting or self._finished or self._taken or self._dropped):
+            self._sweep_timer = asyncio.get_running_loop().call_later(SWEEP_S, self._sweep)
+
+    def _sweep(self) -> None:
+        self._sweep_timer, now_s = None, self._context.clock.monotonic()
+        while self._taken and now_s - next(iter(self._taken.values())).asked_s >= TAKEN_EXPIRY_S:
+            self._discard(next(iter(self._taken)))
+        for key, read in list(self._finished.items()):
+            # An old error or an empty result may no longer be true.
+            is_in_the_way = bool(self._waiting) or not read.held_bytes
+            if key[0].is_stopped or now_s - read.asked_s > 2 * PAUSE_MAX_S:
+                self._discard(key)
+            elif is_in_the_way and read.is_abandoned(now_s):
+                self._remember(key, self._discard(key))
+        while self._dropped and now_s - next(iter(self._dropped.values())).asked_s > 2 * PAUSE_MAX_S:
+            self._dropped.popitem(last=False)
+        self._start_waiting()
 
     async def close(self) -> None:
         self._waiting.clear()
-        reads = list(self._reads.values())
-        for read in reads:
-            read.task.cancel()
-        await asyncio.gather(*(read.task for read in reads), return_exceptions=True)
-        for key in [*self._reads, *self._taken]:
-            self._drop(key)
+        for task in self._tasks:
+            task.cancel()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
+        if self._sweep_timer is not None:
+            self._sweep_timer.cancel()
+        for key in [*self._finished, *self._taken]:
+            self._discard(key)

@@ -52,9 +52,10 @@ class RemoteLogManager:
         self._local_retention = LocalRetention(context, self.metadata, storage)
         self.deleter = SegmentDeleter(context, self.metadata, storage, self._parts)
         self.reader = RemoteLogReader(context, self.metadata, storage)
-        self.fetches = PendingFetches(context, self.reader)
+        self.fetches = PendingFetches(context, self.reader, storage.block_cache)
         self._follower_starts = FollowerStarts(context, self.metadata, storage)
         self._is_round_due = asyncio.Event()
+        storage.on_usable = self._is_round_due.set
         self._task: asyncio.Task[None] | None = None
 
     def start(self) -> None:
@@ -83,6 +84,8 @@ class RemoteLogManager:
     # Changes.
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
+        if delta.configs_delta is not None:
+            self.deleter.on_configs(delta.image, image, delta.configs_delta.changes)
         if delta.topics_delta is not None or delta.configs_delta is not None:
             self.metadata.on_metadata()
             self._is_round_due.set()
@@ -130,6 +133,7 @@ class RemoteLogManager:
 
     async def _run_round(self) -> None:
         context = self.context
+        await self.storage.update_upload_limit()
         slicer = TimeSlicer(context.clock)
         tiered = [replica for replica in context.replicas if replica.log.config.is_tiered]
         if tiered and not self.metadata.exists and self.guards.may_write():
@@ -146,4 +150,5 @@ class RemoteLogManager:
         self.copier.forget_stopped()
         self._local_retention.retry_failures()
         self._parts.report()
+        self.deleter.report()
         context.forget_deleted_topics()

@@ -1,4 +1,8 @@
-"""A limit on the bytes per second of all copies, or of all remote reads. Counterpart: RLMQuotaManager."""
+"""A limit on the bytes per second of all copies, or of all remote reads: a token bucket that may go into debt.
+
+Counterpart: RLMQuotaManager, which forgets a transfer when its window ends, so that one segment per window exceeds any
+limit.
+"""
 
 from __future__ import annotations
 
@@ -7,28 +11,38 @@ from collections.abc import Callable
 from typing import Final
 
 from broker.environment.environment import Clock
-from broker.security.quotas.rates import Average, Rate, Windows
+from broker.security.quotas.rates import Average
 
 RECHECK_S: Final = 1.0
 
 
 class ByteQuota:
     def __init__(self, limit: Callable[[], int], samples: int, sample_s: int, clock: Clock) -> None:
-        self._limit = limit
-        self._rate = Rate(Windows(samples, sample_s * 1000))
+        """After a pause, the bytes of all samples but one may be transferred at once."""
+        self.limit = limit
+        self._burst_s = (samples - 1) * sample_s
         self._clock = clock
+        self._used = 0.0
+        """The bytes that the limit has not yet allowed, as of `_updated_s`."""
+        self._updated_s = clock.monotonic()
         self._throttle_times = Average()
 
     def record(self, size: int) -> None:
-        self._rate.record(size, self._now_ms())
+        self._update()
+        self._used += size
 
     def throttle_ms(self) -> int:
         """Returns how long the next transfer has to wait."""
-        now_ms = self._now_ms()
-        throttle_ms = self._rate.throttle_ms(self._limit(), now_ms)
+        self._update()
+        throttle_ms = max(int((self._used / self.limit() - self._burst_s) * 1000), 0)
         if throttle_ms:
-            self._throttle_times.record(throttle_ms, now_ms)
+            self._throttle_times.record(throttle_ms, self._now_ms())
         return throttle_ms
+
+    def _update(self) -> None:
+        now_s = self._clock.monotonic()
+        self._used = max(self._used - (now_s - self._updated_s) * self.limit(), 0.0)
+        self._updated_s = now_s
 
     async def wait(self) -> None:
         """Waits until the rate is within the limit, which may change meanwhile."""

@@ -147,7 +147,8 @@ class RemoteLogReader:
         next_offset = segment.end_offset + 1
         offsets = next_offset - segment.start_offset
         threshold = max(next_offset - offsets * PREFETCH_BYTES // max(segment.size, 1), segment.start_offset)
-        if start <= threshold < end and replica.log.is_remote(next_offset) and len(self._prefetches) < PREFETCHES_MAX:
+        has_room = len(self._prefetches) < PREFETCHES_MAX and not self._storage.block_cache.is_contended
+        if start <= threshold < end and replica.log.is_remote(next_offset) and has_room:
             following = self._metadata.segments_of(replica).find(next_offset, lineage)
             if following is not None:
                 task = asyncio.get_running_loop().create_task(self._storage.prefetch(following))
@@ -217,18 +218,29 @@ class RemoteLogReader:
         return None
 
     async def offset_of_max_timestamp(self, replica: Replica) -> TimestampAndOffset | None:
-        """Unlike Apache Kafka, this includes the remote segments, so that tiering does not change the result."""
+        """Unlike Apache Kafka, this includes the remote segments, so that tiering does not change the result, and
+        leaves out the records below the log start offset."""
         log, limit = replica.log, replica.settings.rules.max_decompressed_bytes
         with self._reporting_errors(replica):
-            search = partial(log.offset_of_max_timestamp, max_decompressed_bytes=limit)
-            local = await self._context.read_lane(log).run(search)
-            if not log.is_remote(log.log_start_offset):
-                return local
-            finished = self._metadata.segments_of(replica).finished.copy()
-            largest = await self._context.executor.run(_largest, finished, lineage_of(log), log.log_start_offset)
-            if largest is None or (local is not None and largest < local.timestamp):
-                return local
-            return await self._search_remote(replica, largest, log.local_start_offset) or local
+            largest = await self._context.read_lane(log).run(log.largest_timestamp, limit)
+            if log.is_remote(log.log_start_offset):
+                largest = await self._largest_remote(replica, largest)
+        return await self.offset_for_timestamp(replica, largest)
+
+    async def _largest_remote(self, replica: Replica, largest: int) -> int:
+        """Returns the largest timestamp, if it is above the given one."""
+        log, limit = replica.log, replica.settings.rules.max_decompressed_bytes
+        lineage, damaged = lineage_of(log), set[Uuid]()
+        finished = self._metadata.segments_of(replica).finished.copy()
+        for segment in await self._context.executor.run(_latest_first, finished, log.log_start_offset):
+            if segment.max_timestamp_ms <= largest:
+                break
+            start_offset, end_offset = max(log.log_start_offset, segment.start_offset), lineage.common_end(segment)
+            if start_offset < end_offset:
+                with self._skipping_replaced(replica, segment, damaged):
+                    found = await self._storage.largest_timestamp(segment, start_offset, end_offset, limit)
+                    largest = max(largest, found)
+        return largest
 
 
 def _reaching(segments: list[RemoteSegment], timestamp: int, end_offset: int) -> list[RemoteSegment]:
@@ -237,11 +249,9 @@ def _reaching(segments: list[RemoteSegment], timestamp: int, end_offset: int) ->
     return sorted(matching, key=attrgetter("start_offset"))
 
 
-def _largest(segments: list[RemoteSegment], lineage: Lineage, start_offset: int) -> int | None:
-    return max(
-        (each.max_timestamp_ms for each in segments if each.end_offset >= start_offset and lineage.includes(each)),
-        default=None,
-    )
+def _latest_first(segments: list[RemoteSegment], start_offset: int) -> list[RemoteSegment]:
+    remaining = [each for each in segments if each.end_offset >= start_offset]
+    return sorted(remaining, key=attrgetter("max_timestamp_ms"), reverse=True)
 
 
 def _read_local(log: Log, offset: int, max_bytes: int, end_offset: int) -> RemoteRecords:

@@ -13,6 +13,8 @@ from typing import Final, NamedTuple
 
 from broker.environment.time_slicing import portions
 from protocol.errors import DecodeError
+from protocol.records.builder import build_batch
+from protocol.records.record import NO_TIMESTAMP
 from storage import transaction_index
 from storage.checkpoints import EpochEntry, encode_leader_epochs
 from storage.files import File
@@ -29,7 +31,8 @@ _REPLAYED_AT_ONCE: Final = 64
 
 
 class SegmentFiles(NamedTuple):
-    file: File
+    source: File | bytes
+    size: int
     indexes: SegmentIndexes
     max_timestamp_ms: int
 
@@ -56,7 +59,18 @@ def collect_files(
         leader_epochs=encode_leader_epochs([EpochEntry(*each) for each in epochs]),
         transaction=transaction_index.encode(segment.aborted) or None,
     )
-    return SegmentFiles(segment.file(), indexes, segment.largest_timestamp())
+    if segment.size:
+        return SegmentFiles(segment.file(), segment.size, indexes, segment.largest_timestamp())
+    # Compaction has emptied it, and Apache Kafka cannot read past an empty object. Its own cleaner leaves such a batch.
+    last_offset = end_offset - 1
+    batch = build_batch(
+        (),
+        base_offset=last_offset,
+        last_offset=last_offset,
+        max_timestamp=NO_TIMESTAMP,
+        partition_leader_epoch=epochs[-1][0],
+    )
+    return SegmentFiles(bytes(batch), len(batch), indexes, NO_TIMESTAMP)
 
 
 def _producers_at_end(

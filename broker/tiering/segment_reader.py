@@ -14,12 +14,13 @@ from broker.environment.environment import Executor
 from broker.environment.file_range import FileRange
 from broker.tiering.block_cache import Block, SegmentBlocks
 from protocol.errors import ApiError, DecodeError, ErrorCode
-from protocol.records.batch import CURRENT_MAGIC, LOG_OVERHEAD_BYTES, MESSAGE_BYTES_MIN, read_batch
+from protocol.records.batch import CURRENT_MAGIC, LOG_OVERHEAD_BYTES, MESSAGE_BYTES_MIN, RecordBatch, read_batch
+from protocol.records.record import NO_TIMESTAMP
 from protocol.wire import Buffer
 from storage.offset_index import OffsetIndex
 from storage.remote.errors import CorruptObjectError, LocalFileError
 from storage.remote.segment_metadata import RemoteSegment
-from storage.time_lookup import TimestampAndOffset, first_in_batch
+from storage.time_lookup import TimestampAndOffset, first_in_batch, largest_in_batch
 
 _HEADER: Final = Struct(">qi4xB6xi8xq")
 """Base offset, length, magic, last offset delta and largest timestamp. The last two exist only in format 2."""
@@ -97,6 +98,23 @@ class SegmentReader:
                     return found
             position = batch.end
         return None
+
+    async def largest_timestamp(self, start_offset: int, end_offset: int, max_decompressed_bytes: int) -> int:
+        """Returns the largest timestamp of the records in the range, or NO_TIMESTAMP."""
+        position, largest = await self._search_start(start_offset), NO_TIMESTAMP
+        while position < self._blocks.size:
+            self._release_before(position)
+            batch = await self._batch_at(position)
+            if batch.last_offset >= end_offset:
+                break
+            if batch.base_offset >= start_offset and batch.max_timestamp is not None:
+                largest = max(largest, batch.max_timestamp)
+            elif batch.last_offset >= start_offset:
+                data = await self._read(position, batch.end)
+                in_batch = await self._executor.run(_largest_in, data, start_offset, max_decompressed_bytes)
+                largest = max(largest, in_batch)
+            position = batch.end
+        return largest
 
     async def _find(self, offset: int) -> _Batch | None:
         position = await self._search_start(offset)
@@ -186,9 +204,17 @@ class SegmentReader:
 
 
 def _search(data: bytes, timestamp: int, start_offset: int, max_decompressed_bytes: int) -> TimestampAndOffset | None:
+    return first_in_batch(_decode(data), timestamp, start_offset, max_decompressed_bytes)
+
+
+def _largest_in(data: bytes, start_offset: int, max_decompressed_bytes: int) -> int:
+    return largest_in_batch(_decode(data), start_offset, max_decompressed_bytes)
+
+
+def _decode(data: bytes) -> RecordBatch:
     try:
         batch = read_batch(memoryview(data), 0, len(data))
     except DecodeError as error:
         raise ApiError(ErrorCode.CORRUPT_MESSAGE, str(error)) from None
     assert batch is not None
-    return first_in_batch(batch, timestamp, start_offset, max_decompressed_bytes)
+    return batch

@@ -7,8 +7,9 @@ from broker.tiering.context import TieringContext
 from broker.tiering.copying import SegmentCopier, uncopied_segments
 from broker.tiering.metadata_topic import MetadataTopic, key_of
 from broker.tiering.storage_manager import RemoteStorageManager
+from broker.tiering.verification import verify_part
 from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
-from protocol.tiering_status import TieredPartition
+from protocol.tiering_status import TieredPartition, VerifiedPart
 
 
 class TieringStatus:
@@ -29,7 +30,7 @@ class TieringStatus:
         log, key = replica.log, key_of(replica)
         if replica.is_stopped or not replica.state.is_leader or not log.config.is_tiered:
             return None
-        stalled_s = self._copier.stalled_s(replica)
+        stalled_s, failures = self._copier.stalled_s(replica), self._copier.failures.get(replica)
         return TieredPartition(
             topic=replica.topic_partition.topic,
             partition=replica.topic_partition.partition,
@@ -38,6 +39,7 @@ class TieringStatus:
             lag_bytes=self._copier.lag(replica).size,
             stalled_ms=int(stalled_s * 1000),
             cause=self._cause(replica) if stalled_s else "",
+            is_refused=failures is not None and failures.is_refused,
         )
 
     def _cause(self, replica: Replica) -> str:
@@ -49,4 +51,8 @@ class TieringStatus:
         if any(log.last_stable_offset < each.base_offset for each in uncopied_segments(log)[1:2]):
             is_open = log.last_stable_offset < log.high_watermark
             return "a transaction is still open" if is_open else "its records are not replicated yet"
-        return self._copier.last_errors.get(replica, "")
+        failures = self._copier.failures.get(replica)
+        return "" if failures is None else failures.error
+
+    async def verify(self, replica: Replica, offset: int) -> VerifiedPart:
+        return await verify_part(self._metadata, self._storage, replica, offset)

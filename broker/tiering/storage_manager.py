@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Final, TypeVar
 
 from broker.environment.environment import Environment
-from broker.environment.store_clients import Lane, StoreClient
+from broker.environment.store_clients import CONCURRENCY, Lane, StoreClient
 from broker.tiering.block_cache import BlockCache, SegmentBlocks
+from broker.tiering.concurrency_limit import ConcurrencyLimit
 from broker.tiering.download_cache import DownloadCache
 from broker.tiering.segment_reader import RemoteSlice, SegmentReader
 from broker.tiering.store_settings import store_settings
@@ -33,6 +34,7 @@ from storage.remote.segment_format import (
 )
 from storage.remote.segment_jobs import CheckStore, CopySegment, FetchIndexes, LoadedIndex, LoadIndex, VerifySegment
 from storage.remote.segment_metadata import RemoteSegment
+from storage.remote.upload_pacer import LimitUploads
 from storage.time_index import TimeIndex
 from storage.time_lookup import TimestampAndOffset
 from storage.transaction_index import AbortedTransaction
@@ -40,7 +42,7 @@ from storage.transaction_index import AbortedTransaction
 T = TypeVar("T")
 
 _FIRST_CHECK_DELAY_S: Final = 1.0
-_LONGEST_CHECK_DELAY_S: Final = 30.0
+_LONGEST_CHECK_DELAY_S: Final = 10.0
 _INDEX_OVERHEAD_BYTES: Final = 2048
 
 logger = logging.getLogger(__name__)
@@ -50,20 +52,26 @@ class RemoteStorageManager:
     """Its coroutines raise StoreError, and ApiError(CORRUPT_MESSAGE) for a damaged batch."""
 
     def __init__(
-        self, config: NodeConfig, environment: Environment, client: StoreClient, log_dirs: Sequence[str]
+        self, config: Callable[[], NodeConfig], environment: Environment, client: StoreClient, log_dirs: Sequence[str]
     ) -> None:
-        """Raises StartupError if the settings describe no store."""
-        self.settings = settings = store_settings(config)
+        """`config` returns the current settings. Raises StartupError if they describe no store."""
+        self._config = config
+        self.settings = settings = store_settings(config())
         self.last_error: str | None = None
         """Why the latest check of the store failed."""
+        self.is_usable = True
+        """False while that check cannot write or read. A copy would then only add a failed attempt to the metadata."""
+        self.on_usable: Callable[[], None] = lambda: None
         self._client = client
         self._executor = environment.executor
-        self._blocks = BlockCache(settings, environment, log_dirs, self._run_read)
+        self._downloads = ConcurrencyLimit(lambda: min(config().remote_log_reader_threads, CONCURRENCY[Lane.READ]))
+        self.block_cache = BlockCache(settings, environment, log_dirs, self._run_read, self._downloads.size)
+        self._running_copies = 0
+        self._sent_upload_limit = 0
         self._indexes: DownloadCache[LoadedIndex] = DownloadCache(
             settings.index_cache, environment.clock, lambda index: index.size + _INDEX_OVERHEAD_BYTES
         )
         self._check: asyncio.Task[None] | None = None
-        self._check_now = asyncio.Event()
         self._is_checking_enabled = False
         self._may_write = True
 
@@ -78,17 +86,34 @@ class RemoteStorageManager:
             self._check.cancel()
             await asyncio.wait([self._check])
         await self._indexes.close()
-        await self._blocks.blocks.close()
+        await self.block_cache.blocks.close()
 
-    async def copy_segment(self, segment: RemoteSegment, file: File, indexes: SegmentIndexes) -> bytes | None:
+    @property
+    def _upload_limit(self) -> int:
+        limit = self._config().remote_log_manager_copy_max_bytes_per_second
+        return min(limit, self.settings.upload_bytes_per_second or limit)
+
+    async def update_upload_limit(self) -> None:
+        """Passes a changed limit on to the running copies, which may last for hours."""
+        if self._running_copies and self._sent_upload_limit != (limit := self._upload_limit):
+            with suppress(StoreError):
+                await self._run(LimitUploads(limit), Lane.CONTROL)
+                self._sent_upload_limit = limit
+
+    async def copy_segment(self, segment: RemoteSegment, source: File | bytes, indexes: SegmentIndexes) -> bytes | None:
         """Uploads a segment, and returns its custom metadata. After a failure, the caller deletes the segment."""
         name, settings = segment_name(segment), self.settings
-        job = CopySegment(
-            name, segment.size, indexes, manifest_fields(segment), settings.format, settings.upload_bytes_per_second
-        )
-        stored_bytes = await self._run(job, Lane.COPY, (file,))
-        if self.last_error is not None:
-            self._check_now.set()
+        content, files = (source, ()) if isinstance(source, bytes) else (None, (source,))
+        fields = manifest_fields(segment)
+        job = CopySegment(name, segment.size, indexes, fields, settings.format, self._upload_limit, content)
+        # The job may wait for its turn, and then set a limit that is outdated.
+        self._sent_upload_limit = 0 if self._running_copies else job.max_bytes_per_second
+        self._running_copies += 1
+        try:
+            stored_bytes = await self._run(job, Lane.COPY, files)
+        finally:
+            self._running_copies -= 1
+            self._sent_upload_limit = 0
         return encode_custom_metadata(settings.custom_metadata_fields, stored_bytes, settings.location.prefix, name)
 
     async def delete_segment(self, segment: RemoteSegment) -> None:
@@ -127,10 +152,16 @@ class RemoteStorageManager:
         reader = await self._reader(segment)
         return await reader.first_at_or_after(timestamp, from_offset, start_offset, max_decompressed_bytes)
 
+    async def largest_timestamp(self, segment: RemoteSegment, start_offset: int, end_offset: int, limit: int) -> int:
+        """Returns the largest timestamp in a part of the segment. `limit` is for decompression."""
+        if start_offset <= segment.start_offset and end_offset > segment.end_offset:
+            return segment.max_timestamp_ms
+        return await (await self._reader(segment)).largest_timestamp(start_offset, end_offset, limit)
+
     async def _reader(self, segment: RemoteSegment) -> SegmentReader:
         index = await self._index(segment, "offset")
         assert isinstance(index.entries, OffsetIndex)
-        blocks = SegmentBlocks(self._blocks, index.name, index.manifest)
+        blocks = SegmentBlocks(self.block_cache, index.name, index.manifest)
         return SegmentReader(segment, blocks, index.entries, self._executor)
 
     async def _index(self, segment: RemoteSegment, index_name: str) -> LoadedIndex:
@@ -144,11 +175,12 @@ class RemoteStorageManager:
         return await self._indexes.get((segment.id, index_name), load)
 
     async def _run_read(self, job: StoreJob[T], files: Sequence[File] = ()) -> T:
-        try:
-            return await self._run(job, Lane.READ, files)
-        except StoreProcessError:
-            # A new process can repeat the read at once, and the consumer notices nothing.
-            return await self._run(job, Lane.READ, files)
+        async with self._downloads:
+            try:
+                return await self._run(job, Lane.READ, files)
+            except StoreProcessError:
+                # A new process can repeat the read at once, and the consumer notices nothing.
+                return await self._run(job, Lane.READ, files)
 
     async def _run(self, job: StoreJob[T], lane: Lane, files: Sequence[File] = ()) -> T:
         try:
@@ -167,19 +199,21 @@ class RemoteStorageManager:
         settings, is_first = self.settings, not delay_s
         job = CheckStore(f".barnabas-check-{settings.node_id}", settings.key_pairs, self._may_write)
         while True:
-            with suppress(TimeoutError):
-                async with asyncio.timeout(delay_s):
-                    await self._check_now.wait()
-            self._check_now.clear()
+            await asyncio.sleep(delay_s)
+            was_usable = self.is_usable
             try:
-                await self._run(job, Lane.CONTROL)
+                problem, self.is_usable = await self._run(job, Lane.CONTROL), True
             except StoreError as error:
-                if str(error) != self.last_error:
-                    logger.error("Tiered storage cannot copy or read segments: %s", error)
-                self.last_error = str(error)
-                delay_s = min(max(2 * delay_s, _FIRST_CHECK_DELAY_S), _LONGEST_CHECK_DELAY_S)
-                continue
-            if is_first or self.last_error is not None:
-                logger.info("Tiered storage uses %s", settings.mask(str(settings.location)))
-            self.last_error = None
-            return
+                problem, self.is_usable = str(error), False
+            if self.is_usable and not was_usable:
+                self.on_usable()
+            if problem is None:
+                break
+            if (problem := settings.mask(problem)) != self.last_error:
+                activity = "delete" if self.is_usable else "copy or read"
+                logger.error("Tiered storage cannot %s segments: %s", activity, problem)
+            self.last_error = problem
+            delay_s = min(max(2 * delay_s, _FIRST_CHECK_DELAY_S), _LONGEST_CHECK_DELAY_S)
+        if is_first or self.last_error is not None:
+            logger.info("Tiered storage uses %s", settings.mask(str(settings.location)))
+        self.last_error = None

@@ -16,7 +16,8 @@ from storage.remote.errors import InvalidLocationError
 from storage.remote.location import StoreLocation, parse_url
 from storage.remote.segment_format import KeyPair, SegmentFormat
 
-_BLOCK_BYTES_MAX: Final = 4 << 20
+_BLOCK_BYTES_MAX: Final = 1 << 20
+"""A consumer's usual limit for a partition. A cold read waits for one block, and each partition keeps one."""
 _BLOCKS_MIN: Final = 16
 """A small cache has smaller blocks, so that it holds at least this many."""
 _CACHE_FILES_MIN: Final = 256

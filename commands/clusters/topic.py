@@ -86,6 +86,11 @@ def add(parser: argparse.ArgumentParser) -> None:
         "-p", "--partition", type=int, action="append", metavar="N", help="only of this partition (repeatable)"
     )
 
+    verify = add_action(
+        actions, "verify", _run_verify, "check that the remote segments of tiered topics exist; exit with 1 if not"
+    )
+    add_names(verify, "topic", f"{_NAMES} (default: all)", count="*")
+
 
 _LIST_COLUMNS = (Column("topic"), Column("partitions", is_number=True), Column("replicas", is_number=True))
 
@@ -389,6 +394,13 @@ def _new_start_offsets(
         # If no record is that recent, all are deleted.
         return {each: ends[each] if found[each].offset == UNKNOWN else found[each].offset for each in found}
     return {each: min(before, end) for each, end in ends.items()}
+
+
+def _run_verify(options: argparse.Namespace) -> int:
+    from commands.clusters.topic_verify import verify_topics
+
+    with client_of(options) as client:
+        return verify_topics(client, _find_topics(client, options.names), options)
 
 
 def _find_topics(client: Client, wanted: Sequence[str], *, if_exists: bool = False) -> list[str]:

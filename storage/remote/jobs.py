@@ -46,7 +46,11 @@ def _describe(error: Exception) -> str:
     return f"{error!r}{where}"
 
 
-def read_range(file: File, position: int, size: int, part_bytes: int = READ_BYTES) -> Iterator[bytes]:
+class PositionalReader(Protocol):
+    def pread(self, size: int, position: int) -> bytes: ...
+
+
+def read_range(file: PositionalReader, position: int, size: int, part_bytes: int = READ_BYTES) -> Iterator[bytes]:
     """Yields a range of a file in parts, for `ObjectStore.put`. Raises LocalFileError if the file is too short."""
     end = position + size
     for start in range(position, end, part_bytes):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import itertools
 import threading
-import time
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
@@ -14,9 +13,9 @@ from protocol.wire import Buffer
 from storage import transaction_index
 from storage.files import File
 from storage.offset_index import CorruptIndexError, OffsetIndex
-from storage.remote.errors import CorruptObjectError, ObjectNotFoundError, StoreAccessError
+from storage.remote.errors import CorruptObjectError, ObjectNotFoundError, StoreAccessError, StoreError
 from storage.remote.folder_store import DiskFolderStore
-from storage.remote.jobs import READ_BYTES, read_range
+from storage.remote.jobs import READ_BYTES, PositionalReader, read_range
 from storage.remote.manifest import (
     INDEX_NAMES,
     ByteRange,
@@ -37,6 +36,7 @@ from storage.remote.segment_format import (
     segment_name,
 )
 from storage.remote.segment_metadata import RemoteSegment
+from storage.remote.upload_pacer import PACER
 from storage.time_index import TimeIndex
 
 if TYPE_CHECKING:
@@ -63,10 +63,13 @@ class CopySegment:
     indexes: SegmentIndexes
     segment_fields: Mapping[str, object]
     format: SegmentFormat
-    max_bytes_per_second: int | None = None
+    max_bytes_per_second: int
+    content: bytes | None = None
+    """The segment, if no file is passed."""
 
     def run(self, store: ObjectStore, files: Sequence[File]) -> int:
-        [file], options = files, self.format
+        file, options = files[0] if self.content is None else _BytesFile(self.content), self.format
+        PACER.bytes_per_second = self.max_bytes_per_second
         cipher = _new_cipher(options.key_pair)
         compresses = options.compresses and not (options.skips_compressed_segments and _is_compressed(file))
         positions: Sequence[int]
@@ -76,7 +79,7 @@ class CopySegment:
         else:
             positions = []
             parts = self._transformed_parts(file, compresses, cipher, positions)
-        stored_size = store.put(self.name + LOG_SUFFIX, _limit_rate(parts, self.max_bytes_per_second))
+        stored_size = store.put(self.name + LOG_SUFFIX, PACER.pace(parts))
 
         # As in Aiven's plug-in, an empty index stays empty.
         indexes = [cipher.encrypt(data) if cipher and data else data for data in self.indexes if data is not None]
@@ -90,7 +93,7 @@ class CopySegment:
         return stored_size + indexes_size + store.put(self.name + MANIFEST_SUFFIX, (encoded,))
 
     def _transformed_parts(
-        self, file: File, compresses: bool, cipher: SegmentCipher | None, positions: list[int]
+        self, file: PositionalReader, compresses: bool, cipher: SegmentCipher | None, positions: list[int]
     ) -> Iterator[Buffer]:
         """Yields the stored chunks in small parts, and appends the position of each chunk to `positions`."""
         position, chunk_bytes = 0, self.format.chunk_bytes
@@ -109,7 +112,14 @@ class CopySegment:
             del chunk
 
 
-def _is_compressed(file: File) -> bool:
+class _BytesFile(NamedTuple):
+    data: bytes
+
+    def pread(self, size: int, position: int) -> bytes:
+        return self.data[position : position + size]
+
+
+def _is_compressed(file: PositionalReader) -> bool:
     header = file.pread(max(_CODEC_POSITIONS.values()) + 1, 0).ljust(32, b"\0")
     return bool(header[_CODEC_POSITIONS.get(header[_MAGIC_POSITION], 0)] & _CODEC_MASK)
 
@@ -119,31 +129,6 @@ def _compress(chunk: bytes) -> bytes:
 
     # Aiven's plug-in allocates by the content size in the frame.
     return zstandard.ZstdCompressor(write_content_size=True, write_checksum=True).compress(chunk)
-
-
-class _UploadPacer:
-    """Spaces the parts of all uploads of this process."""
-
-    def __init__(self) -> None:
-        self._lock = threading.Lock()
-        self._next_s = 0.0
-
-    def wait(self, duration_s: float) -> None:
-        with self._lock:
-            now = time.monotonic()
-            start = max(now, self._next_s)
-            self._next_s = start + duration_s
-        time.sleep(start - now)
-
-
-_PACER: Final = _UploadPacer()
-
-
-def _limit_rate(parts: Iterator[Buffer], bytes_per_second: int | None) -> Iterator[Buffer]:
-    for part in parts:
-        if bytes_per_second is not None:
-            _PACER.wait(len(part) / bytes_per_second)
-        yield part
 
 
 @dataclass(frozen=True, slots=True)
@@ -302,26 +287,31 @@ def _decompress(frame: Buffer, size: int, key: str) -> bytes:
 
 @dataclass(frozen=True, slots=True)
 class CheckStore:
-    """Writes, reads and deletes a small object, and tries the encryption keys. Raises StoreError."""
+    """Writes, reads and deletes a small object, and tries the encryption keys. Raises StoreError, but returns the
+    error of the deletion, because copies and reads work without it."""
 
     key: str
     key_pairs: tuple[KeyPair, ...] = ()
     writes: bool = True
 
-    def run(self, store: ObjectStore, files: Sequence[File]) -> None:
+    def run(self, store: ObjectStore, files: Sequence[File]) -> str | None:
         for key_pair in self.key_pairs:
             _new_cipher(key_pair)
         if not self.writes:
             next(store.list(self.key + "/"), None)
-            return
+            return None
         content = b"A Barnabas node checks its access with this object.\n"
         store.put(self.key, (content,))
         try:
             if store.get(self.key) != content:
                 raise StoreAccessError(f"the store returns other bytes for {self.key} than were written")
         except ObjectNotFoundError:
-            return  # A node with the same id, of another cluster on this prefix, has deleted it.
-        store.delete((self.key,))
+            return None  # A node with the same id, of another cluster on this prefix, has deleted it.
+        try:
+            store.delete((self.key,))
+        except StoreError as error:
+            return str(error)
+        return None
 
 
 def _new_cipher(key_pair: KeyPair | None) -> SegmentCipher | None:

@@ -1,5 +1,6 @@
 """Real nodes and librdkafka on a folder store: transactions, queues, deletion, and leaders that are killed."""
 
+import json
 import random
 import subprocess
 import sys
@@ -61,6 +62,21 @@ def write_transactions(bootstrap):
     return values
 
 
+def check_verify(bootstrap, folder):
+    def verify():
+        done = run_line(f"topic verify {TOPIC} --json", bootstrap)
+        return done.code, [json.loads(line) for line in done.out.splitlines()]
+
+    code, (row,) = verify()
+    assert (code, row["result"], row["segments"]) == (0, "ok", len(objects_in(folder)) // 3)
+    first = min(objects_in(folder))
+    first.rename(folder / "away")
+    code, (row,) = verify()
+    assert (code, row["result"]) == (1, "damaged")
+    assert row["problem"].startswith("offsets 0 to ") and f"{first.name} does not exist" in row["problem"]
+    (folder / "away").rename(first)
+
+
 def test_a_topic_from_its_creation_to_its_deletion(tmp_path):
     folder = tmp_path / "store"
     with running_node(tmp_path / "node", {**settings_for(folder), **PATIENT}) as node:
@@ -90,6 +106,8 @@ def test_a_topic_from_its_creation_to_its_deletion(tmp_path):
         assert page["kafka_log_remote_remotelogmanager_remotelogreaderfetchrateandtimems_count"] > 0
         assert page["kafka_log_remote_remotestoragethreadpool_remotelogreadertaskqueuesize"] == 0
         assert page["kafka_log_remote_remotestoragethreadpool_remotelogreaderavgidle_percent"] > 0
+
+        check_verify(bootstrap, folder)
 
         with running_node(tmp_path / "other", settings_for(folder)) as other:
             own = objects_in(folder)

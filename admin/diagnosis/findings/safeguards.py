@@ -73,6 +73,11 @@ def _repair_copy(case: Case) -> str:
     )
 
 
+def _confirm_tiering_off(case: Case) -> str:
+    confirm = case.command("config", "set", "topic", names=(case.subject, "remote.log.delete.on.disable=true"))
+    return f"if they are not needed: {confirm}"
+
+
 def _trim(case: Case) -> str:
     name, _, offset = case.subject.rpartition("@")
     topic, _, partition = name.rpartition("-")
@@ -96,6 +101,7 @@ _REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
     Reason.RETENTION_PAUSED: (Severity.WARNING, _resume_retention),
     Reason.CLOCK_STEPPED: (Severity.WARNING, _correct_clock),
     Reason.REMOTE_COPY_UNREADABLE: (Severity.WARNING, _repair_copy),
+    Reason.TIERING_OFF_UNCONFIRMED: (Severity.WARNING, _confirm_tiering_off),
     Reason.REMOTE_SEGMENTS_MISSING: (Severity.CRITICAL, _close_gap),
     Reason.REMOTE_SEGMENTS_UNREFERENCED: (Severity.WARNING, _delete_unreferenced),
 }

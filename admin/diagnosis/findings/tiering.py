@@ -58,9 +58,9 @@ def _stalled_copies(snapshot: Snapshot) -> Iterator[Finding]:
             for broker in snapshot.brokers
             if not broker.configs.get(STORE_ERROR_KEY)
             for each in broker.tiered_with_lag
-            if each.stalled_ms >= STALLED_MS
+            if each.stalled_ms >= STALLED_MS or each.is_refused
         ),
-        key=lambda each: -each.stalled_ms,
+        key=lambda each: (not each.is_refused, -each.stalled_ms),
     )
     if stalled:
         names = [f"{each.topic}-{each.partition}" for each in stalled]
@@ -69,8 +69,8 @@ def _stalled_copies(snapshot: Snapshot) -> Iterator[Finding]:
             "tiered-copy-stalled",
             Severity.WARNING,
             f"{pluralize(len(stalled), 'partition')} copied nothing to tiered storage for up to "
-            f"{duration_text(stalled[0].stalled_ms // 1000)}, so {size_text(sum(each.lag_bytes for each in stalled))} "
-            f"cannot leave the disks: {some(names)}{cause}",
+            f"{duration_text(max(each.stalled_ms for each in stalled) // 1000)}, so "
+            f"{size_text(sum(each.lag_bytes for each in stalled))} cannot leave the disks: {some(names)}{cause}",
             "search the leader's log for 'Error occurred while copying', and check "
             "remote.log.manager.copy.max.bytes.per.second",
         )

@@ -8,6 +8,7 @@ Sensitive values are omitted. A broker describes only itself, so clients must as
 
 from __future__ import annotations
 
+import re
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -25,7 +26,7 @@ from protocol.acls import Operation
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
 from protocol.safeguards import SAFEGUARDS_KEY
-from protocol.tiering_status import PARTITIONS_KEY, STORE_ERROR_KEY
+from protocol.tiering_status import PARTITIONS_KEY, STORE_ERROR_KEY, VERIFY_KEY
 from protocol.topic_names import topic_name_problem
 
 if TYPE_CHECKING:
@@ -45,6 +46,9 @@ def handle(request: DescribeConfigsRequest, context: AnyContext) -> HandlerResul
         return _handle_slowly(request, context)
     if [each.configuration_keys for each in request.resources] == [[PARTITIONS_KEY]] and _remote_tier(context):
         return _handle_tiered_partitions(request, context)
+    keys = [key for each in request.resources for key in each.configuration_keys or ()]
+    if len(request.resources) == len(keys) == 1 and keys[0].startswith(VERIFY_KEY) and _remote_tier(context):
+        return _verify_tiered_partition(request, keys[0], context)
     return DescribeConfigsResponse(results=[_result(resource, request, context) for resource in request.resources])
 
 
@@ -73,6 +77,25 @@ async def _handle_tiered_partitions(request: DescribeConfigsRequest, context: An
             ]
             await response.add(DescribeConfigsResponse(results=[result]), 1)
     return response.encoded()
+
+
+async def _verify_tiered_partition(
+    request: DescribeConfigsRequest, key: str, context: AnyContext
+) -> DescribeConfigsResponse:
+    [resource], tier = request.resources, _remote_tier(context)
+    assert tier is not None and isinstance(context.node, NodeServices)
+    result = _result(resource, request, context)
+    wanted = re.fullmatch(r"([^:]+):([0-9]{1,9}):([0-9]{1,18})", key.removeprefix(VERIFY_KEY))
+    if not result.error_code and _is_one_broker(resource) and wanted is not None:
+        try:
+            replica = context.node.replicas.find(wanted[1], int(wanted[2]))
+            if replica is None:
+                raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
+            part = await tier.status.verify(replica, int(wanted[3]))
+            result.configs = [_status_entry(key, msgspec.json.encode(part).decode())]
+        except ApiError as error:
+            result.error_code, result.error_message = error.code, error.message or error.code.message
+    return DescribeConfigsResponse(results=[result])
 
 
 def _remote_tier(context: AnyContext) -> RemoteTier | None:

@@ -225,6 +225,7 @@ BROKEN: Final[dict[str, Break]] = {
     "retention-paused": safeguard("retention-paused", "barnabas.retention.paused"),
     "clock-stepped": safeguard("clock-stepped", "the wall clock"),
     "remote-copy-unreadable": safeguard("remote-copy-unreadable", "orders-0"),
+    "tiering-off-unconfirmed": safeguard("tiering-off-unconfirmed", "orders"),
     "remote-segments-missing": safeguard("remote-segments-missing", "orders-0@70"),
     "remote-segments-unreferenced": safeguard("remote-segments-unreferenced", "orders-0@70"),
     "clocks-differ": lambda snapshot: snapshot.clocks.append(Clock(of="broker 2", ahead_ms=-90_000, precision_ms=5)),

@@ -111,7 +111,7 @@ class Setup:
         settings = {"chunk.size": "300", "fetch.chunk.cache.size": "11200", **dict(settings)}
         overrides = ["barnabas.tiered.url=file:///objects", *(f"rsm.config.{k}={v}" for k, v in settings.items())]
         config = load_node_config(overrides=overrides).config
-        self.managers.append(RemoteStorageManager(config, self.environment, self.client, ["/gone", "/data"]))
+        self.managers.append(RemoteStorageManager(lambda: config, self.environment, self.client, ["/gone", "/data"]))
         return self.managers[-1]
 
     async def copy(self, manager, source):
@@ -251,7 +251,7 @@ async def test_a_consumer_downloads_each_block_once_and_the_cache_stays_bounded(
     assert sorted(setup.client.downloads) == list(range(0, len(source.data), 700))
 
     assert await read_all(manager, source) == source.data
-    blocks = manager._blocks.blocks
+    blocks = manager.block_cache.blocks
     assert 0 < blocks.size <= 11200 < len(source.data)
     setup.clock.now_s += 601
     blocks.trim()
@@ -265,7 +265,7 @@ async def test_data_stays_cached_only_from_its_second_replay_on(setup, monkeypat
     await setup.copy(manager, source)
     assert await read_all(manager, source) == source.data
     assert len(setup.client.downloads) == len(set(setup.client.downloads)) > 2 * PASSED_BLOCKS
-    assert manager._blocks.blocks.size <= 700 * PASSED_BLOCKS
+    assert manager.block_cache.blocks.size <= 700 * PASSED_BLOCKS
     assert await read_all(manager, source) == source.data
     setup.client.downloads.clear()
     assert await read_all(manager, source) == source.data

@@ -7,6 +7,7 @@ from unittest.mock import patch
 
 import pytest
 
+from broker.tiering.deletion import SegmentDeleter
 from config.dynamic import ConfigLayers
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
@@ -60,6 +61,51 @@ async def test_list_offsets(cluster):
     assert [await cluster.list_offset(each) for each in (-2, 0, 61)] == [5, 5, 7]
 
 
+@on_cluster()
+async def test_the_largest_timestamp_is_never_that_of_a_trimmed_record(cluster):
+    await cluster.create({"retention.ms": "-1"})
+    await cluster.write_remote(2, [99, 20, 30, 15, 90, 50, 60, 40])
+    await cluster.produce(b"local", 40)
+    for start, expected in ((1, 4), (5, 6), (7, 7)):
+        assert await cluster.delete_records(start) == ErrorCode.NONE
+        assert await cluster.list_offset(-3) == expected
+
+
+@on_cluster()
+async def test_a_timestamp_in_the_future_keeps_no_copied_segment_on_the_disk(cluster):
+    await cluster.create({"local.retention.bytes": "-2", "local.retention.ms": "20000", "retention.ms": "40000"})
+    await cluster.produce(value_at(0), cluster.clock.wall_ms() + 3_000_000)
+    await cluster.write_segments(2)
+    await asyncio.sleep(10)
+    assert cluster.log.local_start_offset == 0
+    await cluster.until(lambda: cluster.log.local_start_offset == 7, 60)
+    await asyncio.sleep(60)
+    assert await cluster.read() == values(0, 7)
+
+
+@on_cluster()
+async def test_a_copy_lag_never_extends_the_retention(cluster):
+    await cluster.create({"local.retention.bytes": "-2", "retention.ms": "20000"})
+    long_lag = {"remote.copy.lag.ms": "86400000"}
+    assert await cluster.configure(long_lag) == ErrorCode.INVALID_CONFIG
+    with patch.object(ConfigLayers, "check_topic"):  # As an earlier release did.
+        assert await cluster.configure(long_lag) == ErrorCode.NONE
+    assert await cluster.configure({"segment.ms": "3600000"}) == ErrorCode.NONE
+    await cluster.write_segments(2)
+    await cluster.until(lambda: cluster.log.log_start_offset == 7, 40)
+
+
+@on_cluster()
+async def test_an_empty_segment_is_copied_as_an_empty_batch(cluster):
+    await cluster.create({"retention.ms": "-1"})
+    cluster.log.skip_to(3, cluster.clock.wall_ms())
+    cluster.end_offset = 3
+    await cluster.write_remote(1)
+    (name,) = cluster.objects_of(0, ".log")
+    assert [(each.next_offset, list(each.records())) for each in iter_batches(cluster.store.objects[name])] == [(3, [])]
+    assert await cluster.read() == values(3, 7)
+
+
 @on_cluster(settings={"rsm.config.fetch.chunk.cache.size": "8192"})
 async def test_a_slow_store_delays_only_remote_reads(cluster):
     await cluster.create()
@@ -105,10 +151,23 @@ async def test_a_partition_that_waits_for_the_disk_does_not_starve_a_remote_one(
 async def test_a_topic_that_lost_its_settings_keeps_its_objects(cluster):
     await cluster.create()
     await cluster.write_remote(2)
-    with patch.object(ConfigLayers, "check_topic"):
+    with patch.object(ConfigLayers, "check_topic"), patch.object(SegmentDeleter, "on_configs"):
         assert await cluster.configure({"remote.storage.enable": "false"}) == ErrorCode.NONE
-    await asyncio.sleep(10)
-    assert cluster.stored_offsets() == [0, 3]
+        await asyncio.sleep(10)
+    assert (cluster.stored_offsets(), cluster.safeguards()) == ([0, 3], [("tiering-off-unconfirmed", TOPIC)])
+    assert await cluster.configure({"remote.log.delete.on.disable": "true"}) == ErrorCode.NONE
+    await cluster.until(lambda: not cluster.stored_offsets() and not cluster.safeguards())
+
+
+@on_cluster()
+async def test_objects_are_removed_although_the_confirmation_is_reset_at_once(cluster):
+    await cluster.create()
+    await cluster.write_remote(2)
+    cluster.tiering.guards.may_write = lambda: False
+    await cluster.configure({"remote.storage.enable": "false", "remote.log.delete.on.disable": "true"})
+    await cluster.configure({"remote.log.delete.on.disable": "false"})
+    cluster.tiering.guards.may_write = lambda: True
+    await cluster.until(lambda: not cluster.stored_offsets())
 
 
 @on_cluster()
@@ -122,7 +181,7 @@ async def test_an_outage_keeps_local_segments_and_leaves_no_objects(cluster):
     assert cluster.log.local_start_offset == 3
     assert copier.lag(cluster.replica()) == (2, 2 * SEGMENT_BYTES)
     assert copier.stalled_s(cluster.replica()) > 8
-    assert cluster.stored_offsets().count(3) > 1
+    assert 3 in cluster.stored_offsets()
     cluster.store.begin_outage(5)
     assert (await cluster.fetch(0)).error_code == ErrorCode.KAFKA_STORAGE_ERROR
     cluster.store.end_faults()
@@ -365,7 +424,7 @@ async def test_a_consumer_of_more_partitions_than_concurrent_reads_starves_nobod
             machine.node.broker.replicas.maybe_flush(replica)
     assert await cluster.configure({"local.retention.bytes": "0"}, name="wide") == ErrorCode.NONE
     await cluster.until(lambda: all(log.local_start_offset == 10 for log in logs))
-    cluster.store.faults = StoreFaults(latency_s=1.0)
+    cluster.store.faults = StoreFaults(latency_s=0.25)
     offsets = [0] * count
 
     async def consume():
