@@ -372,8 +372,6 @@ class SharePartition:
                 acquisition.skip(runs, requested.first_offset, found.first_offset - 1)
                 continue
             self._ensure_start_stored()  # Before any record is delivered or postponed.
-            if self.failure is not None:
-                return None
             now_s, now_ms = clock.monotonic(), clock.wall_ms()
             taken = acquisition.acquire(runs, params, requested, found.batches, found.aborted, settings, now_s, now_ms)
             self._watch_postponed(runs)

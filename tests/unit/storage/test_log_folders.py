@@ -158,3 +158,15 @@ def test_only_remains_without_records_are_removed_before_a_log_is_created(tmp_pa
     job = directories.begin_create(TopicPartition("t", 0), TOPIC_ID, CONFIG, NOW)
     job._remove_half_made()
     assert (folder / "leader-epoch-checkpoint.tmp").exists() == (folder / name).exists() == is_kept
+
+
+def test_an_empty_folder_of_a_future_log_is_a_log(tmp_path):
+    put(tmp_path / f"t-0.{'a' * 32}-future")
+    assert list(opened(tmp_path).future_logs) == [T0]
+
+
+def test_a_future_log_does_not_free_its_name_by_deleting_another_log(tmp_path):
+    directories = opened(tmp_path)
+    log = directories.create(T0, TOPIC_ID, CONFIG, NOW)
+    directories.free_name(log)
+    assert f"{FIRST}.log" in names_in(tmp_path / "t-0")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from msgspec.structs import replace
@@ -103,3 +104,15 @@ async def test_a_node_without_the_store_does_not_skip_remote_records(node, clien
         ((result,),) = (topic.partitions for topic in (await member.fetch()).responses)
         assert (result.error_code, result.acquired_records) == (ErrorCode.KAFKA_STORAGE_ERROR, [])
     assert await stored_start(node) in (-1, 0)
+
+
+@pytest.mark.parametrize(
+    ("is_frozen", "log_start", "found", "is_refused"),
+    [(True, 0, 2, True), (False, 0, 2, False), (True, 2, 2, False), (True, 0, 3, False)],
+)
+def test_a_time_is_refused_only_if_it_may_lie_in_a_store_that_the_node_lacks(is_frozen, log_start, found, is_refused):
+    log = SimpleNamespace(config=Mock(is_start_frozen=is_frozen), log_start_offset=log_start, local_start_offset=2)
+    partition = Mock(failure=None, replica=Mock(log=log))
+    search = Mock(cancelled=lambda: False, exception=lambda: None, result=lambda: Mock(offset=found))
+    share_partition.SharePartition._on_time_found(partition, None, 9, search)
+    assert (partition.close.called, partition._begin.called) == (is_refused, not is_refused)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from fsck.repairs.directory import Rename
 from protocol.ids import Uuid
 from tests.unit.fsck.checks.written import DATA, ORDERS, findings_in, written_cleanly
@@ -35,3 +37,16 @@ def test_foreign_files_stay_when_a_log_is_set_aside():
     files.write_bytes(f"{DATA}/{ORDERS}/notes.txt", b"mine")
     Rename(files, DATA, str(ORDERS), "aside", "").run(None)
     assert files.list_dir(f"{DATA}/{ORDERS}") == ["notes.txt"]
+
+
+@pytest.mark.parametrize(
+    ("folder", "names", "is_foreign"),
+    [(str(ORDERS), [], False), (str(ORDERS), ["sales.csv"], True), (f"new-0.{'a' * 32}-stray", [], False)],
+)
+def test_a_folder_without_log_files_is_foreign_unless_it_is_empty_and_known(folder, names, is_foreign):
+    files = written_cleanly()
+    files.remove_tree(f"{DATA}/{folder}")
+    files.make_dirs(f"{DATA}/{folder}")
+    for name in names:
+        files.write_bytes(f"{DATA}/{folder}/{name}", b"mine")
+    assert any("not partitions" in each.problem for each in findings_in(files)) == is_foreign

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import shutil
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from broker.replication.directories.maintenance import LogMaintenance
-from protocol.errors import ErrorCode
+from broker.replication.publisher import _is_needed
+from protocol.errors import ErrorCode, StorageError
 from protocol.ids import TopicPartition, Uuid
 from protocol.metadata.topics import PartitionRecord, TopicRecord
 from storage.checkpoints import CLEAN_SHUTDOWN, RECOVERY_POINT_CHECKPOINT
+from storage.log_config import LogConfig
 from tests.unit.broker.mini_node import batch, connected, fetch, mini_node, produce, values_of
 from tests.unit.broker.replication.directories.test_directory_moves import T0, done, elsewhere, give_ids, replica_of
 from tests.unit.broker.replication.test_publisher import names, topic_records
@@ -165,3 +168,30 @@ async def test_a_log_with_one_damaged_character_in_its_topic_id_is_not_set_aside
     async with mini_node(tmp_path, known=topic_records("t", TOPIC_ID)) as node:
         assert node.replicas.find("t", 0).log.log_end_offset == 1
         assert not active(node) and path.read_bytes() == right
+
+
+async def test_an_empty_log_without_a_topic_id_is_no_stray(tmp_path):
+    (put(tmp_path / "data-0/t-0") / f"{0:020d}.log").touch()
+    async with mini_node(tmp_path, known=topic_records("t", TOPIC_ID)) as node:
+        assert replica_of(node).log.topic_id == TOPIC_ID and not active(node)
+
+
+@pytest.mark.parametrize("doubt", [None, "another topic id", "an offline directory"])
+async def test_the_copy_of_an_interrupted_move_is_not_adopted_in_doubt(tmp_path, doubt):
+    async with mini_node(tmp_path, log_dirs=2) as node:
+        directories = node.directories
+        job = directories.begin_create(T0, TOPIC_ID, LogConfig(), 0, directory=directories.online[0], is_future=True)
+        job.run()
+        directories.loaded(job)
+        if doubt == "an offline directory":
+            node.replicas.storage_failed(StorageError(str(tmp_path / "data-1"), "a test"))
+        topic_id = Uuid(b"o" * 16) if doubt == "another topic id" else TOPIC_ID
+        assert (node.replicas.moves.adopt(T0, topic_id, None) is None) == (doubt is not None)
+
+
+@pytest.mark.parametrize(
+    ("elr", "last_known_elr", "is_needed"), [((1,), (), True), ((), (1,), True), ((2,), (1,), False), ((), (), False)]
+)
+def test_an_eligible_replica_is_not_created_empty(elr, last_known_elr, is_needed):
+    registration = SimpleNamespace(isr=(), elr=elr, last_known_elr=last_known_elr)
+    assert _is_needed(registration, 1) == is_needed
