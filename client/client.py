@@ -89,7 +89,7 @@ class Client:
         self._bootstrap = tuple(bootstrap)
         self._settings = settings
         self.of_controllers = of_controllers
-        self._warn = warn
+        self.warn = warn
         self._clock = clock
         self._sleep = sleep
         self._connections: dict[Address, Connection] = {}
@@ -178,7 +178,7 @@ class Client:
                     raise UnreachableError(f"Not done within {patience_s:g} s: {cause}") from cause
                 if not has_warned:
                     has_warned = True
-                    self._warn(f"{cause}; trying again for {patience_s:g} s")
+                    self.warn(f"{cause}; trying again for {patience_s:g} s")
                 self._sleep(backoff_s)
                 backoff_s = min(backoff_s * 2, self._settings.backoff_max_s)
         finally:
@@ -312,7 +312,7 @@ class Client:
                 if ErrorCode.COORDINATOR_NOT_AVAILABLE.message in str(error):
                     self._sleep(self._settings.backoff_s)  # The internal topic may be about to appear.
                     continue
-                self._warn(f"group {group} has to wait: {error}")
+                self.warn(f"group {group} has to wait: {error}")
             except ClientError:
                 pass  # librdkafka reports other errors itself.
             return

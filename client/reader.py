@@ -35,6 +35,8 @@ PAUSE_S: Final = 0.2
 """The retry backoff."""
 MISSING_S: Final = 5.0
 """A topic that is unknown for this long does not exist. A new one may briefly be unknown to some brokers."""
+WAITING_S: Final = 2.0
+"""A broker that withholds existing records for this long is reported."""
 FOLLOWER_S: Final = 300.0
 """How long a follower is read from before the leader is asked again, because the follower may have fallen behind."""
 
@@ -54,6 +56,10 @@ class FetchConfig(NamedTuple):
     """The wait of a fetch doubles up to this while no records come. A broker still responds at the first record."""
 
 
+def waiting_text(topic: str) -> str:
+    return f"waiting for records of {topic}: the broker reads them from tiered storage, or a quota delays them"
+
+
 class _BrokerConnection:
     def __init__(self, connection: Connection) -> None:
         self.connection = connection
@@ -64,6 +70,8 @@ class _BrokerConnection:
         """The deadline for the response to begin."""
         self.wait_ms = 0
         """The maximum wait of the last request, or 0 if it has brought records."""
+        self.withholding_since_s: float | None = None
+        """Since when its responses have had no records, although a partition has some to read."""
 
 
 class Reader:
@@ -73,8 +81,11 @@ class Reader:
         how: FetchConfig = FetchConfig(),  # noqa: B008
         on_error: Callable[[str], None] = lambda text: None,
         clock: Callable[[], float] = time.monotonic,
+        on_wait: Callable[[str], None] | None = None,
     ) -> None:
-        """`on_error` is called with each retriable error."""
+        """`on_error` is called with each retriable error. `on_wait`, or else `on_error`, is told when a leader
+        responds but cannot deliver."""
+        self._on_wait = on_wait or on_error
         self._client = client
         self._how = how
         self._on_error = on_error
@@ -345,6 +356,7 @@ class Reader:
             self._disconnect(broker, str(RefusedError(response.error_code)))
             return []
         found: list[Fetched] = []
+        withheld: TopicPartition | None = None
         for topic in response.responses:
             for each in topic.partitions:
                 partition = TopicPartition(topic.topic, each.partition_index)
@@ -352,9 +364,23 @@ class Reader:
                 # The partition may have been dropped or moved meanwhile.
                 if self._positions.get(partition) == start and not self._epochs.needs_validation(partition):
                     found += self._handle_partition(partition, start, each, broker)
+                    if not each.error_code and not each.records and start < self._end_of(each):
+                        withheld = partition
         if any(each.data for each in found):
-            link.wait_ms = 0
+            link.wait_ms, withheld = 0, None
+        self._report_wait(link, withheld)
         return found
+
+    def _report_wait(self, link: _BrokerConnection, withheld: TopicPartition | None) -> None:
+        if withheld is None:
+            link.withholding_since_s = None
+        elif link.withholding_since_s is None:
+            link.withholding_since_s = self._clock()
+        elif self._clock() - link.withholding_since_s >= WAITING_S:
+            self._on_wait(waiting_text(withheld.topic))
+
+    def _end_of(self, response: FetchResponse.PartitionData) -> int:
+        return response.last_stable_offset if self._how.is_committed else response.high_watermark
 
     def _handle_partition(
         self, partition: TopicPartition, start: int, response: FetchResponse.PartitionData, broker: int
@@ -366,8 +392,7 @@ class Reader:
             self._followed[partition] = self._clock() + FOLLOWER_S
             return []
         if not response.records:
-            end = response.last_stable_offset if self._how.is_committed else response.high_watermark
-            return [Fetched(partition, start, is_at_end=True)] if start >= end else []
+            return [Fetched(partition, start, is_at_end=True)] if start >= self._end_of(response) else []
         assert isinstance(response.records, bytes | bytearray | memoryview)
         aborted = [(each.first_offset, each.producer_id) for each in response.aborted_transactions or ()]
         fetched = Fetched(partition, start, response.records, aborted)
@@ -385,6 +410,8 @@ class Reader:
 
     def _handle_error(self, partition: TopicPartition, error_code: int) -> list[Fetched]:
         is_retriable = RefusedError(error_code).is_retriable or error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+        if error_code == ErrorCode.KAFKA_STORAGE_ERROR:
+            self._on_wait(f"waiting for {partition}: {RefusedError(error_code)}")
         if is_retriable or partition in self._followed:
             self._forget([partition])
             return []

@@ -287,7 +287,7 @@ _MESSAGES: Final[dict[ErrorCode, str]] = {
     ErrorCode.TRANSACTIONAL_ID_AUTHORIZATION_FAILED: "access to the transactional id is denied",
     ErrorCode.SECURITY_DISABLED: "security features are not enabled",
     ErrorCode.OPERATION_NOT_ATTEMPTED: "the operation was not attempted, because another in the same request failed",
-    ErrorCode.KAFKA_STORAGE_ERROR: "a disk error made the log directory unusable",
+    ErrorCode.KAFKA_STORAGE_ERROR: "the broker cannot use its disk, or the store of tiered storage",
     ErrorCode.LOG_DIR_NOT_FOUND: "the broker has no such log directory",
     ErrorCode.SASL_AUTHENTICATION_FAILED: "the authentication failed",
     ErrorCode.UNKNOWN_PRODUCER_ID: "nothing is known about the producer id any more",

@@ -19,6 +19,7 @@ QUICK = (
     "sql/*",
     "testing/*",
     "tiering/test_folder_store.py*",
+    "tiering/test_slow_store.py*",
     "cluster/test_balance.py::test_a_cluster_is_balanced*",
     "cluster/test_eligible_leaders.py*",
     "cluster/test_logins.py*",

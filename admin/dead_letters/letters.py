@@ -6,10 +6,8 @@ record there has a group and a partition of a dead letter topic as its key, and 
 
 from __future__ import annotations
 
-import time
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
-from contextlib import closing
 from operator import itemgetter
 from typing import Final, NamedTuple
 
@@ -19,13 +17,12 @@ from admin.dead_letters.topics import topics_of_groups
 from client.advice import command
 from client.client import Client
 from client.errors import ClientError, RefusedError, UnreachableError
-from client.fetched import batches_of, next_offset
 from client.offsets import EARLIEST, LATEST, leaders, offsets_at, offsets_since
 from client.producer import NewRecord, Producer
-from client.reader import FetchConfig, Reader
+from client.range_reader import RangeReader
+from client.reader import FetchConfig
 from client.topics import NewTopic, create_replicated_topic
 from config.dead_letters import HEADER_PREFIX, TOPIC_NAME, VALUE_MISSING
-from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition, uuid_to_string
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.records.record import Record
@@ -197,26 +194,12 @@ def log_ranges(client: Client, topic: str) -> dict[TopicPartition, range]:
 
 def read_records(client: Client, partition: TopicPartition, offsets: Sequence[int]) -> Iterator[Record]:
     """Yields the records that the log has at these sorted offsets."""
-    problems: list[str] = []
-    with closing(Reader(client, FetchConfig(max_wait_ms=0), problems.append)) as reader:
-        index, deadline_s = 0, time.monotonic() + READ_TIMEOUT_S
-        while index < len(offsets):
-            reader.add({partition: offsets[index]})
-            for fetched in reader.read(1.0):
-                if fetched.error_code == ErrorCode.OFFSET_OUT_OF_RANGE or fetched.is_at_end:
-                    after = offsets_at(client, [partition], EARLIEST)[partition]
-                    if after <= fetched.start and offsets_at(client, [partition], LATEST)[partition] <= fetched.start:
-                        return
-                elif fetched.error_code:
-                    raise RefusedError(fetched.error_code, None, "read", topic=partition.topic)
-                else:
-                    try:
-                        after = next_offset(fetched)
-                        records = {each.offset: each for batch in batches_of(fetched) for each in batch.records()}
-                    except DecodeError as error:
-                        raise ClientError(f"{partition} cannot be read from offset {fetched.start}: {error}") from error
-                    yield from (records[at] for at in offsets[index : bisect_left(offsets, after)] if at in records)
-                if after > fetched.start:
-                    index, deadline_s = bisect_left(offsets, after), time.monotonic() + READ_TIMEOUT_S
-            if time.monotonic() > deadline_s:
-                raise UnreachableError(f"{partition} cannot be read: {problems[-1] if problems else 'no response'}")
+    if not offsets:
+        return
+    with RangeReader(client, FetchConfig(max_wait_ms=0), READ_TIMEOUT_S) as reader:
+        for part in reader.read({partition: range(offsets[0], offsets[-1] + 1)}):
+            end = bisect_left(offsets, part.offsets.stop)
+            wanted = set(offsets[bisect_left(offsets, part.offsets.start) : end])
+            yield from (each for each in part.records() if each.offset in wanted)
+            if end < len(offsets):
+                reader.skip_to(partition, offsets[end])

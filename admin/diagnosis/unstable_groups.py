@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections import defaultdict
+from collections.abc import Iterator
 from typing import Final
 
 from admin.diagnosis.explain.streams import why_not_ready
@@ -14,10 +15,13 @@ from client.client import Client
 from client.errors import ClientError, check
 from client.groups import NOT_READY, SHARE, STREAMS
 from client.offsets import EARLIEST, LATEST, Offset, offsets_from
-from client.tail import tail
+from client.range_reader import RangeReader
+from client.reader import FetchConfig
 from protocol.ids import TopicPartition
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
+from protocol.records.record import Record
 
+READ_TIMEOUT_S: Final = 3.0
 OFFSETS_TOPIC: Final = "__consumer_offsets"
 RESTLESS: Final = frozenset({"PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling"})
 _WATCHED: Final = RESTLESS | {NOT_READY}
@@ -108,7 +112,7 @@ def recent_rebalances(
         return []
     start = offsets_from(client, leader, {partition: EARLIEST}).get(partition, nowhere).offset
     try:
-        return list(rebalances(tail(client, leader, partition, max(start, end - records), end, bytes_max)))
+        return list(rebalances(_read(client, partition, range(max(start, end - records), end), bytes_max)))
     except ClientError:
         return []  # The user may not be authorized to read this topic.
 
@@ -117,3 +121,13 @@ def _why(last: Rebalance) -> str:
     joined, left = last.joined or [], last.left or []
     parts = [f"{', '.join(map(str, each[:3]))} {verb}" for each, verb in ((left, "left"), (joined, "joined")) if each]
     return ", ".join(parts)
+
+
+def _read(client: Client, partition: TopicPartition, offsets: range, bytes_max: int) -> Iterator[Record]:
+    """Stops early after `bytes_max`."""
+    config = FetchConfig(max_wait_ms=0, partition_bytes=min(FetchConfig().partition_bytes, bytes_max))
+    with RangeReader(client, config, READ_TIMEOUT_S) as reader:
+        for part in reader.read({partition: offsets}):
+            yield from part.records()
+            if (bytes_max := bytes_max - len(part.fetched.data)) <= 0:
+                return

@@ -11,11 +11,13 @@ from typing import Any, Final, NamedTuple
 
 from admin.columns import FetchedRecords, Records
 from admin.offsets import OffsetSpec, resolve_offsets
-from client.any_group import find_group, set_positions
+from client.any_group import find_group, positions_of, set_positions
 from client.client import Client
 from client.errors import ClientError, RefusedError
 from client.fetched import Fetched, batches_of
 from client.groups import SHARE
+from client.offsets import EARLIEST, EARLIEST_LOCAL, offsets_at
+from client.reader import waiting_text
 from client.share_consumer import Acknowledgement, AcquiredRecords, ShareConsumer
 from commands.kafka.librdkafka import warn
 from commands.records.printer import Print
@@ -55,12 +57,14 @@ class ShareReadLoop(ReadLoop):
         self._due: dict[TopicPartition, dict[int, Acknowledgement]] = {}
         """The acknowledgements to send after the next write."""
         self._empty_since_s: float | None = None
+        self._is_known_drained = False
         super().__init__({"group.id": queue.group}, maximum, timeout_s, client)
 
     def _open(self, settings: dict[str, Any], client: Client | None) -> None:
         assert client is not None
         self._consumer = ShareConsumer(client, self._queue.group, self._queue.topics, warn)
         self._poll = self._next
+        self._cluster = client
 
     def _next(self, timeout_s: float) -> Records | None:
         """`ReadLoop` flushes its output before it waits, so only a call that may wait acquires more records."""
@@ -70,6 +74,7 @@ class ShareReadLoop(ReadLoop):
                 self._found.extend(self._records_in(acquired))
             is_empty = self._consumer.is_reading
             self._empty_since_s = (self._empty_since_s or time.monotonic()) if is_empty else None
+            self._is_known_drained &= is_empty
         return self._found.popleft() if self._found else None
 
     def _records_in(self, acquired: AcquiredRecords) -> Iterator[Records]:
@@ -105,7 +110,30 @@ class ShareReadLoop(ReadLoop):
 
     def is_over(self) -> bool:
         since_s = self._empty_since_s
-        return self._queue.ends_when_drained and since_s is not None and time.monotonic() - since_s >= DRAINED_S
+        if since_s is None or time.monotonic() - since_s < DRAINED_S or self._is_known_drained:
+            return False
+        if (topic := self._topic_with_remote_records()) is not None:
+            warn(waiting_text(topic))
+            self._empty_since_s = None
+            return False
+        self._is_known_drained = True
+        return self._queue.ends_when_drained
+
+    def _topic_with_remote_records(self) -> str | None:
+        """Returns a topic of the queue whose next records are in tiered storage, so that a fetch may come too early."""
+        try:
+            positions = positions_of(self._cluster, self._queue.group, SHARE)
+            unread = {
+                partition: position.offset
+                for partition, position in positions.items()
+                if partition.topic in self._queue.topics and position.lag != 0
+            }
+            starts, local_starts = (offsets_at(self._cluster, unread, each) for each in (EARLIEST, EARLIEST_LOCAL))
+        except ClientError as error:
+            if self._queue.ends_when_drained:
+                raise ClientError(f"It is not known whether the queue is empty: {error}") from None
+            return None
+        return next((each.topic for each in unread if max(unread[each], starts[each]) < local_starts[each]), None)
 
     def _store(self) -> None:
         for partition, outcomes in self._due.items():

@@ -14,7 +14,7 @@ from client.client import Client
 from client.errors import ClientError, check
 from client.offsets import EARLIEST, LATEST, offsets_at, offsets_since, within_log
 from gateway.console.records.cursor import STEP, Cursor, Direction, Span
-from gateway.console.records.fetching import PartitionFetcher
+from gateway.console.records.fetching import range_reader
 from gateway.console.records.json_paths import Path
 from gateway.console.records.live import NOT_STARTED, follow_ends, keep_newest
 from gateway.console.records.merging import Merger
@@ -155,10 +155,10 @@ def _read_spans(
     merger = Merger(cursor.spans, is_backwards=is_backwards)
     rows: list[Row] = []
     until_s = time.monotonic() + TURN_S
-    with PartitionFetcher(client, topic) as fetcher:
+    with range_reader(client) as reader:
         while len(rows) < count and (parts := merger.next_parts(step)):
             begun_s = time.monotonic()
-            scanned = scan(fetcher, parts, search, make_row, count - len(rows), is_backwards=is_backwards)
+            scanned = scan(reader, topic, parts, search, make_row, count - len(rows), is_backwards=is_backwards)
             for number, result in scanned.items():
                 merger.add(number, result)
             rows += merger.take(count - len(rows))

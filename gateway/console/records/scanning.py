@@ -6,10 +6,11 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
-from client.fetched import Fetched, batches_of, next_offset
-from gateway.console.records.fetching import PartitionFetcher, reporting_damage
+from client.range_reader import Missing, RangePart, RangeReader
+from gateway.console.records.fetching import reporting_damage
 from gateway.console.records.searching import Search
 from gateway.console.records.shown import Row
+from protocol.ids import TopicPartition
 from protocol.records.batch import RecordBatch
 from protocol.records.record import Record
 
@@ -36,7 +37,8 @@ class ScanResult(NamedTuple):
 
 
 def scan(
-    fetcher: PartitionFetcher,
+    reader: RangeReader,
+    topic: str,
     parts: Mapping[int, Part],
     search: Search,
     make_row: MakeRow,
@@ -46,15 +48,9 @@ def scan(
 ) -> dict[int, ScanResult]:
     """Returns the first `count` matching records of each range in the order of reading. Raises ClientError."""
     scans = {number: _Scan(number, part, search, make_row, count, is_backwards) for number, part in parts.items()}
-    left = set(parts)
-    for number, part in parts.items():
-        fetcher.seek(number, part.start)
-    while left:
-        for fetched in fetcher.next():
-            number = fetched.partition.partition
-            if scans[number].process(fetched, fetcher):
-                left.remove(number)
-                fetcher.drop(number)
+    for found in reader.read({TopicPartition(topic, number): range(*part) for number, part in parts.items()}):
+        if scans[found.partition.partition].process(found):
+            reader.drop(found.partition)
     return {number: each.result() for number, each in scans.items()}
 
 
@@ -74,18 +70,14 @@ class _Scan:
         self._timestamp: int | None = None
         self._log_start = self._truncated = 0
 
-    def process(self, fetched: Fetched, fetcher: PartitionFetcher) -> bool:
-        """Returns whether the scan is finished."""
-        if fetched.error_code and (start := fetcher.log_start(self._number)) > fetched.start:
-            self._log_start = start
-            fetcher.seek(self._number, start)
-            return start >= self._part.end
-        if fetched.error_code or fetched.is_at_end:
-            self._truncated = self._part.end - fetched.start
-            return True
-        with reporting_damage(fetched):
-            is_enough = any(self._add_batch(batch, fetched.start) for batch in batches_of(fetched))
-            return is_enough or next_offset(fetched) >= self._part.end
+    def process(self, found: RangePart) -> bool:
+        """Returns whether it has enough rows."""
+        if found.missing is Missing.DELETED:
+            self._log_start = found.log_start
+        elif found.missing is Missing.BEYOND_END:
+            self._truncated = len(found.offsets)
+        with reporting_damage(found.fetched):
+            return any(self._add_batch(batch, found.offsets.start) for batch in found.batches())
 
     def result(self) -> ScanResult:
         rows = list(reversed(self._rows) if self._is_backwards else self._rows)
@@ -98,8 +90,6 @@ class _Scan:
     def _add_batch(self, batch: RecordBatch, start: int) -> bool:
         """Returns whether the scan is finished."""
         end = self._part.end
-        if batch.base_offset >= end:
-            return True
         if self._timestamp is None if self._is_backwards else batch.next_offset <= end:
             self._timestamp = batch.max_timestamp
         records = self._search.among(batch, start, end)

@@ -12,9 +12,10 @@ import pytest
 
 from client.addresses import Address
 from client.client import Client
-from client.errors import ThrottledError
+from client.errors import ThrottledError, UnreachableError
 from client.fetched import Fetched, batches_of
 from client.offsets import EARLIEST, LATEST
+from client.range_reader import Missing, RangeReader
 from client.reader import FetchConfig, Reader
 from commands.clusters.main import main
 from commands.kafka.main import main as kafka_main
@@ -48,6 +49,8 @@ class Cluster:
         self.epoch = 0
         self.end_of_first_epoch = 0
         self.throttle_ms = 0
+        self.withheld: list[ErrorCode] = []
+        """The error codes of the next responses, which have no records."""
         self.preferred = -1
         """The follower that the leaders send a reader to."""
         self.brokers = {number: ScriptedBroker(APIS, self._answers_of(number)) for number in (1, 2)}
@@ -122,7 +125,9 @@ class Cluster:
         answer = FetchResponse.PartitionData(partition_index=asked.partition)
         start, values = self.starts[where], self.values[where]
         answer.high_watermark = start + len(values)
-        if asked.current_leader_epoch < self.epoch:
+        if self.withheld:
+            answer.error_code = self.withheld.pop(0)
+        elif asked.current_leader_epoch < self.epoch:
             answer.error_code = ErrorCode.FENCED_LEADER_EPOCH
         elif broker not in (self.leaders[where], self.preferred):
             answer.error_code = ErrorCode.NOT_LEADER_OR_FOLLOWER
@@ -301,3 +306,30 @@ def test_who_reads_without_a_group_asks_for_no_coordinator(
     for broker in cluster.brokers.values():
         asked = [each for each in broker.seen if isinstance(each, MetadataRequest)]
         assert words[0] != "consume" or not any(each.topics and each.allow_auto_topic_creation for each in asked)
+
+
+@pytest.mark.parametrize("code", [ErrorCode.NONE, ErrorCode.KAFKA_STORAGE_ERROR])
+def test_a_range_waits_for_withheld_records_and_says_so_once(cluster, code, monkeypatch):
+    monkeypatch.setattr("client.reader.WAITING_S", 0)
+    cluster.withheld, warnings = [code] * 3, []
+    with (
+        Client([cluster.address], warn=warnings.append) as client,
+        RangeReader(client, FetchConfig(), ENDLESS_S) as reader,
+    ):
+        assert [each.value for part in reader.read({A: range(1)}) for each in part.records()] == [b"a"]
+    (warning,) = warnings
+    assert warning.startswith("waiting for") and "tiered storage" in warning
+
+
+def test_a_range_that_stays_withheld_is_an_error(cluster):
+    cluster.withheld = [ErrorCode.NONE] * 10_000
+    error = pytest.raises(UnreachableError, match="t-0 cannot be read")
+    with Client([cluster.address]) as client, RangeReader(client, FetchConfig(), 0.1) as reader, error:
+        list(reader.read({A: range(2)}))
+
+
+def test_a_range_ends_early_only_where_the_log_does(cluster):
+    cluster.starts[A] = 5
+    with Client([cluster.address]) as client, RangeReader(client, FetchConfig(), ENDLESS_S) as reader:
+        parts = [(each.offsets, each.missing) for each in reader.read({A: range(2, 9)})]
+    assert parts == [(range(2, 5), Missing.DELETED), (range(5, 7), None), (range(7, 9), Missing.BEYOND_END)]

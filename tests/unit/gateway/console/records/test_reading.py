@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from client import range_reader
 from client.errors import ClientError
 from client.fetched import Fetched
 from client.offsets import LATEST
@@ -34,22 +35,16 @@ class FakeFetcher:
         self.start = 0
         self._positions = {}
 
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *details):
+    def close(self):
         assert not self._positions
 
-    def seek(self, number, offset):
-        self._positions[number] = offset
+    def add(self, positions):
+        self._positions |= {partition.partition: offset for partition, offset in positions.items()}
 
-    def drop(self, number):
-        del self._positions[number]
+    def drop(self, partition):
+        self._positions.pop(partition.partition, None)
 
-    def log_start(self, number):
-        return self.start
-
-    def next(self):
+    def read(self, timeout_s):
         return [self._fetch(number, offset) for number, offset in self._positions.items()]
 
     def _fetch(self, number, start):
@@ -70,7 +65,8 @@ def read(fetcher, cursor, count, text="", *, leaderless=(), topic_id=""):
         return ends if place == LATEST else dict.fromkeys(partitions, 0)
 
     with (
-        mock.patch.object(reading, "PartitionFetcher", lambda *_: fetcher),
+        mock.patch.object(range_reader, "Reader", lambda *_, **__: fetcher),
+        mock.patch.object(range_reader, "offsets_at", lambda _, wanted, place: dict.fromkeys(wanted, fetcher.start)),
         mock.patch.object(live, "offsets_at", offsets_at),
     ):
         return reading.read(mock.Mock(), topic, parse_cursor(str(cursor)), search_of(text), count)

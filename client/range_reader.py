@@ -1,0 +1,136 @@
+"""Reads ranges of offsets to their ends. An empty fetch is never taken for the end.
+
+A broker returns nothing while it waits for tiered storage or a quota, and a new leader's log may seem shorter for a
+moment. So a range ends early only if the leader's offsets say that its records are gone.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator, Mapping
+from enum import Enum
+from typing import NamedTuple, Self
+
+from client.client import Client
+from client.errors import ClientError, UnreachableError, check
+from client.fetched import Fetched, batches_of, next_offset
+from client.offsets import EARLIEST, LATEST, offsets_at
+from client.reader import FetchConfig, Reader
+from protocol.errors import DecodeError, ErrorCode
+from protocol.ids import TopicPartition
+from protocol.records.batch import RecordBatch
+from protocol.records.record import Record
+
+
+class Missing(Enum):
+    DELETED = "deleted"
+    """The offsets lie before the log's start."""
+    BEYOND_END = "beyond the end"
+
+
+class RangePart(NamedTuple):
+    """The next offsets of one range. Its first and last batch may have records outside of them."""
+
+    offsets: range
+    fetched: Fetched
+    missing: Missing | None = None
+    log_start: int = 0
+    """Only if the offsets were deleted."""
+
+    @property
+    def partition(self) -> TopicPartition:
+        return self.fetched.partition
+
+    def batches(self) -> Iterator[RecordBatch]:
+        """Raises DecodeError at a damaged batch; see `damage_error`."""
+        return (each for each in batches_of(self.fetched) if each.base_offset < self.offsets.stop)
+
+    def records(self) -> Iterator[Record]:
+        """Raises ClientError at a damaged batch."""
+        try:
+            yield from (each for batch in self.batches() for each in batch.records() if each.offset in self.offsets)
+        except DecodeError as error:
+            raise damage_error(self.fetched, error) from None
+
+
+def damage_error(fetched: Fetched, error: DecodeError) -> ClientError:
+    return ClientError(f"{fetched.partition} cannot be read from offset {fetched.start}: {error}")
+
+
+class RangeReader:
+    def __init__(self, client: Client, config: FetchConfig, timeout_s: float) -> None:
+        """Reading fails with the cause after `timeout_s` without progress. The client's warnings say why it waits."""
+        self._client = client
+        self._isolation = int(config.is_committed)
+        self._timeout_s = timeout_s
+        self._cause = ""
+        self._reader = Reader(client, config, self._note_cause, on_wait=self._note_wait)
+        self._remaining: dict[TopicPartition, range] = {}
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *details: object) -> None:
+        self._reader.close()
+
+    def read(self, ranges: Mapping[TopicPartition, range]) -> Iterator[RangePart]:
+        """Yields the parts of each range in order. Raises ClientError."""
+        for partition in list(self._remaining):
+            self.drop(partition)
+        self._remaining = {partition: offsets for partition, offsets in ranges.items() if offsets}
+        self._reader.add({partition: offsets.start for partition, offsets in self._remaining.items()})
+        progress_s = time.monotonic()
+        while self._remaining:
+            for fetched in self._reader.read(0.5):
+                if fetched.partition in self._remaining and (part := self._part_of(fetched)).offsets:
+                    self._advance(part)
+                    yield part
+                    self._cause, progress_s = "", time.monotonic()
+            if self._remaining and time.monotonic() - progress_s > self._timeout_s:
+                cause = self._cause or "its leader does not respond"
+                raise UnreachableError(f"{next(iter(self._remaining))} cannot be read: {cause}")
+
+    def drop(self, partition: TopicPartition) -> None:
+        """Ends a range early."""
+        self._remaining.pop(partition, None)
+        self._reader.drop(partition)
+
+    def skip_to(self, partition: TopicPartition, offset: int) -> None:
+        remaining = self._remaining.get(partition)
+        if remaining is not None and offset > remaining.start:
+            self._remaining[partition] = range(offset, remaining.stop)
+            self._reader.add({partition: offset})
+
+    def _advance(self, part: RangePart) -> None:
+        partition, position = part.partition, part.offsets.stop
+        remaining = self._remaining[partition] = range(position, self._remaining[partition].stop)
+        if not remaining:
+            self.drop(partition)
+        elif part.missing is not None:
+            self._reader.add({partition: position})
+
+    def _part_of(self, fetched: Fetched) -> RangePart:
+        partition, start, stop = fetched.partition, fetched.start, self._remaining[fetched.partition].stop
+        if fetched.is_truncated:
+            raise ClientError(f"A new leader has truncated {partition} to offset {start}: read it again")
+        if fetched.error_code != ErrorCode.OFFSET_OUT_OF_RANGE:
+            check(fetched.error_code, operation="read", topic=partition.topic)
+        if fetched.data:
+            try:
+                return RangePart(range(start, min(next_offset(fetched), stop)), fetched)
+            except DecodeError as error:
+                raise damage_error(fetched, error) from None
+        if (log_start := offsets_at(self._client, [partition], EARLIEST)[partition]) > start:
+            return RangePart(range(start, min(log_start, stop)), fetched, Missing.DELETED, log_start)
+        if offsets_at(self._client, [partition], LATEST, isolation=self._isolation)[partition] <= start:
+            return RangePart(range(start, stop), fetched, Missing.BEYOND_END)
+        self._reader.add({partition: start})
+        return RangePart(range(0), fetched)
+
+    def _note_cause(self, text: str) -> None:
+        self._cause = text
+
+    def _note_wait(self, text: str) -> None:
+        if text != self._cause:
+            self._client.warn(text)
+        self._cause = text
