@@ -63,6 +63,47 @@ GUARDS = [
         ["broker/replication/compaction/test_cleanable_range.py"],
         _of("broker.replication.compaction.cleanable_range", "cleanable"),
     ),
+    (
+        [
+            f"broker/coordinator/groups/{name}.py"
+            for name in ("test_deleted_topics", "test_expiry", "test_transactional_offsets")
+        ],
+        [
+            *_of("broker.coordinator.groups.offsets", "is_valid_for"),
+            *_of("broker.coordinator.groups.expiry", "_is_wanted", "_Removal._are_gone", "_Removal._tombstones"),
+            *_of("broker.coordinator.groups.expiry", "OffsetExpiry._has_expired", "OffsetExpiry._is_over"),
+            *_of("broker.coordinator.groups.expiry", "OffsetExpiry._tombstones_if_expired"),
+        ],
+    ),
+    (
+        ["broker/sharing/test_start_offset.py", "broker/sharing/test_state_recovery.py"],
+        [
+            *_of("broker.sharing.share_partition", "SharePartition._ensure_start_stored"),
+            *_of("broker.sharing.state_recovery", "find_truncation"),
+        ],
+    ),
+    (
+        [
+            "storage/test_log_folders.py",
+            "broker/replication/directories/test_kept_folders.py",
+            "broker/replication/test_publisher.py",
+            "fsck/repairs/test_foreign_folders.py",
+        ],
+        [
+            *_of("storage.log_folders", "describe_foreign", "return_foreign_files", "remove_log_folder"),
+            *_of("storage.directory", "LogDirectories._is_log"),
+            *_of("storage.directory_jobs", "check_name_is_free", "LoadJob._remove_half_made"),
+            *_of("broker.replication.publisher", "_is_needed", "ReplicaPublisher._has_unknown_topic"),
+            *_of("fsck.checks.directory", "DirectoryCheck._is_foreign"),
+        ],
+    ),
+    (
+        ["broker/node/test_takeover.py", "restore/test_restoring.py"],
+        [
+            *_of("broker.node.takeover", "_check_identity"),
+            *_of("restore.directories", "NodeDirectories.remove_logs"),
+        ],
+    ),
 ]
 """Test paths below tests/unit, and functions."""
 

@@ -37,12 +37,13 @@ class VirtualTime:
         self._now_s = 0.0
         self._alarms: list[tuple[float, int, VirtualAlarm]] = []
         self._count = 0
+        self.wall_error_ms = 0
 
     def monotonic(self) -> float:
         return self._now_s
 
     def wall_ms(self) -> int:
-        return START_MS + round(self._now_s * 1000)
+        return START_MS + round(self._now_s * 1000) + self.wall_error_ms
 
     def schedule(self, deadline_s: float, callback: Callable[[], None]) -> VirtualAlarm:
         alarm = VirtualAlarm(callback)

@@ -28,6 +28,7 @@ from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, Offs
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers
 from broker.coordinator.runtime.sweep import Sweep
+from broker.environment.environment import Clock
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition, Uuid
@@ -48,6 +49,7 @@ class OffsetExpiry:
     _settings: GroupSettings
     _timers: ShardTimers
     _counters: GroupCounters
+    _retention_clock: Clock
 
     def schedule(self) -> None:
         self._timers.schedule(EXPIRY_KEY, self._settings.offsets_retention_check_interval_ms, self._remove_offsets)
@@ -64,11 +66,12 @@ class OffsetExpiry:
             else:
                 self._timers.schedule(EXPIRY_KEY, 0, self._remove_groups)
 
+        trusted_ms = self._retention_clock.wall_ms()
         return Sweep(
             self._timers,
             EXPIRY_KEY,
-            self._expired_offsets(now_ms),
-            lambda place: self._tombstones_if_expired(place, now_ms),
+            self._expired_offsets(trusted_ms),
+            lambda place: self._tombstones_if_expired(place, trusted_ms),
             on_end,
         ).run_slice(now_ms)
 

@@ -24,6 +24,7 @@ from broker.coordinator.groups.offset_requests import OffsetRequests
 from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, OffsetStore, is_valid_for
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers
+from broker.environment.environment import Clock
 from protocol.coordinator.group import (
     LegacyOffsetCommitKey,
     LegacyOffsetCommitValue,
@@ -67,6 +68,7 @@ class GroupShard:
         new_id: Callable[[], str],
         counters: GroupCounters,
         topics: TopicMetadataCache,
+        retention_clock: Clock,
     ) -> None:
         from broker.coordinator.groups.consumer.consumer_groups import ConsumerGroups  # a new node has no groups yet
         from broker.coordinator.groups.share.share_groups import ShareGroups
@@ -97,7 +99,9 @@ class GroupShard:
         self.offsets = OffsetRequests(
             self.groups, self.store, topics, self.classic.rebalances.on_commit, settings, counters
         )
-        self._expiry = OffsetExpiry(topic_partition, self.groups, self.store, settings, timers, counters)
+        self._expiry = OffsetExpiry(
+            topic_partition, self.groups, self.store, settings, timers, counters, retention_clock
+        )
         self._deleted_topics = DeletedTopics(topic_partition, self.store, timers)
 
     # ---- replay

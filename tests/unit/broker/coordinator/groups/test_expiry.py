@@ -39,6 +39,18 @@ async def test_offsets_of_a_simple_group_expire_by_their_own_age() -> None:
     bench.assert_log_says_the_same()
 
 
+async def test_offsets_outlast_a_clock_that_is_wrong_for_a_while() -> None:
+    bench = await started()
+    bench.commit({T0: 1})
+    bench.time.wall_error_ms = 52 * WEEK_MS
+    bench.time.pass_ms(3 * CHECK_MS)
+    bench.time.wall_error_ms = 0
+    bench.time.pass_ms(WEEK_MS - 4 * CHECK_MS)
+    assert bench.offsets() == {T0: 1}
+    bench.time.pass_ms(2 * CHECK_MS)
+    assert bench.offsets() == {}
+
+
 async def test_offsets_of_an_empty_group_expire_together_a_week_after_the_last_member() -> None:
     bench = await started()
     (member_id,), generation_id = bench.stable(protocols=consumer("t"))
