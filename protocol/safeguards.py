@@ -26,6 +26,7 @@ class Reason(StrEnum):
     STRAY_LOG = "stray-log"
     RETENTION_PAUSED = "retention-paused"
     CLOCK_STEPPED = "clock-stepped"
+    SEGMENT_DAMAGED = "segment-damaged"
     REMOTE_COPY_UNREADABLE = "remote-copy-unreadable"
     TIERING_OFF_UNCONFIRMED = "tiering-off-unconfirmed"
     REMOTE_SEGMENTS_MISSING = "remote-segments-missing"

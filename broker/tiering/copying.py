@@ -1,6 +1,6 @@
 """Copies the closed segments of the partitions that this broker leads, oldest first.
 
-    write COPY_STARTED -> upload the objects -> write COPY_FINISHED -> the reader applies it -> local retention
+    check the batches -> write COPY_STARTED -> upload -> write COPY_FINISHED -> the reader applies it -> local retention
 
 So the metadata names every object before it exists, and a local segment outlives the record of its copy. No copy starts
 while the check of the store fails. `failed_copies.py` limits the attempts, and `deletion.py` removes their remains.
@@ -26,6 +26,7 @@ from broker.tiering.storage_manager import RemoteStorageManager
 from broker.tiering.work_queue import WorkQueue
 from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.ids import uuid_to_string
+from protocol.safeguards import Reason
 from raft.log_throttle import LogThrottle
 from storage.log import Log
 from storage.log_config import LogConfig
@@ -43,6 +44,11 @@ ERROR_INTERVAL_S: Final = 60.0
 class CopyLag(NamedTuple):
     segments: int
     size: int
+
+
+class _Damage(NamedTuple):
+    segment: Segment
+    detail: str
 
 
 def uncopied_segments(log: Log) -> Sequence[Segment]:
@@ -81,6 +87,8 @@ class SegmentCopier:
         self._waiting_since_s: dict[Replica, float] = {}
         self._producers: dict[Replica, KnownProducers] = {}
         """Only for replicas that are in the queue after a successful copy."""
+        self._damaged: dict[Replica, _Damage] = {}
+        """A damaged segment is not read again."""
 
     def schedule(self, replica: Replica) -> None:
         if self._next_end_offset(replica) is None or self._context.config.barnabas_read_only:
@@ -93,6 +101,16 @@ class SegmentCopier:
     def forget_stopped(self) -> None:
         for replica in [each for each in self._waiting_since_s if each.is_stopped or not each.log.config.is_tiered]:
             self._end_wait(replica)
+
+    def report_damage(self) -> None:
+        """The safeguard lasts while the segment is in the log, also if another broker leads and copies by now."""
+        self._damaged = {
+            replica: damage
+            for replica, damage in self._damaged.items()
+            if not replica.is_stopped and damage.segment in replica.log.segments
+        }
+        details = {str(replica.topic_partition): damage.detail for replica, damage in self._damaged.items()}
+        self._context.replicas.safeguards.replace(Reason.SEGMENT_DAMAGED, details)
 
     def _end_wait(self, replica: Replica) -> None:
         self._waiting_since_s.pop(replica, None)
@@ -119,9 +137,11 @@ class SegmentCopier:
 
     def _has_candidate(self, replica: Replica) -> bool:
         end_offset, failures = self._next_end_offset(replica), self.failures.get(replica)
+        damage = self._damaged.get(replica)
         return (
             end_offset is not None
             and end_offset <= replica.log.last_stable_offset
+            and (damage is None or damage.segment is not uncopied_segments(replica.log)[0])
             and self._metadata.is_loaded(key_of(replica))
             and self._context.guards.may_write()
             and self._storage.is_usable
@@ -165,6 +185,12 @@ class SegmentCopier:
             return True  # Another copy has started meanwhile.
         self.quota.record(segment.size)
         files = await lane.run(collect_files, log, prefix, lineage, known)
+        damage = await self._storage.find_damage(segment, end_offset)
+        if replica.log is not log or log.truncations != truncations:
+            return False
+        if damage is not None:
+            self._damaged[replica] = _Damage(segment, f"copying has stopped, because of damage in {damage}")
+            raise ApiError(ErrorCode.CORRUPT_MESSAGE, damage)
         remote = await self._begin_attempt(replica, self._describe(replica, segment, end_offset, files, lineage))
         counters = context.counters[remote.topic]
         counters.copy_requests += 1

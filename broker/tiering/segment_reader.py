@@ -57,6 +57,10 @@ class SegmentReader:
         self._buffer: Buffer = b""
         self._buffer_position = 0
 
+    def without_index(self) -> SegmentReader:
+        """Returns a reader that scans the segment from its start."""
+        return SegmentReader(self._segment, self._blocks, OffsetIndex(self._segment.start_offset), self._executor)
+
     async def read(self, offset: int, max_bytes: int, end_offset: int) -> RemoteSlice | None:
         """Returns the batch that has `offset`, or else the next one, and further batches within `max_bytes`.
 

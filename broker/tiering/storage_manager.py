@@ -23,7 +23,14 @@ from config.node_config import NodeConfig
 from protocol.errors import ApiError
 from storage.files import File
 from storage.offset_index import OffsetIndex
-from storage.remote.errors import StoreAccessError, StoreError, StoreProcessError, StoreUnavailableError
+from storage.remote.damage_search import FindDamage
+from storage.remote.errors import (
+    CorruptObjectError,
+    StoreAccessError,
+    StoreError,
+    StoreProcessError,
+    StoreUnavailableError,
+)
 from storage.remote.jobs import DeleteObjects, StoreJob
 from storage.remote.segment_format import (
     SegmentIndexes,
@@ -35,6 +42,7 @@ from storage.remote.segment_format import (
 from storage.remote.segment_jobs import CheckStore, CopySegment, FetchIndexes, LoadedIndex, LoadIndex, VerifySegment
 from storage.remote.segment_metadata import RemoteSegment
 from storage.remote.upload_pacer import LimitUploads
+from storage.segment import Segment
 from storage.time_index import TimeIndex
 from storage.time_lookup import TimestampAndOffset
 from storage.transaction_index import AbortedTransaction
@@ -100,6 +108,10 @@ class RemoteStorageManager:
                 await self._run(LimitUploads(limit), Lane.CONTROL)
                 self._sent_upload_limit = limit
 
+    async def find_damage(self, segment: Segment, end_offset: int) -> str | None:
+        """Checks a local segment that is about to be copied."""
+        return await self._run(FindDamage(segment.size, segment.base_offset, end_offset), Lane.COPY, (segment.file(),))
+
     async def copy_segment(self, segment: RemoteSegment, source: File | bytes, indexes: SegmentIndexes) -> bytes | None:
         """Uploads a segment, and returns its custom metadata. After a failure, the caller deletes the segment."""
         name, settings = segment_name(segment), self.settings
@@ -129,7 +141,12 @@ class RemoteStorageManager:
 
     async def read(self, segment: RemoteSegment, offset: int, max_bytes: int, end_offset: int) -> RemoteSlice | None:
         """See `SegmentReader.read`."""
-        return await (await self._reader(segment)).read(offset, max_bytes, end_offset)
+        reader = await self._reader(segment)
+        try:
+            return await reader.read(offset, max_bytes, end_offset)
+        except (ApiError, CorruptObjectError):
+            # No checksum covers the index, so it may have led into the middle of a batch.
+            return await reader.without_index().read(offset, max_bytes, end_offset)
 
     async def prefetch(self, segment: RemoteSegment) -> None:
         """Downloads the start of a segment that a consumer will read next. A failure is left to that read."""

@@ -63,6 +63,10 @@ def _correct_clock(case: Case) -> str:
     )
 
 
+def _repair_segment(case: Case) -> str:
+    return f"stop broker {case.broker}, and follow the advice of: barnabas fsck --repair LOG_DIR..."
+
+
 def _repair_copy(case: Case) -> str:
     topic, _, partition = case.subject.rpartition("-")
     elect = case.command("cluster", "elect", names=(f"{topic}:{partition}",))
@@ -100,6 +104,7 @@ _REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
     Reason.STRAY_LOG: (Severity.NOTE, _move_stray_log),
     Reason.RETENTION_PAUSED: (Severity.WARNING, _resume_retention),
     Reason.CLOCK_STEPPED: (Severity.WARNING, _correct_clock),
+    Reason.SEGMENT_DAMAGED: (Severity.CRITICAL, _repair_segment),
     Reason.REMOTE_COPY_UNREADABLE: (Severity.WARNING, _repair_copy),
     Reason.TIERING_OFF_UNCONFIRMED: (Severity.WARNING, _confirm_tiering_off),
     Reason.REMOTE_SEGMENTS_MISSING: (Severity.CRITICAL, _close_gap),

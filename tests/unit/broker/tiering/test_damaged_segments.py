@@ -1,0 +1,41 @@
+"""Damage in a leader's segment does not reach the store, and a wrong index hides no remote record."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from tests.unit.broker.tiering.tiered_cluster import TOPIC, on_cluster, values
+
+
+async def write_uncopied_segment(cluster):
+    await cluster.create({"index.interval.bytes": "1", "remote.copy.lag.bytes": "-1", "remote.copy.lag.ms": "5000"})
+    await cluster.write_segments(1)
+    assert not cluster.stored_offsets()
+    return cluster.log.segments[0]
+
+
+@pytest.mark.parametrize("position", [7, 10, 100], ids=["offset", "length", "record"])
+def test_a_damaged_segment_is_not_copied(position):
+    @on_cluster(2)
+    async def run(cluster):
+        path, leader = (await write_uncopied_segment(cluster)).path(), cluster.leader()
+        data = bytearray(leader.disk.read_bytes(path))
+        data[position] ^= 0x10
+        leader.disk.tamper(path, data)
+        await asyncio.sleep(15)
+        assert not cluster.stored_offsets()
+        assert cluster.safeguards() == [("segment-damaged", f"{TOPIC}-0")]
+        await cluster.stop(leader)
+        await cluster.until(cluster.stored_offsets)
+
+    run()
+
+
+@on_cluster()
+async def test_a_remote_segment_with_a_wrong_index_is_scanned(cluster):
+    segment = await write_uncopied_segment(cluster)
+    segment.offset_index.positions[0] += 1
+    await cluster.until(lambda: cluster.log.local_start_offset == 3)
+    assert await cluster.read(1) == values(1, 4)
