@@ -5,6 +5,7 @@ The group may be told an earlier offset than it has committed, but never one bey
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
 from typing import Any, Final, cast
 
@@ -34,7 +35,7 @@ class Resumer(Recreator):
         self.life.lingers = False
         self.request_timeout_s = 4.0
         self.trimmed: dict[Uuid, int] = {}
-        """By topic id, the highest log start offset that it has asked for."""
+        """By topic id, the highest log start offset that it has asked for. A deletion allows any."""
         self.is_trim_due = False
         self.before_deletion: Callable[[], object] | None = None
         """Setting this requests a re-creation. It is called just before the topic is deleted."""
@@ -56,6 +57,7 @@ class Resumer(Recreator):
             if self.before_deletion is not None:
                 self.before_deletion()
                 self.before_deletion = None
+                self.trimmed[topic_id] = sys.maxsize
                 await self._delete(topic_id)
 
     async def _use(self, topic_id: Uuid) -> None:
