@@ -45,6 +45,8 @@ REGRESSIONS: Final[dict[int, str]] = {
     3000264: "fsck took a log for damaged from which a power cut had taken records that were deleted already",
     3000464: "the checker compared batches that a follower had below the start of its log",
     3000629: "fsck took the leader epochs of a log for damaged that a clean stop had left as a crash had",
+    7000051: "a replica whose first segment was deleted became the leader, and raised the log start of all replicas",
+    7000073: "the only replica was renamed as stray because of a flipped bit in its topic id, and began again empty",
 }
 """Seeds of failures that were mended, with what was wrong."""
 
