@@ -21,9 +21,15 @@ def size_text(size: object) -> str:
     """Formats a number of bytes: 1500000 becomes 1.5 MB."""
     assert isinstance(size, int | float)
     left, unit = float(size), 0
-    while left >= 1000 and unit < len(_SIZES) - 1:
+    while left >= (999.5 if unit else 1000) and unit < len(_SIZES) - 1:
         left, unit = left / 1000, unit + 1
-    return f"{left:.3g} {_SIZES[unit]}" if unit else f"{size} bytes"
+    return f"{_three_digits(left)} {_SIZES[unit]}" if unit else f"{size} bytes"
+
+
+def _three_digits(number: float) -> str:
+    """Rounds to three significant digits. The parsers below take no exponent."""
+    text = f"{number:.3g}"
+    return f"{float(text):.9f}".rstrip("0").rstrip(".") if "e" in text else text
 
 
 def count_text(count: object) -> str:
@@ -40,7 +46,7 @@ def duration_text(seconds: object) -> str:
     """Formats a duration in its two largest units: 1d 3h, 2m 5s, 0.35s."""
     assert isinstance(seconds, int | float)
     if seconds < 10:
-        return f"{seconds:.3g}s"
+        return f"{_three_digits(seconds)}s"
     left = round(seconds)
     parts: list[str] = []
     for unit in ("d", "h", "m", "s"):

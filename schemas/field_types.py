@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 from functools import cached_property
+from typing import Any
 
 
 class Kind(StrEnum):
@@ -63,6 +64,20 @@ class FieldType:
     """The digits after the point of a decimal, or of the seconds in a time."""
     is_required: bool = field(default=False, compare=False)
     """A record cannot be encoded without this field."""
+    is_optional: bool = field(default=False, compare=False)
+    """A property of JSON Schema may be absent, which differs from null and from any default."""
+    name: str = field(default="", compare=False)
+    """The full name of a Protobuf message."""
+    aliases: tuple[str, ...] = field(default=(), compare=False)
+    """The names that an Avro field had in earlier versions."""
+    number: int | None = field(default=None, compare=False)
+    """The number of a Protobuf field, which identifies it in all versions."""
+    symbols: Mapping[str, int] = field(default_factory=dict, compare=False, repr=False)
+    """The allowed strings of an enum, each with its number or position."""
+    default_symbol: str | None = field(default=None, compare=False)
+    """It replaces a symbol that an Avro enum no longer has."""
+    load_default: Callable[[], Any] | None = field(default=None, compare=False, repr=False)
+    """Returns the field's default as decoded JSON. Raises InvalidValueError."""
     load_members: Callable[[], Mapping[str, FieldType]] = field(default=dict, compare=False, repr=False)
 
     @cached_property

@@ -70,6 +70,7 @@ EXCEPT = (
     "restore/test_serve.py*",
     "rest/test_lossless.py*",
     "rest/test_isolation.py*",
+    "sql/test_csv_round_trip.py::test_random_*",
     "sql/test_random_records.py*",
     "scenarios/test_directories.py*",
     "scenarios/test_dynamic_config.py*",

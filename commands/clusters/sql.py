@@ -10,6 +10,7 @@ from typing import Final
 from client.errors import ClientError
 from client.packages import install_command
 from commands.clusters.arguments import add_common
+from commands.records.formulas import add_escape_option
 from commands.schemas.locator import add_registry
 
 REQUIREMENTS: Final = {"duckdb": "duckdb>=2.0.1,<2.1", "nanoarrow": "nanoarrow>=0.9"}
@@ -18,6 +19,15 @@ REQUIREMENTS: Final = {"duckdb": "duckdb>=2.0.1,<2.1", "nanoarrow": "nanoarrow>=
 def add(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("query", help="one SELECT; each topic is a table, and latest.TOPIC has each key's last record")
     parser.add_argument("--into", metavar="FILE", help="write the result to a .parquet, .csv or .json file")
+    add_escape_option(parser)
+    parser.add_argument(
+        "--type",
+        type=_column_type,
+        action="append",
+        default=[],
+        metavar="COLUMN=TYPE",
+        help="give a column or a nested field a SQL type, as in data.total=DOUBLE (repeatable)",
+    )
     parser.add_argument(
         "--memory", metavar="SIZE", default="512MB", help="DuckDB's memory, beyond which it uses $TMPDIR (512MB)"
     )
@@ -33,3 +43,11 @@ def run(options: argparse.Namespace) -> int:
     from commands.sql.query import run_query
 
     return run_query(options)
+
+
+def _column_type(text: str) -> tuple[str, str]:
+    """An argparse type."""
+    column, _, type_ = text.rpartition("=")
+    if not (column.strip() and type_.strip()):
+        raise argparse.ArgumentTypeError(f"{text!r} is not a column and its type: write it as total=DOUBLE")
+    return column.strip(), type_.strip()

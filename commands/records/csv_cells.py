@@ -19,6 +19,12 @@ OMITTED: Final[Any] = object()
 """The field gets its default."""
 NUMBERS: Final = INTEGERS | FRACTIONS
 
+NULL_MARKERS: Final = ("NULL", "\\N", "NA", "null")
+"""Databases and R write these for null."""
+_JSON_MESSAGES: Final = ("google.protobuf.Struct", "google.protobuf.ListValue", "google.protobuf.Any")
+_R_POWER_OF_TEN: Final = re.compile(r"-?[1-9]e\+\d\d", re.ASCII)
+"""R writes 100000 as 1e+05, if that is exact. Spreadsheets round, and write a capital E."""
+
 _BOOLEANS: Final = {
     **dict.fromkeys(("true", "t", "yes", "y", "1"), True),
     **dict.fromkeys(("false", "f", "no", "n", "0"), False),
@@ -46,6 +52,7 @@ _CLOCK: Final = re.compile(
     r"(\d\d?):(\d\d)(?::(\d\d)(?:[.,](\d+))?)?[ \u202f]?([AP]M)? ?(Z|UTC|[-+]\d\d(?::?\d\d)?)?", re.ASCII | re.I
 )
 _RFC_3339: Final = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[-+]\d\d:\d\d)", re.ASCII)
+_RFC_3339_TIME: Final = re.compile(r"\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[-+]\d\d:\d\d)", re.ASCII)
 _PLAUSIBLE_S: Final = range(315_532_800, 7_258_118_400)
 """The years 1980 to 2199. A number in another unit than the schema's lies outside them."""
 
@@ -100,15 +107,17 @@ class CellParser:
     def parse(self, cell: str, type_: FieldType) -> Any:
         """Raises CellError."""
         kind, text = type_.kind, cell.strip()
-        is_text = kind in (Kind.STRING, Kind.BYTES, Kind.ANY)
+        is_text = takes_any_text(type_)
         if not (cell if is_text else text):
-            if type_.is_nullable or is_text:
-                return None if type_.is_nullable and kind is not Kind.ANY else ""
-            if type_.is_required:
-                raise CellError("is empty, and the field has no default")
-            return OMITTED
-        if is_text:
+            is_plain_any = kind is Kind.ANY and not (type_.is_optional or type_.number)
+            is_string = is_text and not (type_.is_nullable or type_.is_optional)
+            return "" if is_string or is_plain_any else null_of(type_)
+        if kind in (Kind.STRING, Kind.BYTES):
             return cell
+        if text in NULL_MARKERS and not is_text and not _has_symbol(type_, text):
+            if type_.is_required and not type_.is_nullable:
+                raise CellError("stands for null, but the field needs a value")
+            return null_of(type_)
         if kind in NUMBERS:
             return self._number(text, kind)
         if kind in TIMES:
@@ -117,12 +126,12 @@ class CellParser:
             if text.lower() not in _BOOLEANS:
                 raise CellError("is neither true nor false")
             return _BOOLEANS[text.lower()]
-        if kind in CONTAINERS or (kind is Kind.UNION and _is_json_for(text, type_)):
+        if kind in CONTAINERS or type_.name in _JSON_MESSAGES or _is_json_for(text, type_):
             try:
                 return json_values.load(text.encode())
             except InvalidValueError as error:
                 raise CellError(f"must be JSON. {error}".rstrip(".")) from None
-        return cell if kind is Kind.UNION else text
+        return cell if is_text else text
 
     def _number(self, text: str, kind: Kind) -> Any:
         if kind in (Kind.FLOAT, Kind.DOUBLE) and text.lower() in _NON_FINITE:
@@ -136,7 +145,7 @@ class CellParser:
             raise CellError(f"is too long. {error}".rstrip(".")) from None
         if number is None:
             raise CellError("is not a number")
-        if kind in INTEGERS and "e" in text.lower():
+        if kind in INTEGERS and "e" in text.lower() and not _R_POWER_OF_TEN.fullmatch(text):
             raise CellError("has an exponent, so a spreadsheet may have rounded it: export the column as text")
         whole = json_values.as_integer(number)
         return (
@@ -147,6 +156,8 @@ class CellParser:
         kind = type_.kind
         if kind is Kind.TIME:
             clock, fraction = _clock(text)
+            if type_.scale is None and _RFC_3339_TIME.fullmatch(text):
+                return text
             return _with_fraction(clock.isoformat(), 8, fraction)
         if kind is not Kind.DATE and type_.scale and text.isascii() and text.isdigit() and len(text) != 8:
             if len(text) > 20 or int(text) // 10**type_.scale not in _PLAUSIBLE_S:
@@ -192,8 +203,32 @@ def is_regional(cell: str) -> bool:
     return bool(("," in cell and any(form.fullmatch(cell) for form in _NUMBER_FORMS.values())) or _date_readings(cell))
 
 
-def _is_json_for(text: str, union: FieldType) -> bool:
-    kinds = {each.kind for each in union.members.values()}
+def takes_any_text(type_: FieldType) -> bool:
+    if type_.kind is Kind.UNION:
+        return any(map(takes_any_text, type_.members.values()))
+    return type_.kind in (Kind.STRING, Kind.BYTES, Kind.ANY) and type_.name not in _JSON_MESSAGES
+
+
+def _has_symbol(type_: FieldType, text: str) -> bool:
+    branches = type_.members.values() if type_.kind is Kind.UNION else [type_]
+    return any(text in each.symbols for each in branches)
+
+
+def null_of(type_: FieldType) -> Any:
+    """Returns the value of a cell that stands for null. Raises CellError."""
+    # A Protobuf `Value` would take null for a value of its own, rather than for a field that is not set.
+    if type_.is_nullable and not (type_.kind is Kind.ANY and (type_.is_optional or type_.number)):
+        return None
+    if type_.is_required:
+        raise CellError("is empty, and the field has no default")
+    return OMITTED
+
+
+def _is_json_for(text: str, type_: FieldType) -> bool:
+    """Tells whether a cell of a union, or of a field without a type, is JSON rather than a string."""
+    if type_.kind not in (Kind.UNION, Kind.ANY):
+        return False
+    kinds = {each.kind for each in type_.members.values()}
     if _JSON_NUMBER.fullmatch(text):
         return bool(kinds & NUMBERS)
     return Kind.BOOLEAN in kinds if text in ("true", "false") else text.startswith(("{", "[")) and _is_json(text)

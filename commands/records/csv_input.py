@@ -9,19 +9,29 @@ import argparse
 import re
 import sys
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
 from admin.name_matching import did_you_mean
 from admin.records import ProducerRecord
 from client.errors import ClientError
 from client.escaping import escape
-from commands.records.csv_cells import OMITTED, CellError, CellParser, is_regional
+from commands.records.csv_cells import (
+    NULL_MARKERS,
+    OMITTED,
+    CellError,
+    CellParser,
+    is_regional,
+    null_of,
+    takes_any_text,
+)
 from commands.records.csv_output import KEY, VALUE
 from commands.records.csv_table import LOOK_AHEAD_ROWS, CsvTable, Row
-from schemas import json_values
+from schemas import InvalidValueError, json_values
 from schemas.field_types import FieldType, Kind
 
 _TEXT: Final = FieldType(Kind.STRING)
+_TEXT_MARKERS: Final = frozenset(NULL_MARKERS) - {"null"}
 
 
 class _Column(NamedTuple):
@@ -37,10 +47,23 @@ class CsvReader:
         self, lines: Iterable[bytes], options: argparse.Namespace, key: FieldType | None, value: FieldType | None
     ) -> None:
         """`key` and `value` are the types of the schemas, if there are any. Raises ClientError."""
-        self._table = table = CsvTable(lines, options.delimiter, options.skip_lines or 0, options.columns or ())
+        self._table = table = CsvTable(
+            lines,
+            options.delimiter,
+            options.skip_lines or 0,
+            options.columns or (),
+            has_header=bool(options.has_header),
+            keeps_crlf=bool(options.keep_crlf),
+            ignores_unnamed="" in (options.ignore_column or ()),
+            warn=_warn,
+        )
         self._key_type, self._value_type = key, value
         self._has_tombstones = options.tombstones
+        self._nulls = frozenset(options.null or ())
         self._row = Row(0, [])
+        self._null_places: set[int] = set()
+        """The cells of the row that `--null` names. They are empty in `_row`."""
+        self._may_warn_of_tombstones = KEY in table.names and not options.tombstones
         self._parser = CellParser(
             self._later_cells,
             table.delimiter,
@@ -58,10 +81,16 @@ class CsvReader:
         names = ["" if name in (options.ignore_column or ()) else name for name in table.names]
         self._columns = list(_value_columns(names, key_name, value))
         self._unnoted = list(self._columns) if value is None else []
+        self._text_columns = [] if self._nulls else [each for each in self._columns if takes_any_text(each.type)]
 
     def __iter__(self) -> Iterator[ProducerRecord]:
         for row in self._table:
+            if self._nulls:
+                self._null_places = {place for place, cell in enumerate(row.cells) if cell in self._nulls}
+                row = Row(row.line, ["" if cell in self._nulls else cell for cell in row.cells])
             self._row = row
+            if self._text_columns and not _TEXT_MARKERS.isdisjoint(row.cells):
+                self._note_null_marker()
             yield ProducerRecord(self._value(), self._record_key(), line=self._row.line)
             if self._unnoted and self._row.line < LOOK_AHEAD_ROWS:
                 self._note_regional_cells()
@@ -69,13 +98,16 @@ class CsvReader:
     def _record_key(self) -> bytes | None:
         if self._key is None or not (cell := self._row.cells[self._key.place]):
             return None
-        return cell.encode() if self._key_type is None else json_values.dump(self._parse(self._key))
+        return cell.encode() if self._key_type is None else json_values.dump(self._parse_whole(self._key))
 
     def _value(self) -> bytes | None:
         cells = self._row.cells
         others = (each for each in self._columns if self._key is None or each.place != self._key.place)
-        if self._has_tombstones and not any(cells[each.place] for each in others):
-            return None
+        if (self._has_tombstones or self._may_warn_of_tombstones) and not any(cells[each.place] for each in others):
+            if self._has_tombstones:
+                return None
+            self._may_warn_of_tombstones = False
+            _warn(f"Line {self._row.line} has only empty cells for its value. With -Z, such a row is a tombstone")
         value: dict[str, Any] = {}
         # A nested record whose cells are all empty is null, or gets its default.
         filled = {each.path[:size] for each in self._columns for size in range(len(each.path)) if cells[each.place]}
@@ -87,11 +119,20 @@ class CsvReader:
                 self._put(value, column, filled)
         return json_values.dump(value)
 
-    def _whole_value(self, column: _Column) -> bytes:
+    def _whole_value(self, column: _Column) -> bytes | None:
         if self._value_type is None:
-            return self._row.cells[column.place].encode()
-        value = self._parse(column)
+            return None if column.place in self._null_places else self._row.cells[column.place].encode()
+        value = self._parse_whole(column)
         return json_values.dump(None if value is OMITTED else value)
+
+    def _parse_whole(self, column: _Column) -> Any:
+        """`consume` writes a key or a value that has a schema as JSON, so a string has quotes."""
+        cell = self._row.cells[column.place]
+        is_json = cell.startswith('"') or (cell == "null" and column.type.is_nullable) or column.type.kind is Kind.ANY
+        if column.name in (KEY, VALUE) and is_json:
+            with suppress(InvalidValueError):
+                return json_values.load(cell.encode())
+        return self._parse(column)
 
     def _put(self, target: dict[str, Any], column: _Column, filled: set[tuple[str, ...]]) -> None:
         for size, step in enumerate(column.path[:-1], 1):
@@ -107,6 +148,8 @@ class CsvReader:
     def _parse(self, column: _Column) -> Any:
         cell = self._row.cells[column.place]
         try:
+            if column.place in self._null_places:
+                return None if column.type is _TEXT else null_of(column.type)
             return self._parser.parse(cell, column.type)
         except CellError as error:
             raise ClientError(f"Line {self._row.line}, column {column.name!r}: {cell[:100]!r} {error}") from None
@@ -116,11 +159,24 @@ class CsvReader:
         rows = (self._row, *self._table.look_ahead())
         return (row.cells[place] for row in rows for place in places if place < len(row.cells))
 
+    def _note_null_marker(self) -> None:
+        for column in self._text_columns:
+            if (cell := self._row.cells[column.place]) in _TEXT_MARKERS and cell not in column.type.symbols:
+                _warn(
+                    f"Column {column.name!r} has {cell}, which is written as that text. `--null '{cell}'` makes it null"
+                )
+                self._text_columns = []
+                return
+
     def _note_regional_cells(self) -> None:
         for column in [each for each in self._unnoted if is_regional(self._row.cells[each.place])]:
             self._unnoted.remove(column)
             text = f"Column {column.name!r} has {self._row.cells[column.place]!r}, which is written as that text"
-            print(f"WARN {escape(text)}. Only a schema converts numbers and dates.", file=sys.stderr)
+            _warn(f"{text}. Only a schema converts numbers and dates")
+
+
+def _warn(text: str) -> None:
+    print(f"WARN {escape(text)}.", file=sys.stderr)
 
 
 def _value_columns(names: list[str], key_name: str | None, value: FieldType | None) -> Iterator[_Column]:

@@ -20,6 +20,8 @@ from admin.records import ConsumerRecord
 from admin.times import time_text
 from client.errors import ClientError
 from client.escaping import escape_lines
+from commands.records.csv_changes import ChangeDetector
+from commands.records.formulas import FormulaGuard
 
 KEY: Final = "kafka_key"
 VALUE: Final = "kafka_value"
@@ -52,12 +54,22 @@ RECORD_COLUMNS: Final[dict[str, Callable[[ConsumerRecord], str]]] = {
 
 
 class CsvPrinter:
-    def __init__(self, columns: Sequence[str], delimiter: str, *, is_safe: bool, is_deferred: bool = False) -> None:
+    def __init__(
+        self,
+        columns: Sequence[str],
+        delimiter: str,
+        *,
+        is_safe: bool,
+        is_deferred: bool = False,
+        escapes_formulas: bool = False,
+    ) -> None:
         """With `is_safe`, control characters are escaped for a terminal. With `is_deferred`, rows wait for `finish`."""
         self._columns = dict.fromkeys(columns)
         self._are_chosen = bool(columns)
         self._delimiter = delimiter
         self._is_safe = is_safe
+        self._formulas = FormulaGuard(escapes=escapes_formulas)
+        self._changes = ChangeDetector(are_columns_chosen=self._are_chosen)
         self._deferred = tempfile.TemporaryFile() if is_deferred and not columns else None  # noqa: SIM115
         # The reader takes any of these for a delimiter, and may skip a leading space.
         self._needs_quotes = re.compile(f'[",;\t|\r\n{re.escape(delimiter)}]|^ ').search
@@ -77,6 +89,8 @@ class CsvPrinter:
             except ClientError as error:
                 where = f"offset {record.offset} of {records.partition}"
                 raise ClientError(escape_lines(f"The record at {where} {error}")) from None
+        if not self._are_chosen:
+            self._changes.check_missing_fields([name for name in self._columns if name not in RECORD_COLUMNS])
         if self._deferred is None:
             return (b"" if has_header or not rows else self._header()) + self._lines(rows)
         try:
@@ -108,7 +122,11 @@ class CsvPrinter:
             if len(self._columns) + len(new) > COLUMNS_MAX:
                 raise ClientError(f"makes more than {COLUMNS_MAX:,} columns: choose some with --columns")
             self._columns |= dict.fromkeys(new)
-        return {name: self._cell(name, record, fields) for name in names}
+        row = {name: self._cell(name, record, fields) for name in names}
+        if not self._are_chosen or KEY in row:  # Other choices of columns are reports, not copies.
+            cells = {name: cell for name, cell in row.items() if name == VALUE or name not in RECORD_COLUMNS}
+            self._changes.check_record(record, fields, cells)
+        return row
 
     def _header(self) -> bytes:
         self._columns = dict.fromkeys(sorted(self._columns, key=lambda name: name != KEY) or [VALUE])
@@ -132,6 +150,7 @@ class CsvPrinter:
         return "" if text == b"null" else msgspec.json.format(text, indent=-1).decode()
 
     def _line(self, cells: Iterable[str]) -> str:
+        cells = map(self._formulas.check, cells)
         quoted = ('"' + cell.replace('"', '""') + '"' if self._needs_quotes(cell) else cell for cell in cells)
         return (self._delimiter.join(quoted) or '""') + "\n"
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 import csv
 import re
 from collections import Counter, deque
-from collections.abc import Iterable, Iterator, Sequence
-from itertools import chain, islice, tee
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import chain, islice, pairwise, tee
 from typing import Final, NamedTuple
 
 from client.errors import ClientError
@@ -18,6 +18,9 @@ _NAMED_DELIMITER: Final = re.compile(r'"?sep=(.)"?\s*', re.IGNORECASE)
 """Excel's first line that names the delimiter."""
 _DATA: Final = re.compile(r"[-+]?\d[\d.,/:\sTZ+-]*", re.ASCII)
 _JSON: Final = re.compile(r'[\s\[]*[{\[]\s*(?:"|$)')
+_YEAR: Final = re.compile(r"(?:1[89]|2[01])\d\d", re.ASCII)
+_QUOTED: Final = re.compile(r'"[^"]*"')
+_IS_HEADER: Final = "if it is the header, give --has-header"
 _ABOVE: Final = "if lines come before the header, skip them with --skip-lines"
 
 
@@ -28,9 +31,23 @@ class Row(NamedTuple):
 
 class CsvTable:
     def __init__(
-        self, lines: Iterable[bytes], delimiter: str | None = None, skip_lines: int = 0, columns: Sequence[str] = ()
+        self,
+        lines: Iterable[bytes],
+        delimiter: str | None = None,
+        skip_lines: int = 0,
+        columns: Sequence[str] = (),
+        *,
+        has_header: bool = False,
+        keeps_crlf: bool = False,
+        ignores_unnamed: bool = False,
+        warn: Callable[[str], None] = lambda text: None,
     ) -> None:
-        """Reads the header, unless `columns` replaces it. Raises ClientError."""
+        """Reads the header, unless `columns` replaces it. Raises ClientError.
+
+        With `has_header`, the first row is a header whatever it looks like. `warn` is called once for each kind of row
+        or cell that is not read as it is written."""
+        self._ignores_unnamed, self._warn = ignores_unnamed, warn
+        self._warned: set[str] = set()
         csv.field_size_limit(RECORD_BYTES_MAX)
         texts = _texts(lines)
         self._skipped = sum(1 for _ in islice(texts, skip_lines))
@@ -42,27 +59,45 @@ class CsvTable:
             self._skipped += 1
         else:
             first = ""
-        if not columns and _JSON.match(first):
+        if not (columns or has_header) and _JSON.match(first):
             raise ClientError(f"Line {self._skipped + 1} looks like JSON: read it with `-f jsonl`")
         texts = chain([first], texts)
         if delimiter is None:
             texts, sample = tee(texts)
             delimiter = _find_delimiter(sample, self._skipped + 1)
         self.delimiter = delimiter
-        self._line_end = first[len(first.rstrip("\r\n")) :]
-        self._reader = csv.reader(texts, delimiter=delimiter, strict=True, skipinitialspace=f"{delimiter} " in first)
+        self._line_end = "\n" if keeps_crlf else first[len(first.rstrip("\r\n")) :]
+        has_spaces = f"{delimiter} " in _QUOTED.sub('""', first)
+        self._reader = csv.reader(texts, delimiter=delimiter, strict=True, skipinitialspace=has_spaces)
         self._rows = self._read_rows()
         self._ahead: deque[Row] = deque()
+        if columns and has_header:
+            next(self._rows, None)
         self._header = Row(0, list(columns)) if columns else next(self._rows, Row(0, []))
         self.names = [name.strip() for name in self._header.cells]
         """The name of each column. An unnamed column has no data."""
-        self._check_header()
+        self._check_header(is_certain=has_header or bool(columns))
 
     def __iter__(self) -> Iterator[Row]:
         """Yields rows with a cell for each name. Raises ClientError."""
+        has_header, is_first = bool(self._header.line), True
         while row := (self._ahead.popleft() if self._ahead else next(self._rows, None)):
-            if row.cells != self._header.cells:  # Files that were joined repeat their header.
+            # Files that were joined repeat their header. In a single column, a value may well equal the name.
+            if row.cells == self._header.cells and (
+                (is_first and not has_header) or (has_header and len(row.cells) > 1)
+            ):
+                has_header = True
+                self._warn_once("header", f"Line {row.line} has the names of the columns, so such lines are skipped")
+            else:
+                if row.cells == self._header.cells and has_header:
+                    self._warn_once("header", f"Line {row.line} has the name of the column, and is read as data")
                 yield self._checked(row)
+            is_first = False
+
+    def _warn_once(self, kind: str, text: str) -> None:
+        if kind not in self._warned:
+            self._warned.add(kind)
+            self._warn(text)
 
     def look_ahead(self) -> Iterable[Row]:
         """Returns the next rows without consuming them."""
@@ -80,21 +115,38 @@ class CsvTable:
                 raise ClientError(f'Line {line}: {error}; a quote inside a quoted cell is written as ""') from None
             if cells is None:
                 return
-            if self._skipped + self._reader.line_num > line and "\r" in self._line_end:
+            is_multiline = self._skipped + self._reader.line_num > line
+            if is_multiline and "\r" in self._line_end and any(self._line_end in cell for cell in cells):
+                self._warn_once(
+                    "line end", f"Line {line}: a line end inside a cell becomes LF, unless --keep-crlf is given"
+                )
                 cells = [cell.replace(self._line_end, "\n") for cell in cells]
             if any(map(str.strip, cells)):
                 yield Row(line, cells)
 
-    def _check_header(self) -> None:
+    def _check_header(self, *, is_certain: bool) -> None:
         where, names = f"Line {self._header.line}" if self._header.line else "--columns", list(filter(None, self.names))
         if repeated := [name for name, count in Counter(names).items() if count > 1]:
             raise ClientError(f"{where}: two columns have the name {repeated[0]!r}")
-        if not self._header.line:
+        if is_certain or not self._header.line:
             return
-        if data := next(filter(_DATA.fullmatch, names), None):
-            raise ClientError(f"{where} should name the columns, but has {data!r}: name them with --columns; {_ABOVE}")
-        if all(name[0] == name[-1] == "'" for name in names) or (len(names) == 1 and self.delimiter in names[0]):
-            raise ClientError(f"{where}: CSV has double quotes around single cells, and no other quotes")
+        if (data := next(filter(_DATA.fullmatch, names), None)) and not self._has_years_as_names():
+            raise ClientError(
+                f"{where} should name the columns, but has {data!r}: name them with --columns; {_IS_HEADER}; {_ABOVE}"
+            )
+        # Some programs quote each whole line. In a name, a space follows the comma.
+        is_quoted_line = len(names) == 1 and self.delimiter in names[0].replace(", ", "")
+        if is_quoted_line or all(name[0] == name[-1] == "'" for name in names):
+            raise ClientError(f"{where}: CSV has double quotes around single cells, and no other quotes; {_IS_HEADER}")
+
+    def _has_years_as_names(self) -> bool:
+        """Tells whether the numbers in the header are a series of years, above cells that are not years."""
+        places = [place for place, name in enumerate(self.names) if _DATA.fullmatch(name)]
+        if len(places) < 2 or not all(_YEAR.fullmatch(self.names[place]) for place in places):
+            return False
+        steps = {int(self.names[right]) - int(self.names[left]) for left, right in pairwise(places)}
+        below = [row.cells[place] for row in self.look_ahead() for place in places if place < len(row.cells)]
+        return len(steps) == 1 and 2 * sum(bool(_YEAR.fullmatch(cell)) for cell in below) < sum(map(bool, below))
 
     def _checked(self, row: Row) -> Row:
         line, cells = row
@@ -102,11 +154,14 @@ class CsvTable:
         if len(cells) < named or any(map(str.strip, cells[len(self.names) :])):
             raise ClientError(
                 f"Line {line} has {len(cells)} cells, and the header has {named}: quote a cell that contains "
-                f"{self.delimiter!r}; {_ABOVE}"
+                f"{self.delimiter!r}; {_ABOVE}; if the header lacks a name, give all with --has-header --columns"
             )
         for index, (name, cell) in enumerate(zip(self.names, cells, strict=False)) if "" in self.names else ():
-            if cell.strip() and not name:
-                raise ClientError(f"Line {line}: column {index + 1} has data, but no name in the header; {_ABOVE}")
+            if cell.strip() and not (name or self._ignores_unnamed):
+                raise ClientError(
+                    f"Line {line}: column {index + 1} has data, but no name in the header: leave it out with "
+                    f"`--ignore-column ''`, or name all columns with --has-header --columns; {_ABOVE}"
+                )
         return row
 
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import argparse
 import sys
-from functools import cached_property
+from collections.abc import Callable
+from functools import cached_property, lru_cache, partial
 from typing import TYPE_CHECKING, Final
 
 import msgspec
@@ -14,18 +15,27 @@ from admin.columns import Data, Records
 from client.errors import ClientError
 from client.escaping import escape
 from client.schemas.errors import SerializationError, UnknownSchemaError
-from client.schemas.wire import Headers, Source, names_schema
+from client.schemas.wire import Headers, SchemaId, Source, names_schema
+from commands.records.options import CSV
 from commands.records.printer import Print
 from commands.schemas.locator import registry_of, with_remedy
 from protocol.records.record import Header
 
 if TYPE_CHECKING:
     from client.schemas.serde import Serde
+    from schemas.field_types import FieldType
 
 TIMEOUT_S: Final = 5.0
 WARNINGS_MAX: Final = 10
+SCHEMAS_MAX: Final = 1000
 _WITHOUT_DIGITS: Final = str.maketrans("", "", "0123456789")
 """Causes that differ only in their numbers are of one kind."""
+
+
+class TypedJson(bytes):
+    """A value that was decoded by its schema."""
+
+    get_type: Callable[[], FieldType]
 
 
 class RecordDecoder:
@@ -40,6 +50,7 @@ class RecordDecoder:
         self._uses_schemas = uses_schemas
         self._is_copy = is_copy
         self._quotes_text = quotes_text
+        self._get_type = lru_cache(SCHEMAS_MAX)(self._find_type)
         self._warned: set[str] = set()
         self._registry = registry_of(options, TIMEOUT_S) if options.decode else None
 
@@ -97,7 +108,17 @@ class RecordDecoder:
             if self._options.decode or not isinstance(error, UnknownSchemaError):
                 self._warn_about(records, at, source.part, f"names a schema, but {error}")
             return data
-        return data if decoded is None else decoded.json_with_message if self._is_copy else decoded.json
+        if decoded is None:
+            return data
+        if self._options.format != CSV:
+            return decoded.json_with_message if self._is_copy else decoded.json
+        typed = TypedJson(decoded.json)
+        typed.get_type = partial(self._get_type, decoded.schema_id, source.subject, decoded.message)
+        return typed
+
+    def _find_type(self, schema_id: SchemaId, subject: str, message: str | None) -> FieldType:
+        assert self._serde is not None
+        return self._serde.registry.schema(schema_id, subject).value_type(message)
 
     @cached_property
     def _serde(self) -> Serde | None:

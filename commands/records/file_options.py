@@ -8,6 +8,7 @@ from datetime import UTC, tzinfo
 from typing import Final
 
 from commands.clusters.arguments import usage_error
+from commands.records.formulas import add_escape_option
 from commands.records.options import CSV, JSON_VALUES
 
 _ONLY_FOR_CSV: Final = (
@@ -18,6 +19,10 @@ _ONLY_FOR_CSV: Final = (
     "decimal_mark",
     "date_order",
     "time_zone",
+    "has_header",
+    "null",
+    "keep_crlf",
+    "escape_formulas",
 )
 
 
@@ -30,6 +35,18 @@ def add_input(parser: argparse.ArgumentParser) -> None:
     group.add_argument("--delimiter", type=_delimiter, metavar="CHAR", help="comma, semicolon, tab and | are found")
     group.add_argument("--columns", type=_names, metavar="NAME,...", help="the columns of a file without a header row")
     group.add_argument("--ignore-column", action="append", metavar="NAME", help="leave it out of values (repeatable)")
+    group.add_argument(
+        "--has-header",
+        action="store_const",
+        const=True,
+        help="the first row names the columns, even if it looks like data",
+    )
+    group.add_argument(
+        "--null", action="append", metavar="TEXT", help=r"a cell that is null, such as NULL or \N (repeatable)"
+    )
+    group.add_argument(
+        "--keep-crlf", action="store_const", const=True, help="keep CRLF inside the cells of a Windows file"
+    )
     group.add_argument("--skip-lines", type=_count, metavar="N", help="skip this many lines, such as a title")
     group.add_argument("--decimal-mark", choices=(".", ","), metavar="MARK", help=". or , if numbers leave it open")
     group.add_argument("--date-order", choices=("dmy", "mdy"), help="for dates such as 01/02/2026")
@@ -47,6 +64,7 @@ def add_output(parser: argparse.ArgumentParser) -> None:
         "kafka_offset, kafka_time, kafka_headers",
     )
     parser.add_argument("--delimiter", type=_delimiter, metavar="CHAR", help="the delimiter of csv (default: a comma)")
+    add_escape_option(parser)
 
 
 def check_file_options(options: argparse.Namespace) -> None:

@@ -1,4 +1,4 @@
-"""Runs a query: loads the topics that it names, and prints or writes the result."""
+"""Runs a query: loads the topics and files that it names, and prints or writes the result."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import gc
 import shutil
 import sys
 import tempfile
-from collections.abc import Callable
+from collections.abc import Iterable
 from contextlib import closing
 from functools import cache
 from pathlib import Path
@@ -15,142 +15,187 @@ from typing import Final
 
 import duckdb
 
+from admin.name_matching import did_you_mean
+from admin.quantities import parse_size
 from client.client import Client
 from client.errors import ClientError
 from client.escaping import escape
 from client.exits import OK
 from client.interrupts import cleanup_on_interrupt
 from client.schemas.serde import Serde
-from client.topics import topic_names
+from client.topics import INTERNAL, topic_names
 from commands.clusters.arguments import client_of
+from commands.records.formulas import FormulaGuard
 from commands.schemas.locator import registry_of
+from commands.sql.columns import TypeOptions
+from commands.sql.errors import describe_missing_topic, explain_error
+from commands.sql.files import describe_guesses, is_file, load_file
+from commands.sql.output import FORMATS, print_result, write_result
 from commands.sql.scan import find_ranges, scan
-from commands.sql.syntax import Bounds, Query, quote
-from commands.sql.table import META, TopicTable
-from commands.terminal.progress import is_watched, progress
-from commands.terminal.rows import Column, OutputMode, output_mode, show
+from commands.sql.store import Workspace
+from commands.sql.syntax import Bounds, Node, Query, quote
+from commands.sql.table import Context, Table
+from commands.sql.topics import TopicTable
+from commands.sql.usage import find_usage
+from commands.terminal.progress import progress
+from commands.terminal.rows import output_mode
 
-TABLE_ROWS_MAX: Final = 10_000
-_FORMATS: Final = {".parquet": "parquet", ".csv": "csv", ".json": "json", ".jsonl": "json", ".ndjson": "json"}
-_SETTINGS: Final = ("autoinstall_known_extensions", "autoload_known_extensions", "python_enable_replacements")
+_SETTINGS: Final = (
+    "autoinstall_known_extensions",
+    "autoload_known_extensions",
+    "python_enable_replacements",
+    "enable_external_file_cache",
+)
+_THREAD_BYTES: Final = 128_000_000
+"""The memory that each of DuckDB's threads should have."""
 
 
 def run_query(options: argparse.Namespace) -> int:
-    if options.into and Path(options.into).suffix.lower() not in _FORMATS:
-        raise ClientError(f"--into {options.into}: the name must end in {', '.join(_FORMATS)}")
+    kind = options.into and FORMATS.get(Path(options.into).suffix.lower())
+    if options.into and not kind:
+        raise ClientError(f"--into {options.into}: the name must end in {', '.join(FORMATS)}")
+    if options.escape_formulas and kind != "csv":
+        raise ClientError("--escape-formulas needs `--into FILE.csv`")
     gc.set_threshold(100_000)  # Records form no cycles, and collecting them often would cost a third of the time.
-    with tempfile.TemporaryDirectory() as directory, cleanup_on_interrupt(lambda: shutil.rmtree(directory)):
-        settings = {**dict.fromkeys(_SETTINGS, False), "memory_limit": options.memory, "temp_directory": directory}
+    with (
+        tempfile.TemporaryDirectory() as directory,
+        cleanup_on_interrupt(lambda: shutil.rmtree(directory)),
+        duckdb.connect(config={**dict.fromkeys(_SETTINGS, False), "temp_directory": directory}) as db,
+    ):
+        loader = _Loader(Workspace(db, Path(directory), _limit_memory(db, options.memory)), options)
         try:
-            with duckdb.connect(config=settings) as db:
-                db.execute("set TimeZone = 'UTC'; set enable_progress_bar = false; create schema raw")
-                db.execute("create schema latest")
-                query = Query(db, options.query)
-                _load_tables(db, query, options)
-                if options.into:
-                    _write_file(db, query, Path(options.into))
-                else:
-                    _print_rows(db, query, output_mode(options.shape))
+            text = loader.load()
+            if options.into:
+                write_result(db, text, Path(options.into), FormulaGuard(escapes=options.escape_formulas))
+            else:
+                print_result(db, text, output_mode(options.shape))
         except duckdb.Error as error:
-            raise ClientError(str(error)) from None
+            raise explain_error(error, options.query, loader.topics, loader.list_names()) from None
     return OK
 
 
-def _load_tables(db: duckdb.DuckDBPyConnection, query: Query, options: argparse.Namespace) -> None:
-    names = {each["table_name"] for each in query.tables}
-    for name in [name for name in names if Path(name).suffix.lower() in _FORMATS and Path(name).is_file()]:
-        names.remove(name)
-        if (kind := _FORMATS[Path(name).suffix.lower()]) != "parquet":
-            # By default DuckDB guesses types from the first rows, and rounds later fractions.
-            db.execute(f"create view {quote(name)} as from read_{kind}({quote(name, chr(39))}, sample_size = -1)")
-    if names:
-        get_serde = cache(lambda: _open_serde(options))
-        with client_of(options) as client:
-            topics = topic_names(client)
-            inexact = {name.lower() for name in names - set(topics)}
-            for topic in topics:
-                if topic in names or topic.lower() in inexact:
-                    _load_topic(db, query, client, topic, get_serde)
-
-
-def _open_serde(options: argparse.Namespace) -> Serde | ClientError:
-    """Binary data may merely look as if it named a schema, so a missing registry does not fail the query."""
+def _limit_memory(db: duckdb.DuckDBPyConnection, memory: str) -> int:
+    """Returns the limit in bytes."""
     try:
-        return Serde(registry_of(options), lambda error: None)
-    except ClientError as error:
-        return error
+        db.execute("set memory_limit = ?", [memory])
+        [(limit, threads)] = db.execute("select current_setting('memory_limit'), current_setting('threads')").fetchall()
+    except duckdb.Error:
+        raise ClientError(f"--memory {memory}: write a size such as 512MB or 2GiB") from None
+    size = parse_size(limit) if limit.endswith(("KiB", "MiB", "GiB", "TiB")) else 1 << 40
+    db.execute("set threads = ?", [max(1, min(threads, size // _THREAD_BYTES))])
+    return size
 
 
-def _load_topic(
-    db: duckdb.DuckDBPyConnection,
-    query: Query,
-    client: Client,
-    topic: str,
-    get_serde: Callable[[], Serde | ClientError],
-) -> None:
-    uses = [each for each in query.tables if each["table_name"].lower() == topic.lower()]
-    bounds, columns = query.find_bounds(uses[0]) if len(uses) == 1 else Bounds(), query.find_columns()
-    if any(each["schema_name"].lower() == "latest" for each in uses):
-        # A record at any other partition or offset may supersede one that matches.
-        bounds = Bounds(low={**Bounds().low, "_time": bounds.low["_time"]})
-        columns = None if columns is None else columns | set(META[:4])
-    table, ranges = TopicTable(db, topic, columns, get_serde), find_ranges(client, topic, bounds)
-    next_check = 1
-    with (
-        progress(f"Reading {topic}", sum(map(len, ranges.values()))) as on_progress,
-        closing(scan(client, ranges, on_progress)) as batches,
-    ):
-        for records in batches:
-            table.add(records)
-            if query.has_plain_limit and table.count >= next_check:
-                next_check = 4 * table.count
-                table.publish()
-                if query.has_enough_rows():
-                    break
-    table.publish()
-    for problem in table.describe_problems():
-        print(f"WARN {escape(problem)}. _value has them.", file=sys.stderr)
+class _Loader:
+    """Defines a view for each topic and file of the query."""
 
+    def __init__(self, workspace: Workspace, options: argparse.Namespace) -> None:
+        self._workspace, self._db, self._options = workspace, workspace.db, options
+        self._get_serde = cache(self._open_serde)
+        self._tables: list[Table] = []
+        self.topics: list[str] = []
 
-def _write_file(db: duckdb.DuckDBPyConnection, query: Query, file: Path) -> None:
-    """An interrupted or failed query leaves an existing file as it was."""
-    result, partial = db.sql(query.text), file.with_name(f".{file.name}.partial")
-    # Parquet has no HUGEINT, the type of a sum, and DuckDB would write it as a DOUBLE.
-    columns = ", ".join(
-        f"#{index}::{str(kind).replace('UHUGEINT', 'HUGEINT').replace('HUGEINT', 'DECIMAL(38,0)')} as {quote(name)}"
-        if "HUGEINT" in str(kind)
-        else f"#{index} as {quote(name)}"
-        for index, (name, kind) in enumerate(zip(result.columns, result.types, strict=True), 1)
-    )
-    with cleanup_on_interrupt(partial.unlink):
+    def list_names(self) -> list[str]:
+        return list(dict.fromkeys(name for table in self._tables for name in table.list_names()))
+
+    def load(self) -> str:
+        """Returns the text of the query, whose names and types are valid."""
+        self._db.execute("set TimeZone = 'UTC'; set enable_progress_bar = false; create schema latest")
+        query = Query(self._db, self._options.query)
+        usage, types = find_usage(query.nodes, query.tables), self._parse_types()
+        usage.names.update(name for path in types.types for name in (path, *path.split(".")))
+        context = Context(self._workspace, usage, types)
+        names = {each["table_name"] for each in query.tables}
+        files = set(filter(is_file, names))
+        for name in sorted(files):
+            table, warnings = load_file(context, name)
+            self._tables.append(table)
+            _warn(name, warnings)
+        parquet = {name for name in names if name.lower().endswith(".parquet") and Path(name).is_file()}
+        if names - files - parquet or query.lists_tables:
+            with client_of(self._options) as client:
+                self._load_topics(client, context, query, files | parquet)
         try:
-            target = f"{quote(str(partial), chr(39))} (format {_FORMATS[file.suffix.lower()]})"
-            [(count,)] = db.execute(f"copy (select {columns} from query(?)) to {target}", [query.text]).fetchall()
-            partial.replace(file)
-        except OSError as error:
-            raise ClientError(f"{file} cannot be written: {error.strerror}") from None
-        finally:
-            partial.unlink(missing_ok=True)
-    if is_watched():
-        print(f"Wrote {count} rows to {escape(str(file))}.", file=sys.stderr)
+            self._db.sql(query.text)
+        except (duckdb.BinderException, duckdb.CatalogException):
+            self._db.execute(query.text)  # It fails too, and also quotes the place in the query.
+            raise
+        for path in types.types.keys() - types.used:
+            raise ClientError(f"--type {path}: there is no such field{did_you_mean(path, self.list_names())}")
+        _warn(None, describe_guesses(query, files | set(self.topics)))
+        return query.text
+
+    def _parse_types(self) -> TypeOptions:
+        types = {}
+        for path, text in self._options.type:
+            try:
+                parsed = str(self._db.sqltype(text))
+            except duckdb.Error:
+                raise ClientError(f"--type {path}={text}: write a SQL type such as DOUBLE, BIGINT or VARCHAR") from None
+            types[path.lower()] = parsed.replace(" WITH TIME ZONE", "TZ")
+        return TypeOptions(types)
+
+    def _load_topics(self, client: Client, context: Context, query: Query, files: set[str]) -> None:
+        self.topics = sorted(topic_names(client))
+        uses: dict[str, list[Node]] = {}
+        for each in query.tables:
+            if each["table_name"] not in files and (topic := self._find_topic(each)):
+                uses.setdefault(topic, []).append(each)
+        if len({topic.lower() for topic in uses}) < len(uses):
+            raise ClientError(f"One query cannot read topics whose names differ only in letter case: {', '.join(uses)}")
+        for topic in sorted(set(self.topics) - set(INTERNAL)) if query.lists_tables else ():
+            self._db.execute(
+                f"create view if not exists main.{quote(topic)} as select null::text as _value where false"
+            )
+        for topic, references in uses.items():
+            self._load_topic(client, context, query, topic, references)
+
+    def _find_topic(self, reference: Node) -> str | None:
+        name, path = reference["table_name"], reference["qualified_name"]["path"]
+        found = [name] if name in self.topics else [each for each in self.topics if each.lower() == name.lower()]
+        if len(path) > 1 and (dotted := ".".join(path)) in self.topics:
+            if not (found and [each.lower() for each in path[:-1]] == ["latest"]):
+                raise ClientError(f"Quote a topic's name that has a dot: {quote(dotted)}")
+            _warn(
+                None, [f"{dotted} has the last record of each key of {name}. The topic of that name is {quote(dotted)}"]
+            )
+        if len(found) > 1:
+            raise ClientError(f"{name} may be the topic {' or '.join(found)}: write it in its exact letter case")
+        if len(path) > 1 and path[-2].lower() not in ("latest", "main", "memory", "information_schema", "pg_catalog"):
+            raise ClientError(describe_missing_topic(".".join(path), self.topics))
+        return found[0] if found else None
+
+    def _load_topic(self, client: Client, context: Context, query: Query, topic: str, references: list[Node]) -> None:
+        bounds = query.find_bounds(references[0]) if len(references) == 1 else Bounds()
+        has_latest = any(each["schema_name"].lower() == "latest" for each in references)
+        if has_latest:
+            # A record at any other partition or offset may supersede one that matches.
+            bounds = Bounds(low={**Bounds().low, "_time": bounds.low["_time"]})
+        table = TopicTable(context, topic, self._get_serde, has_latest=has_latest)
+        self._tables.append(table)
+        ranges, next_check = find_ranges(client, topic, bounds), 1
+        with (
+            progress(f"Reading {topic}", sum(map(len, ranges.values()))) as on_progress,
+            closing(scan(client, ranges, on_progress)) as batches,
+        ):
+            for records in batches:
+                table.add(records)
+                if query.has_plain_limit and table.count >= next_check:
+                    next_check = 4 * table.count
+                    table.publish()
+                    if context.types.used == context.types.types.keys() and query.has_enough_rows():
+                        break
+        table.publish()
+        _warn(topic, table.describe_problems())
+
+    def _open_serde(self) -> Serde | ClientError:
+        """Binary data may merely look as if it named a schema, so a missing registry does not fail the query."""
+        try:
+            return Serde(registry_of(self._options), lambda error: None)
+        except ClientError as error:
+            return error
 
 
-def _print_rows(db: duckdb.DuckDBPyConnection, query: Query, mode: OutputMode) -> None:
-    if mode is OutputMode.JSON:
-        lines = db.execute("select to_json(_result_row) from query(?) _result_row", [query.text])
-        while rows := lines.fetchmany(10_000):
-            print("\n".join(row[0] for row in rows))
-        return
-    result = db.sql(query.text)
-    columns = [
-        Column(
-            str(index),
-            escape(name),
-            is_number=str(kind).rstrip("(,0123456789)").endswith(("INT", "INTEGER", "DOUBLE", "DECIMAL")),
-        )
-        for index, (name, kind) in enumerate(zip(result.columns, result.types, strict=True))
-    ]
-    rows = db.execute("select columns(*)::text from query(?)", [query.text]).fetchmany(TABLE_ROWS_MAX + 1)
-    show(({str(index): cell for index, cell in enumerate(row)} for row in rows[:TABLE_ROWS_MAX]), columns, mode)
-    if len(rows) > TABLE_ROWS_MAX:
-        print(f"WARN A table has the first {TABLE_ROWS_MAX} rows only. --json and --into give all.", file=sys.stderr)
+def _warn(table: str | None, problems: Iterable[str]) -> None:
+    for problem in problems:
+        print(f"WARN {escape(f'{table}: {problem}' if table else problem)}.", file=sys.stderr)

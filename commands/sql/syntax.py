@@ -1,4 +1,4 @@
-"""Finds in DuckDB's syntax tree which tables, columns and records a query needs.
+"""Finds in DuckDB's syntax tree which tables and records a query needs.
 
 The findings only narrow the read. DuckDB still applies the whole query, so a doubtful condition is simply not used.
 """
@@ -6,6 +6,7 @@ The findings only narrow the read. DuckDB still applies the whole query, so a do
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -18,6 +19,7 @@ from client.errors import ClientError
 Node: TypeAlias = dict[str, Any]
 
 _NO_LIMIT: Final = 2**62
+_DASHED_TABLE: Final = re.compile(r"\b(?:from|join|describe|summarize)\s+(?:latest\.)?([\w.]+-[\w.-]+)", re.IGNORECASE)
 _SIDES: Final = {"COMPARE_EQUAL": (True, True), "COMPARE_GREATERTHAN": (True, False), "COMPARE_LESSTHAN": (False, True)}
 """Whether `column OPERATOR constant` gives a lower bound, and an upper one."""
 
@@ -45,33 +47,30 @@ class Query:
     def __init__(self, db: duckdb.DuckDBPyConnection, text: str) -> None:
         self._db = db
         self._root = self._parse(text)
-        self._nodes = list(walk(self._root))
+        self.nodes = list(walk(self._root))
         self.text = db.extract_statements(text)[0].query
-        self.tables = [each for each in self._nodes if each.get("type") == "BASE_TABLE"]
+        shown = [each for each in self.nodes if each.get("type") == "SHOW_REF" and not each["query"]]
+        self.tables = [each for each in self.nodes if each.get("type") == "BASE_TABLE"]
+        self.tables += [
+            {**each, "table_name": each["table_name"].strip('"'), "column_name_alias": []}
+            for each in shown
+            if each["show_type"] == "SHOW"
+        ]
+        self.table_functions = [each["function"] for each in self.nodes if each.get("type") == "TABLE_FUNCTION"]
+        self.lists_tables = any(each["show_type"] != "SHOW" for each in shown) or any(
+            each["schema_name"].lower() == "information_schema" for each in self.tables
+        )
 
-    def find_columns(self) -> set[str] | None:
-        """Returns the names that may be columns, in lower case; None if the query may use all columns."""
-        names = {
-            name.lower()
-            for each in self._nodes
-            for name in (*each.get("column_names", ()), *each.get("using_columns", ()))
-        }
-        whole_rows = {(each["alias"] or each["table_name"]).lower() for each in self.tables}
-        for each in self._nodes:
-            if (
-                each.get("class") in ("STAR", "POSITIONAL_REFERENCE")
-                or each.get("type") in ("PIVOT", "SHOW_REF")
-                or each.get("ref_type") == "NATURAL"
-                or each.get("column_name_alias")
-                or each.get("column_names", [""])[-1].lower() in whole_rows
-            ):
-                return None
-        return names
+    @staticmethod
+    def find_argument_names(call: Node) -> Iterator[str]:
+        """Yields the names of arguments, which are written as `name := value` or as `name = value`."""
+        for each in call["arguments"]:
+            yield (each["name"] or each["expression"].get("left", {}).get("column_names", [""])[0]).lower()
 
     def find_bounds(self, table: Node) -> Bounds:
         """Uses the comparisons with constants that are joined by AND in the WHERE of a SELECT from this table alone."""
         bounds = Bounds()
-        select = next((each for each in self._nodes if each.get("from_table") is table), {})
+        select = next((each for each in self.nodes if each.get("from_table") is table), {})
         alias = (table["alias"] or table["table_name"]).lower()
         for column, lows, highs in _find_comparisons(
             None if table["column_name_alias"] else select.get("where_clause")
@@ -92,19 +91,21 @@ class Query:
             and self.tables == [select.get("from_table")]
             and not (self.tables[0]["schema_name"] or select["group_sets"] or select.get("having"))
             and select["aggregate_handling"] == "STANDARD_HANDLING"
-            and not any(each.get("class") == "WINDOW" or each.get("sample") for each in self._nodes)
+            and not any(each.get("class") == "WINDOW" or each.get("sample") for each in self.nodes)
         )
 
     def has_enough_rows(self) -> bool:
         """Tells whether the records that are loaded so far fill a plain LIMIT."""
         select = self._root
         limit = self._evaluate(list(filter(None, [select["modifiers"][0].get("limit")])), "({})::bigint")
-        no_rows = {**select, "modifiers": [], "where_clause": self._parse("select 1 where false")["where_clause"]}
+        with_column = {**select, "select_list": [*select["select_list"], *self._parse("select _value")["select_list"]]}
         try:
-            # Only an aggregate makes a row out of none.
-            return [self._count(self.text)] == limit and not self._count(self._unparse(no_rows))
+            self._db.sql(self._unparse(with_column))  # A bare column is an error beside any aggregate.
+            return [self._count(self.text)] == limit
         except duckdb.BinderException:
-            return False  # A later record may have the missing field.
+            return False  # Or a later record may have a missing field.
+        except (duckdb.ConversionException, duckdb.InvalidInputException):
+            return False  # Later records may give a column another type.
 
     def _count(self, text: str) -> int:
         return int(self._db.execute("select count(*) from query(?)", [text]).fetchall()[0][0])
@@ -124,6 +125,8 @@ class Query:
         tree = json.loads(self._db.execute("select json_serialize_sql(?)", [text]).fetchall()[0][0])
         if tree["error"] or len(tree["statements"]) != 1:
             cause = f": {tree['error_message']}" if tree.get("error_type") == "parser" else ""
+            if dashed := cause and _DASHED_TABLE.search(text):
+                cause += f". Quote a topic's name that has a dash: {quote(dashed[1])}"
             raise ClientError(f"The query must be one SELECT{cause}")
         node: Node = tree["statements"][0]["node"]
         return node

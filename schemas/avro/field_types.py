@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
+from typing import Any
 
+from schemas.avro.decoder import Decoder
+from schemas.avro.encoder import Encoder, Form
 from schemas.avro.logical import FRACTION_DIGITS, logical_type
-from schemas.avro.types import NO_DEFAULT, Type
+from schemas.avro.types import NO_DEFAULT, Field, Type
 from schemas.field_types import ELEMENT, FieldType, Kind
 
 _RENAMED = {"int": Kind.INT32, "long": Kind.INT64, "fixed": Kind.BYTES}
@@ -25,13 +29,21 @@ def field_type(type_: Type) -> FieldType:
         name, _, unit = logical.rpartition("-")
         return FieldType(Kind(name), scale=FRACTION_DIGITS[unit]) if unit in FRACTION_DIGITS else FieldType(Kind(unit))
     kind = _RENAMED.get(type_.kind) or Kind(type_.kind)
+    if kind is Kind.ENUM:
+        return FieldType(kind, symbols=type_.symbols, default_symbol=type_.default_symbol)
     return FieldType(kind, kind is Kind.NULL, load_members=lambda: _members(type_))
 
 
 def _members(type_: Type) -> dict[str, FieldType]:
     if type_.members:
         return {ELEMENT: field_type(type_.members[0])}
-    return {
-        name: replace(field_type(each.type), is_required=each.default is NO_DEFAULT)
-        for name, each in type_.fields.items()
-    }
+    return {name: _of_field(each) for name, each in type_.fields.items()}
+
+
+def _of_field(field: Field) -> FieldType:
+    default = None if field.default is NO_DEFAULT else partial(_decode_default, field)
+    return replace(field_type(field.type), is_required=default is None, aliases=field.aliases, load_default=default)
+
+
+def _decode_default(field: Field) -> Any:
+    return Decoder(Encoder(Form.PLAIN)).decode(field.type, Encoder(Form.DEFAULT).encode(field.type, field.default))

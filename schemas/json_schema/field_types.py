@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
+from typing import Any
 
 from schemas.field_types import ELEMENT, FieldType, Kind
 from schemas.json_schema.nodes import Node
@@ -46,16 +48,14 @@ def _parts(node: Node | None, keywords: tuple[str, ...]) -> list[Node]:
 def _type_names(node: Node) -> list[str]:
     if "type" in node.keywords:
         return list(node.keywords["type"])
-    if "enum" in node.keywords or "const" in node.keywords:
-        constants = node.source["enum"] if "enum" in node.keywords else [node.source["const"]]
+    if constants := _constants(node):
         return [_OF_CONSTANTS.get(type(each), "number") for each in constants]
     return ["object"] if "properties" in node.keywords else []
 
 
 def _of_name(name: str, nodes: list[Node]) -> FieldType:
     if name == "string":
-        formats = {str(each.source.get("format")) for each in nodes if "string" in _type_names(each)}
-        return FieldType(_FORMATS.get(formats.pop(), Kind.STRING) if len(formats) == 1 else Kind.STRING)
+        return _string_type([each for each in nodes if "string" in _type_names(each)])
     if name == "object" and any("properties" in each.keywords for each in nodes):
         return FieldType(Kind.RECORD, load_members=lambda: _properties(nodes))
     if name in ("object", "array"):
@@ -63,6 +63,19 @@ def _of_name(name: str, nodes: list[Node]) -> FieldType:
         element = next((each.keywords[keyword] for each in nodes if keyword in each.keywords), None)
         return FieldType(kind, load_members=lambda: {ELEMENT: field_type(element)})
     return FieldType(_KINDS[name])
+
+
+def _string_type(nodes: list[Node]) -> FieldType:
+    formats = {str(each.source.get("format")) for each in nodes}
+    constants = [constant for each in nodes for constant in _constants(each) if isinstance(constant, str)]
+    kind = _FORMATS.get(formats.pop(), Kind.STRING) if len(formats) == 1 else Kind.STRING
+    return FieldType(kind, symbols={constant: index for index, constant in enumerate(constants)})
+
+
+def _constants(node: Node) -> list[Any]:
+    if "enum" in node.keywords:
+        return list(node.source["enum"])
+    return [node.source["const"]] if "const" in node.keywords else []
 
 
 def _properties(nodes: list[Node]) -> dict[str, FieldType]:
@@ -73,5 +86,9 @@ def _properties(nodes: list[Node]) -> dict[str, FieldType]:
             type_ = field_type(child)
             if name in found and found[name].kind not in (type_.kind, Kind.ANY):
                 type_ = found[name] if type_.kind is Kind.ANY else field_type(None)
-            found[name] = replace(type_, is_required=name in required)
+            has_default = isinstance(child.source, dict) and "default" in child.source
+            default = partial(child.source.get, "default") if has_default else None
+            found[name] = replace(
+                type_, is_required=name in required, is_optional=name not in required, load_default=default
+            )
     return found

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from schemas.field_types import ELEMENT, FieldType, Kind
 from schemas.protobuf import descriptors
 from schemas.protobuf.descriptors import PACKAGE, is_repeated, is_required, map_entry
+from schemas.protobuf.to_json import JsonPrinter
 
 _WELL_KNOWN = {
     f"{PACKAGE}Timestamp": FieldType(Kind.TIMESTAMP, scale=9),
@@ -20,8 +22,19 @@ def message_type(message: Any) -> FieldType:
     if message.full_name in descriptors.WRAPPERS:
         return _single(message.fields[0])
     if message.full_name in descriptors.WITH_OWN_JSON:
-        return _WELL_KNOWN.get(message.full_name, FieldType(Kind.ANY))
-    return FieldType(Kind.RECORD, load_members=lambda: {each.name: _field(each) for each in message.fields})
+        return _WELL_KNOWN.get(message.full_name, FieldType(Kind.ANY, name=message.full_name))
+    return FieldType(Kind.RECORD, name=message.full_name, load_members=lambda: _members(message))
+
+
+def _members(message: Any) -> dict[str, FieldType]:
+    """A field without presence has a value in every message, so only such a field has a default."""
+    printer = JsonPrinter(json_names=False)
+    return {
+        each.name: replace(
+            _field(each), number=each.number, load_default=None if each.has_presence else partial(printer.default, each)
+        )
+        for each in message.fields
+    }
 
 
 def _field(field: Any) -> FieldType:
@@ -40,5 +53,7 @@ def _single(field: Any) -> FieldType:
         return FieldType(Kind(descriptors.INTEGERS[field.cpp_type][0]))
     if field.cpp_type in descriptors.FLOATS:
         return FieldType(Kind(descriptors.FLOATS[field.cpp_type]))
-    kinds = {field.TYPE_BOOL: Kind.BOOLEAN, field.TYPE_BYTES: Kind.BYTES, field.TYPE_ENUM: Kind.ENUM}
+    if field.enum_type:
+        return FieldType(Kind.ENUM, symbols={each.name: each.number for each in field.enum_type.values})
+    kinds = {field.TYPE_BOOL: Kind.BOOLEAN, field.TYPE_BYTES: Kind.BYTES}
     return FieldType(kinds.get(field.type, Kind.STRING))

@@ -40,6 +40,10 @@ class JsonPrinter:
             raise MismatchError(f"is {name_of_non_finite(message.number_value)}, which JSON lacks")
         return kind and self._field(message.DESCRIPTOR.fields_by_name[kind], getattr(message, kind))
 
+    def default(self, field: Any) -> Any:
+        """Returns the value of a field without presence that is not set."""
+        return self._field(field, () if is_repeated(field) else field.default_value)
+
     def _fields(self, message: Any) -> dict[str, Any]:
         found = {}
         present = message.ListFields()
@@ -51,7 +55,7 @@ class JsonPrinter:
                 raise mismatch.at(name) from None
         for field in message.DESCRIPTOR.fields:
             if not field.has_presence and (name := self._name(field)) not in found:
-                found[name] = self._field(field, () if is_repeated(field) else field.default_value)
+                found[name] = self.default(field)
         if len(UnknownFieldSet(message)):
             for field, _ in present:
                 message.ClearExtension(field) if field.is_extension else message.ClearField(field.name)

@@ -4,8 +4,10 @@ from contextlib import contextmanager
 import pytest
 from confluent_kafka import Producer
 
+from client.schemas.registry import Definition, Registry
+from client.schemas.serde import Serde, Target
 from commands.clusters.main import main
-from commands.sql.table import TopicTable
+from commands.sql.topics import TopicTable
 from tests.support.librdkafka import create_topic
 from tests.support.node import running_node
 from tests.support.ports import free_ports
@@ -25,11 +27,16 @@ class Sql:
 
         monkeypatch.setattr(TopicTable, "add", count)
         monkeypatch.setattr("commands.clusters.main.prepare", lambda: None)
+        monkeypatch.setattr("commands.records.read_loop.ReadLoop.stop_at", lambda *_: None)
         monkeypatch.setattr("gc.set_threshold", lambda _: None)
 
     def run(self, query, *options):
         self.read = 0
-        code = main(["sql", query, "-b", self.bootstrap, "--schema-registry", self.registry_url, *map(str, options)])
+        return self.command("sql", query, *options)
+
+    def command(self, *words):
+        self._capsys.readouterr()
+        code = main([*map(str, words), "-b", self.bootstrap, "--schema-registry", self.registry_url])
         out, self.errors = self._capsys.readouterr()
         return code, out
 
@@ -49,6 +56,15 @@ class Sql:
         with self.producer(topic) as producer:
             for value in values:
                 producer.produce(topic, value)
+
+    def fill_with_schemas(self, topic, language, versions):
+        """Takes pairs of a schema and its values. The registry checks that the schemas are compatible."""
+        with Registry(self.registry_url) as registry:
+            encoded = []
+            for text, values in versions:
+                target = Target(registry.register(f"{topic}-value", Definition(schema=text, schema_type=language)))
+                encoded += [Serde(registry).encode(json.dumps(each).encode(), target) for each in values]
+        self.fill(topic, encoded)
 
 
 @pytest.fixture(scope="package")

@@ -6,6 +6,7 @@ import signal
 import subprocess
 import sys
 from datetime import UTC, date, datetime
+from decimal import Decimal
 
 import duckdb
 import pytest
@@ -22,17 +23,18 @@ def test_types_come_from_all_values(sql):
     last = '{"sum": 0.4, "mixed": "a", "wide": 18446744073709551617, "lossy": 9007199254740993, "list": [{"a": true}]}'
     sql.fill("types", [*[early] * 3000, last])
     assert sql.rows("select sum(sum), max(wide), count(list[1].a) from types") == [[3000.4, 2**64 + 1, 1]]
-    assert sql.rows("select mixed, lossy from types where _offset > 2999") == [["a", 2**53 + 1]]
     assert sql.errors == ""
+    assert sql.rows("select mixed, lossy from types where _offset > 2999", parse_float=Decimal) == [[None, 2**53 + 1]]
+    assert sql.errors == "WARN types: 1 value of mixed with another type than number: NULL in that column.\n"
 
 
 def test_values_and_fields_that_do_not_fit_are_counted(sql):
     odd = [b"plain", b"[1]", b'{"n": ', b'{"x": "\xff"}', b"", b"\0\0\0\x7f\x7fx"]
     sql.fill("odd", [b'{"n": 1, "id": 1, "ID": 2, "_time": 3}', b' {"n": 2, "a\\"b": 1}', None, *odd])
     assert sql.rows("select count(*), sum(n), count(_value) from (from odd)") == [[9, 3, 8]]
-    assert "odd: 6 values are not JSON objects" in sql.errors
-    assert "odd: 1 values are not decoded" in sql.errors
-    assert [f'1 values have the field "{name}"' in sql.errors for name in ("id", "ID", "_time")] == [True] * 3
+    assert "odd: 6 values with no JSON object" in sql.errors
+    assert "odd: 1 value not decoded" in sql.errors
+    assert [f'1 value with the field "{name}"' in sql.errors for name in ("id", "ID", "_time")] == [False, True, True]
 
 
 def test_logical_types_and_a_schema_that_changed(sql):
@@ -50,7 +52,7 @@ def test_logical_types_and_a_schema_that_changed(sql):
     sql.fill("logical", [old(value, context), new({**value, "next": value, "at": 2**62}, context)])
     found = sql.rows("""select day + 1, hour("at"), next->>'day' from logical order by _offset""")
     assert found == [["2024-03-01", 23, None], ["2024-03-01", None, "2024-02-29"]]
-    assert '1 values of "at" do not fit TIMESTAMPTZ' in sql.errors
+    assert "1 value of at cannot be TIMESTAMPTZ" in sql.errors
 
 
 def test_only_committed_records_are_read(sql):
@@ -80,6 +82,7 @@ def test_only_a_plain_limit_ends_the_read(sql):
         ("select n from many where late = 1 limit 1", [[900]], True),
         ("select count(*) from many limit 1", [[5000]], False),
         ("select json_array_length(json_group_array(n)) from many limit 1", [[5000]], False),
+        ("select unnest(max(n, 2)) from many limit 2", [[4999], [4998]], False),
         ("select n from many order by n desc limit 1", [[4999]], False),
         ("select count(*) over () from many limit 1", [[5000]], False),
         ("select n from many where n > 4998 limit 2", [[4999]], False),

@@ -279,3 +279,62 @@ def test_csv_output_of_a_read_that_ends_has_the_columns_of_all_records():
     assert print_records(batch((None, b'{"a": 1}'))) + print_records(batch((b"k", b'{"b": "x\\ny"}'))) == b""
     print_records.finish(output)
     assert output.getvalue() == b'kafka_key,a,b\n,1,\nk,,"x\ny"\n'
+
+
+@pytest.mark.parametrize(
+    ("text", "words", "expected"),
+    [
+        (",id\n0,a\n", ["--ignore-column", ""], {"id": "a"}),
+        ('"","id"\n"1","a"\n', ["--has-header", "--columns", "row,id"], {"row": "1", "id": "a"}),
+        ('"id"\n"1","a"\n', ["--has-header", "--columns", "row,id"], {"row": "1", "id": "a"}),
+        ("land,2024\nNO,5\n", ["--has-header"], {"land": "NO", "2024": "5"}),
+        ("ann,1990,1991\nbob,1985,1999\n", ["--has-header"], {"ann": "bob", "1990": "1985", "1991": "1999"}),
+        ('"a,b"\n"1,x"\n', ["--has-header"], {"a,b": "1,x"}),
+    ],
+)
+def test_a_refused_export_names_an_option_that_reads_it(text, words, expected):
+    with pytest.raises(ClientError, match=words[0]):
+        read(text, "-f", "csv")
+    assert values(text, "-f", "csv", *words) == [expected]
+
+
+def test_years_and_a_quoted_comma_can_be_names():
+    assert values("land,2023,2024\nNO,5,6\n", "-f", "csv") == [{"land": "NO", "2023": "5", "2024": "6"}]
+    assert values('"Last, first"\n"Doe, Jo"\n', "-f", "csv") == [{"Last, first": "Doe, Jo"}]
+
+
+@pytest.mark.parametrize("marker", ["NULL", "\\N", "NA"])
+def test_a_null_marker_is_null_unless_it_may_be_text(marker, capsys):
+    assert cells(["null", "int"], marker, "1e+05") == [None, 100_000]
+    assert capsys.readouterr().err == ""
+    assert cells(["null", "string"], marker, marker) == [marker] * 2
+    assert capsys.readouterr().err.count(f"`--null '{marker}'`") == 1
+    assert cells(["null", "string"], marker, words=f"--null {marker}") == [None]
+    assert values(f"a,b\n{marker},\n", "-f", "csv", "--null", marker) == [{"a": None, "b": ""}]
+    with pytest.raises(ClientError, match="stands for null, but the field needs a value"):
+        cells("int", marker)
+
+
+def test_no_row_is_dropped_and_no_line_end_changed_without_a_warning(capsys):
+    assert len(read("hello\nword\nbye\n", "-f", "csv", "--columns", "word")) == 3
+    assert values('a\r\n"x\r\ny"\r\n', "-f", "csv", "--keep-crlf") == [{"a": "x\r\ny"}]
+    assert capsys.readouterr().err == ""
+    assert values('a,b\r\n"x\r\ny",\r\na,b\r\n', "-f", "csv") == [{"a": "x\ny", "b": ""}]
+    warnings = capsys.readouterr().err
+    assert "Line 2: a line end" in warnings and "Line 4 has the names of the columns" in warnings
+
+
+@pytest.mark.parametrize(
+    ("pairs", "change"),
+    [
+        ([(None, b'{"n":1}')], "every cell as a string"),
+        ([(None, b'{"a":"x"}'), (None, b'{"b":"x"}')], "a missing field, such as 'a', as \"\""),
+        ([(b"", b"x")], "an empty key as no key"),
+        ([(None, b'{"a":" "}')], "no record from a row"),
+        ([(b"k", b'{"a":""}'), (b"k", None)], "as a tombstone"),
+        ([(None, b'{" a":"x"}')], "without the spaces"),
+    ],
+)
+def test_csv_output_names_what_would_not_be_read_back(pairs, change, capsys):
+    CsvPrinter((), ",", is_safe=False)(batch(*pairs, *pairs))
+    assert capsys.readouterr().err.count(change) == 1

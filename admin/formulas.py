@@ -1,0 +1,19 @@
+"""Recognizes the cells that a spreadsheet runs as formulas, which could start programs or leak data."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+_PREFIXES: Final = ("=", "+", "-", "@", "\t", "\r")
+_NEGATIVE_NUMBER: Final = re.compile(r"-(?:\d+\.?\d*|\.\d+)(?:[eE][-+]?\d+)?", re.ASCII)
+
+
+def is_formula(cell: str, *, is_text: bool = False) -> bool:
+    """A negative amount must stay a number, unless the cell `is_text`."""
+    return cell.lstrip(" \n").startswith(_PREFIXES) and (is_text or not _NEGATIVE_NUMBER.fullmatch(cell))
+
+
+def escape_formula(cell: str, *, is_text: bool = False) -> str:
+    """An apostrophe makes a spreadsheet show the cell as text."""
+    return f"'{cell}" if is_formula(cell, is_text=is_text) else cell

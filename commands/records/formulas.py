@@ -1,0 +1,34 @@
+"""`--escape-formulas` of `consume` and `sql`, and the warning without it."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+
+from admin.formulas import escape_formula, is_formula
+from client.escaping import escape
+
+
+def add_escape_option(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--escape-formulas",
+        action="store_const",
+        const=True,
+        help="in CSV, put ' before a cell such as =1+1, which a spreadsheet would run",
+    )
+
+
+class FormulaGuard:
+    def __init__(self, *, escapes: bool | None) -> None:
+        self._escapes = escapes
+        self._has_warned = False
+
+    def check(self, cell: str) -> str:
+        """Returns the cell as it is written."""
+        if self._escapes:
+            return escape_formula(cell)
+        if not self._has_warned and is_formula(cell):
+            self._has_warned = True
+            text = f"A spreadsheet may run the cell {cell[:40]!r} as a formula. --escape-formulas keeps such cells text"
+            print(f"WARN {escape(text)}.", file=sys.stderr, flush=True)
+        return cell

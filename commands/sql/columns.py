@@ -1,0 +1,275 @@
+"""Turns the shape of the loaded values into typed columns, and warns wherever a column differs from the values.
+
+`json_transform` would convert a value of another type, such as `true` to 1. So a field with odd values is extracted as
+JSON first, and converted by an expression that makes them NULL.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Collection
+from copy import deepcopy
+from dataclasses import dataclass, field, replace
+from enum import Enum, auto
+from typing import Any, Final, NamedTuple
+
+from admin.quantities import pluralize
+from commands.sql import scalar_types
+from commands.sql.fields import FieldCounter, FieldPath, is_few
+from commands.sql.shapes import DOUBLE, FIELDS_MAX, TEXT, Shape, merge_into
+from commands.sql.store import FIELDS
+from commands.sql.syntax import quote
+from commands.sql.usage import Usage
+
+
+class Origin(Enum):
+    TOPIC = auto()
+    JSON_FILE = auto()
+    CSV_FILE = auto()
+
+
+@dataclass
+class TypeOptions:
+    """The arguments of `--type`."""
+
+    types: dict[str, str]
+    """The SQL type by the field's path in lower case, with or without its table."""
+    used: set[str] = field(default_factory=set)
+
+    def find(self, table: str, path: FieldPath) -> str | None:
+        names = [name for name in (f"{table}.{path}".lower(), str(path).lower()) if name in self.types]
+        self.used.update(names)
+        return self.types[names[0]] if names else None
+
+
+class Column(NamedTuple):
+    structure: Any
+    """As `json_transform` takes it: the name of a type, or a list or a dict of structures."""
+    finish: Callable[[str], str] | None = None
+    """Returns the SQL that converts the result of `json_transform`."""
+
+    def of_json(self, text: str) -> str:
+        value = f"json_transform({text}, {quote(json.dumps(self.structure), chr(39))})"
+        return self.finish(value) if self.finish else value
+
+
+_JSON: Final = Column("JSON")
+
+
+class ColumnPlanner:
+    def __init__(self, table: str, origin: Origin, counter: FieldCounter, usage: Usage, options: TypeOptions) -> None:
+        self._table, self._origin, self._counter, self._usage, self._options = table, origin, counter, usage, options
+        self._variables = 0
+        self.warnings: list[str] = []
+
+    def plan(self, root: Shape, taken: Collection[str]) -> str | None:
+        """Returns the SQL for a struct of the columns that the query may use; None if there is none."""
+        if root.is_cut and self._usage.has_all:
+            self.warnings.append(f"only the first {FIELDS_MAX} fields, and those that the query names, have a column")
+        fields = {name: each for name, each in (root.fields or {}).items() if not each.is_opaque or self._is_used(name)}
+        column = self._plan_struct(fields, FieldPath(), taken)
+        return None if column is _JSON else column.of_json(FIELDS)
+
+    def _is_used(self, *names: str) -> bool:
+        return self._usage.uses(names)
+
+    def _plan(self, shape: Shape, path: FieldPath) -> Column:
+        is_scalar = not (shape.element or shape.entry)
+        if (chosen := self._options.find(self._table, path)) and (is_scalar or _is_nested(chosen)):
+            return self._cast(chosen, path)
+        if shape.has_unused_default and self._is_used(*path.names) and not path.is_repeated:
+            lacking = self._counter.count_rows(f"not json_exists({FIELDS}, {quote(path.json_path, chr(39))})")
+            self._warn(lacking, f"without {path}: NULL, because the default of a JSON Schema is not applied")
+        kinds = _kinds_of(shape)
+        if shape.is_opaque:
+            return self._plan_json(path)
+        if len(kinds) < 2:
+            return self._plan_kind(kinds[0], shape, path) if kinds else _JSON
+        if not self._is_used(*path.names) or not (kind := self._choose_kind(shape, path, kinds)):
+            return _JSON
+        inner = self._plan_kind(kind, shape, path)
+        return Column(
+            "JSON", self._bind(lambda j: f"if({_kind_of_json(j, shape)} = '{kind}', {inner.of_json(j)}, null)")
+        )
+
+    def _choose_kind(self, shape: Shape, path: FieldPath, kinds: list[str]) -> str | None:
+        """Returns None if the field really is mixed."""
+        counts = self._counter.count_by(path, _kind_of_json("j", shape))
+        if not counts:
+            return kinds[0]
+        name, [(kind, _)] = path.names[-1], counts.most_common(1)
+        wants_fields = "object" in counts and self._usage.steps_into(name) and name.lower() not in self._usage.whole
+        kind = "object" if wants_fields else kind
+        odd = counts.total() - counts[kind]
+        if kind in kinds and (not odd or wants_fields or (is_few(odd, counts.total()) and not shape.is_union)):
+            self._warn(odd, f"of {path} with another type than {kind}: NULL in that column")
+            return str(kind)
+        found = ", ".join(pluralize(count, each) for each, count in counts.most_common())
+        example = DOUBLE if "number" in counts else TEXT
+        self.warnings.append(
+            f"{path} has mixed types ({found}), so it is JSON, which sorts and compares as text. "
+            f"Give it a type, as in `--type {path}={example}`"
+        )
+        return None
+
+    def _plan_kind(self, kind: str, shape: Shape, path: FieldPath) -> Column:
+        if kind == "boolean":
+            return Column("BOOLEAN")
+        if kind == "number":
+            return self._plan_number(shape, path)
+        if kind == "string":
+            return self._plan_string(shape, path)
+        if kind == "array":
+            structure, finish = self._plan(shape.element or Shape(), path.elements())
+            return Column([structure], finish and self._for_each(finish))
+        if shape.entry:
+            return self._plan_map(shape, path)
+        name = path.names[-1]
+        if (shape.is_open and not self._usage.steps_into(name)) or (shape.is_cut and self._is_whole(path)):
+            return self._plan_json(path)
+        return self._plan_struct(shape.fields or {}, path, ())
+
+    def _is_whole(self, path: FieldPath) -> bool:
+        return self._usage.has_all or any(name.lower() in self._usage.whole for name in path.names)
+
+    def _plan_json(self, path: FieldPath) -> Column:
+        names = {name.lower() for name in path.names}
+        is_compared = names & self._usage.sorted or names & self._usage.matched
+        if is_compared and self._is_used(*path.names):
+            self.warnings.append(
+                f"{path} is JSON, which sorts and compares as text. "
+                f"Cast the part that you need, as in ({path}->>'name')::DOUBLE, or give it a type with --type"
+            )
+        return _JSON
+
+    def _plan_number(self, shape: Shape, path: FieldPath) -> Column:
+        type_ = scalar_types.choose_number_type(shape.number_types, path, self._counter)
+        if type_ is None and self._is_used(*path.names):
+            self.warnings.append(
+                f"no SQL type holds all numbers of {path}, so they are rounded to DOUBLE. "
+                f"`--type {path}={TEXT}` keeps their digits"
+            )
+        return self._cast(type_, path) if type_ and type_.startswith("DECIMAL") else Column(type_ or DOUBLE)
+
+    def _plan_string(self, shape: Shape, path: FieldPath) -> Column:
+        types, is_used = shape.string_types, self._is_used(*path.names)
+        if self._origin is not Origin.TOPIC and is_used:
+            types = {scalar_types.infer_text_type(path, self._counter, is_cell=self._origin is Origin.CSV_FILE)}
+            if types == {DOUBLE}:
+                changed = self._counter.count(path, r"regexp_matches(x, '\.[0-9]*0 *$|[eE]|[0-9.]{17}')")
+                self._warn(changed, f"of {path} read as numbers, as 1.10 is 1.1. `--type {path}={TEXT}` keeps the text")
+        if len(types) == 1 and TEXT not in types:
+            return self._cast(min(types), path)
+        if is_used and len(types) > 1:
+            self.warnings.append(
+                f"{path} has mixed types ({', '.join(sorted(types))}), so it is text. "
+                f"Give it a type, as in `--type {path}={min(types)}`"
+            )
+        elif is_used and self._usage.sorts(path.names[-1]):
+            counts = self._counter.count_by(path, scalar_types.LAYOUT)
+            if scalar_types.sorts_unlike_numbers(counts):
+                self.warnings.append(
+                    f"{path} has numbers in strings, which sort as text. Give it a type, as in `--type {path}={DOUBLE}`"
+                )
+        return Column(TEXT)
+
+    def _cast(self, type_: str, path: FieldPath) -> Column:
+        if self._is_used(*path.names) and (misfit := scalar_types.describe_misfit(type_)):
+            condition = f"try_cast(j as {type_}) is null" if _is_nested(type_) else misfit
+            self._warn(self._counter.count(path, condition), f"of {path} cannot be {type_}: NULL or rounded")
+        if type_ == TEXT or type_.startswith("DECIMAL") or _is_nested(type_):
+            return Column(type_)  # On its way through text, a number with a fraction would become a DOUBLE.
+        return Column(TEXT, lambda text: f"try_cast({scalar_types.cast_input(text, type_)} as {type_})")
+
+    def _plan_map(self, shape: Shape, path: FieldPath) -> Column:
+        entry = deepcopy(shape.entry or Shape())
+        for each in (shape.fields or {}).values():
+            merge_into(entry, each)
+        # The query names a key of the map between the names of the path, so any field of a value may be used.
+        usage = self._usage
+        if usage.uses(path.names):
+            self._usage = replace(usage, has_all=True)
+        inner = self._plan(entry, path.entries())
+        self._usage = usage
+        values = self._for_each(inner.of_json)
+        return Column("MAP(VARCHAR, JSON)", self._bind(lambda m: f"map(map_keys({m}), {values(f'map_values({m})')})"))
+
+    def _plan_struct(self, fields: dict[str, Shape], path: FieldPath, taken: Collection[str]) -> Column:
+        columns = {name: self._plan(fields[name], path.field(name)) for name in self._choose_names(fields, path, taken)}
+        if not columns:
+            return _JSON
+        structure = {name: each.structure for name, each in columns.items()}
+        if not any(each.finish for each in columns.values()):
+            return Column(structure)
+
+        def pack(struct: str) -> str:
+            members = (
+                f"{quote(name)} := {(each.finish or str)(f'struct_extract({struct}, {quote(name, chr(39))})')}"
+                for name, each in columns.items()
+            )
+            return f"if({struct} is null, null, struct_pack({', '.join(members)}))"
+
+        return Column(structure, self._bind(pack))
+
+    def _choose_names(self, fields: Collection[str], path: FieldPath, taken: Collection[str]) -> list[str]:
+        """Names are case-insensitive in SQL, so the most frequent spelling gets the column."""
+        spellings: dict[str, list[str]] = {}
+        for name in fields:
+            spellings.setdefault(name.lower(), []).append(name)
+        chosen = []
+        for folded, names in spellings.items():
+            is_usable = folded and folded not in taken and "\0" not in folded
+            if is_usable and (len(names) == 1 or not self._is_used(*path.names, folded)):
+                chosen.append(names[0])
+            elif self._is_used(*path.names, folded):
+                counts = {
+                    name: self._counter.count(path, f"list_contains(json_keys(j), {_string(name)})") for name in names
+                }
+                if is_usable:
+                    chosen.append(max(names, key=lambda name: (counts[name], name in self._usage.spellings)))
+                    del counts[chosen[-1]]
+                for name, count in counts.items():
+                    field_ = quote(str(path.field(name)))
+                    self._warn(count, f"with the field {field_}, whose name is empty or taken: it has no column")
+        return chosen
+
+    def _warn(self, count: int, text: str) -> None:
+        if count:
+            self.warnings.append(f"{pluralize(count, 'value')} {text}")
+
+    def _for_each(self, convert: Callable[[str], str]) -> Callable[[str], str]:
+        self._variables += 1
+        name = f"_v{self._variables}"
+        return lambda items: f"list_transform({items}, lambda {name}: {convert(name)})"
+
+    def _bind(self, convert: Callable[[str], str]) -> Callable[[str], str]:
+        """Makes `convert` take a variable, so that it may repeat its argument without computing it again."""
+        each = self._for_each(convert)
+        return lambda value: f"{each(f'[{value}]')}[1]"
+
+
+def _kind_of_json(value: str, shape: Shape) -> str:
+    """Returns the SQL for the kind of a JSON value, as `_kinds_of` names it."""
+    is_decimal = f"try_cast({value} ->> '$' as double) is not null" if shape.has_decimals else "false"
+    return f"""case json_type({value}) when 'OBJECT' then 'object' when 'ARRAY' then 'array' when 'BOOLEAN'
+        then 'boolean' when 'VARCHAR' then if({is_decimal}, 'number', 'string') else 'number' end"""
+
+
+def _kinds_of(shape: Shape) -> list[str]:
+    found = {
+        "number": shape.number_types,
+        "string": shape.has_strings,
+        "boolean": shape.has_booleans,
+        "object": shape.fields is not None or shape.entry,
+        "array": shape.element,
+    }
+    return [kind for kind, occurs in found.items() if occurs]
+
+
+def _is_nested(type_: str) -> bool:
+    return type_ == "JSON" or type_.endswith("]") or type_.startswith(("STRUCT", "MAP"))
+
+
+def _string(text: str) -> str:
+    """Returns a SQL expression for any text, even one with a zero byte."""
+    return f"decode(from_hex('{text.encode().hex()}'))"

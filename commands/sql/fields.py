@@ -1,0 +1,61 @@
+"""Counts the values of a field in the loaded rows, for the choice of its type and for warnings."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import Any, NamedTuple
+
+import duckdb
+
+from commands.sql.store import FIELDS
+from commands.sql.syntax import quote
+
+
+class FieldPath(NamedTuple):
+    names: tuple[str, ...] = ()
+    """The names of fields, without the steps into lists and maps."""
+    json_path: str = "$"
+    is_repeated: bool = False
+
+    def field(self, name: str) -> FieldPath:
+        step = name.replace("\\", "\\\\").replace('"', '\\"')
+        return FieldPath((*self.names, name), f'{self.json_path}."{step}"', self.is_repeated)
+
+    def elements(self) -> FieldPath:
+        return FieldPath(self.names, f"{self.json_path}[*]", is_repeated=True)
+
+    def entries(self) -> FieldPath:
+        return FieldPath(self.names, f"{self.json_path}.*", is_repeated=True)
+
+    def __str__(self) -> str:
+        return ".".join(self.names)
+
+
+class FieldCounter:
+    def __init__(self, db: duckdb.DuckDBPyConnection, table: str) -> None:
+        self._db, self._table = db, table
+
+    def count_by(self, path: FieldPath, expression: str) -> Counter[Any]:
+        """Groups the values that are not null by an expression of `j`, the JSON, and `x`, its text."""
+        found = f"json_extract({FIELDS}, {quote(path.json_path, chr(39))})"
+        values = f"select {f'unnest({found})' if path.is_repeated else found} as j from {self._table}"
+        return self._group(f"select j, j ->> '$' as x from ({values})", expression)
+
+    def count_column_by(self, name: str, expression: str) -> Counter[Any]:
+        """Groups the values of `_key` or `_value` by an expression of `x`."""
+        return self._group(f"select {name} as x from {self._table}", expression)
+
+    def _group(self, values: str, expression: str) -> Counter[Any]:
+        query = f"select {expression}, count(*) from ({values}) where x is not null group by 1 order by 1"
+        return Counter(dict(self._db.execute(query).fetchall()))
+
+    def count(self, path: FieldPath, condition: str = "true") -> int:
+        return self.count_by(path, condition)[True]
+
+    def count_rows(self, condition: str) -> int:
+        return int(self._db.execute(f"select count(_value) from {self._table} where {condition}").fetchall()[0][0])
+
+
+def is_few(count: int, total: int) -> bool:
+    """Tells whether so many values are exceptions, rather than a second type."""
+    return count <= max(total // 10, 5) and 3 * count <= total

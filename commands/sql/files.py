@@ -1,0 +1,104 @@
+"""Loads the local CSV and JSON files of a query with the readers of `produce`, and reports where DuckDB guesses."""
+
+from __future__ import annotations
+
+import io
+import re
+from collections.abc import Iterable, Iterator
+from itertools import islice
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from client.errors import ClientError
+from commands.records.csv_table import CsvTable
+from commands.records.json_input import value_records
+from commands.records.text_input import as_utf8, lines_of
+from commands.sql.columns import Origin
+from commands.sql.syntax import Query, quote
+from commands.sql.table import Context, Table
+
+_ORIGINS: Final = {
+    **dict.fromkeys((".csv", ".tsv"), Origin.CSV_FILE),
+    **dict.fromkeys((".json", ".jsonl", ".ndjson"), Origin.JSON_FILE),
+}
+_TEXT_FILE: Final = re.compile(r".*\.(csv|tsv|json|jsonl|ndjson)(\.gz|\.zst)?", re.IGNORECASE)
+_GUESSING_READER: Final = re.compile(r"read_(csv|json|ndjson)(_auto)?", re.IGNORECASE)
+_GUESS: Final = "DuckDB guesses the layout and the types, and may change values such as 1.10, NO and 01/02/2026"
+_BATCH_ROWS: Final = 200
+
+
+class _File(io.BufferedReader):
+    """A file as the readers of `produce` take it."""
+
+    signal: int | None = None
+
+    def until(self, end: bytes, size: int, /) -> bytes:
+        assert end == b"\n"
+        return self.readline(size)
+
+    def exactly(self, size: int, /) -> bytes:
+        return self.read(size)
+
+    def skip(self, mark: bytes) -> bool:
+        return self.peek(len(mark)).startswith(mark) and bool(self.read(len(mark)))
+
+
+def is_file(name: str) -> bool:
+    """Tells whether a table's name is that of a file which `load_file` reads."""
+    return Path(name).suffix.lower() in _ORIGINS and Path(name).is_file()
+
+
+def load_file(context: Context, name: str) -> tuple[Table, list[str]]:
+    """Returns the table and its warnings. DuckDB reads a file that `produce` would read only with more options."""
+    origin = _ORIGINS[Path(name).suffix.lower()]
+    table, warnings = Table(context, name, origin, []), list[str]()
+    try:
+        with _File(io.FileIO(name)) as file:
+            lines = lines_of(as_utf8(file, None, is_text=True))
+            values = (
+                _read_rows(table, context, CsvTable(lines, warn=warnings.append))
+                if origin is Origin.CSV_FILE
+                else _read_values(lines)
+            )
+            while batch := list(islice(values, _BATCH_ROWS)):
+                is_object = [True] * len(batch) if table.all_fit(batch) else list(map(table.inspect, batch))
+                table.store.add({"_value": batch, "is_object": is_object, "resolved": [None] * len(batch)})
+        if not table.shape.fields:
+            raise ClientError("It has no named fields")
+    except OSError as error:
+        raise ClientError(f"{name} cannot be read: {error.strerror}") from None
+    except ClientError as error:
+        reader = "read_csv" if origin is Origin.CSV_FILE else "read_json"
+        # By default DuckDB guesses types from the first rows, and rounds later fractions.
+        source = f"{reader}({quote(name, chr(39))}, sample_size = -1)"
+        cause = re.split(r": (?:name|give|quote|read it) |; ", str(error))[0]
+        context.workspace.db.execute(f"create view {quote(name)} as from {source}")
+        return table, [f"{cause}. So {_GUESS}. {reader}() takes options"]
+    table.publish()
+    return table, [*(each.partition(", unless --")[0] for each in warnings), *table.describe_problems()]
+
+
+def _read_rows(table: Table, context: Context, rows: CsvTable) -> Iterator[bytes | None]:
+    """Yields each row as an object of strings. An empty cell is null."""
+    if rows.names and not rows.names[0]:
+        rows.names[0] = "column0"  # pandas and R write the index without a name.
+    table.inspect(msgspec.json.encode({name: "" for name in rows.names if name}))
+    wanted = [(place, name) for place, name in enumerate(rows.names) if name and context.usage.uses([name])]
+    return (msgspec.json.encode({name: row.cells[place] or None for place, name in wanted}) for row in rows)
+
+
+def _read_values(lines: Iterable[bytes]) -> Iterator[bytes | None]:
+    return (each.value for each in value_records(lines, None))
+
+
+def describe_guesses(query: Query, loaded: set[str]) -> Iterator[str]:
+    """Yields a warning for each file that DuckDB reads by itself, unless the query gives the types."""
+    for name in sorted({each["table_name"] for each in query.tables} - loaded):
+        if _TEXT_FILE.fullmatch(name):
+            yield f"{name}: {_GUESS}"
+    for call in query.table_functions:
+        names = set(query.find_argument_names(call))
+        if _GUESSING_READER.fullmatch(call["function_name"]) and names.isdisjoint(("columns", "all_varchar")):
+            yield f"{call['function_name']}: {_GUESS}. Its option `columns` gives the types"

@@ -1,0 +1,225 @@
+"""Resolves a decoded value to the newest version of its schema, with promotions, defaults and aliases. Pure.
+
+The result is JSON for DuckDB, in which 64-bit integers and NaN lose their quotes. Decimals keep them, because DuckDB
+would round them. Unlike a reader of Avro or Protobuf, it keeps the fields that the newest version has dropped, and it
+never narrows a number. A change that has no conversion leaves the value as it was written.
+"""
+
+from __future__ import annotations
+
+import base64
+import re
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+from functools import cached_property
+from typing import Any, Final, TypeAlias
+
+from msgspec import Raw
+
+from commands.sql.usage import Usage
+from schemas import InvalidValueError
+from schemas.field_types import CONTAINERS, ELEMENT, FRACTIONS, INTEGERS, TIMES, FieldType, Kind
+
+Convert: TypeAlias = Callable[[Any], Any]
+_History: TypeAlias = list[tuple[str, FieldType]]
+"""The name and the type of one field in the versions that have it, newest first."""
+
+_NUMBERS: Final = INTEGERS | FRACTIONS
+_NUMBER: Final = re.compile(r"-?(?:0|[1-9]\d*|Infinity)|NaN", re.ASCII)
+_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+
+
+class Resolution:
+    """How one field of a writer's schema is read. Its members load late, because types may recurse."""
+
+    def __init__(
+        self, writer: FieldType, newer: Sequence[FieldType], language: str, usage: Usage, path: tuple[str, ...] = ()
+    ) -> None:
+        """`newer` has the field's type in later versions, newest first."""
+        self._writer, self._newer, self._language, self._usage = writer, newer, language, usage
+        self.path = path
+        """The names of the fields that lead here."""
+        self.is_json = language == "JSON"
+        self.reader = newer[0] if newer else writer
+        self.type = writer
+        """The type of the converted value."""
+        self.convert: Convert = self._choose_conversion()
+
+    @cached_property
+    def members(self) -> dict[str, Resolution]:
+        if self.type.kind is Kind.RECORD:
+            return {name: member for name, _, member, _ in self._fields}
+        if self.type.kind is Kind.UNION:
+            return {label: self._member(each, []) for label, each in self.type.members.items()}
+        written = self._writer.members[ELEMENT] if self._writer.kind is self.type.kind else self._writer
+        newer = [each.members[ELEMENT] for each in self._newer if each.kind is self.type.kind]
+        return {ELEMENT: self._member(written, newer)}
+
+    def _member(self, writer: FieldType, newer: Sequence[FieldType], *name: str) -> Resolution:
+        return Resolution(writer, newer, self._language, self._usage, (*self.path, *name))
+
+    def _choose_conversion(self) -> Convert:
+        writer, reader = self._writer, self.reader
+        if self.is_json:
+            if writer.kind is Kind.ANY or {writer.kind, reader.kind} <= {Kind.STRING, *TIMES}:
+                self.type = self._writer = reader
+            return _unchanged
+        if self._language == "PROTOBUF" and reader.kind is Kind.ARRAY and writer.kind not in (Kind.ARRAY, Kind.MAP):
+            self.type = reader
+            return lambda value: [self.members[ELEMENT].convert(value)]
+        if writer.name in _MESSAGES and self.path and not self._usage.steps_into(self.path[-1]):
+            self.type, convert = _MESSAGES[writer.name]
+            return convert
+        if writer.kind is Kind.RECORD:
+            return self._record
+        if writer.kind is Kind.UNION:
+            return _unchanged if has_containers(writer) else self._union
+        if writer.kind in CONTAINERS:
+            return self._array if writer.kind is Kind.ARRAY else self._map
+        if promote := _find_promotion(writer, reader, self._language):
+            self.type = reader
+            return promote
+        return _unquote if writer.kind in _NUMBERS - {Kind.DECIMAL} else _unchanged
+
+    @cached_property
+    def _fields(self) -> list[tuple[str, str | None, Resolution, Any]]:
+        """The new name, the written name, the resolution and the default of each field."""
+        histories: list[_History] = []
+        newer = [each for each in self._newer if each.kind is Kind.RECORD]
+        for version in newer:
+            _extend_histories(histories, version)
+        written = _extend_histories(histories, self._writer)
+        fields: dict[str, tuple[str, str | None, Resolution, Any]] = {}
+        for index, history in enumerate(histories):
+            name, types = history[0][0], [each for _, each in history]
+            if index in written:
+                member = self._member(types[-1], types[:-1], name)
+                fields.setdefault(name, (name, written[index], member, self._default(types[:1], name)))
+            elif index < len(newer[0].members):
+                fields.setdefault(name, (name, None, self._member(types[0], [], name), self._default(types, name)))
+        for name in written.values():
+            if name not in fields and name.lower() in self._usage.names:  # The query uses a name from before a rename.
+                fields[name] = (name, name, self._member(self._writer.members[name], [], name), None)
+        return list(fields.values())
+
+    def _default(self, types: list[FieldType], name: str) -> Any:
+        """A version may remove a default that an earlier one has added."""
+        for index, each in enumerate(types):
+            with suppress(InvalidValueError):
+                if each.load_default and not self.is_json:
+                    value = each.load_default()
+                    return None if value is None else self._member(each, types[:index], name).convert(value)
+        return None
+
+    def _record(self, value: dict[str, Any]) -> dict[str, Any]:
+        converted = {}
+        for name, written, member, default in self._fields:
+            if written in value:
+                converted[name] = None if (inner := value[written]) is None else member.convert(inner)
+            elif default is not None:
+                converted[name] = default
+        return converted
+
+    def _array(self, value: list[Any]) -> list[Any]:
+        convert = self.members[ELEMENT].convert
+        return [None if each is None else convert(each) for each in value]
+
+    def _map(self, value: dict[str, Any]) -> dict[str, Any]:
+        return dict(zip(value, self._array(list(value.values())), strict=True))
+
+    def _union(self, value: Any) -> Any:
+        if isinstance(value, dict):
+            [(label, inner)] = value.items()
+            return self.members[label].convert(inner)
+        has_text = any(each.kind in (Kind.STRING, Kind.BYTES, Kind.ENUM) for each in self.type.members.values())
+        return value if has_text else _unquote(value)
+
+
+def has_containers(union: FieldType) -> bool:
+    return any(each.kind in CONTAINERS for each in union.members.values())
+
+
+def _extend_histories(histories: list[_History], older: FieldType) -> dict[int, str]:
+    """Adds the fields of an older version. Returns their names by the index of their history."""
+    left, found = dict(older.members), {}
+    by_number = {each.number: name for name, each in left.items() if each.number is not None}
+    ways: tuple[Callable[[str, FieldType], Sequence[str | None]], ...] = (
+        lambda _, type_: [by_number.get(type_.number or 0)],
+        lambda name, _: [name],
+        lambda _, type_: type_.aliases,
+    )
+    for get_names in ways:
+        for index, history in enumerate(histories):
+            names = () if index in found else (name for entry in history for name in get_names(*entry))
+            if (name := next((each for each in names if each in left), None)) is not None:
+                history.append((name, left.pop(name)))
+                found[index] = name
+    for name, type_ in left.items():
+        found[len(histories)] = name
+        histories.append([(name, type_)])
+    return found
+
+
+def _find_promotion(writer: FieldType, reader: FieldType, language: str) -> Convert | None:
+    old, new, is_avro = writer.kind, reader.kind, language == "AVRO"
+    if old in INTEGERS and new in (Kind.FLOAT, Kind.DOUBLE):
+        return float
+    if (old, new) == (Kind.BYTES, Kind.STRING):
+        return lambda text: (text.encode("latin-1") if is_avro else base64.b64decode(text)).decode(errors="replace")
+    if (old, new) == (Kind.STRING, Kind.BYTES):
+        return lambda text: text.encode().decode("latin-1") if is_avro else base64.b64encode(text.encode()).decode()
+    if is_avro:
+        if (old, new) == (Kind.ENUM, Kind.ENUM) and reader.default_symbol:
+            return lambda symbol: symbol if symbol in reader.symbols else reader.default_symbol
+        if old in INTEGERS and new in TIMES:
+            return lambda number: _time_text(number, reader)
+        return None
+    if writer is reader or not {old, new} <= {*INTEGERS, Kind.BOOLEAN, Kind.ENUM} or {old, new} <= INTEGERS:
+        return None
+    names = {number: name for name, number in reversed(list(reader.symbols.items()))}
+
+    def convert_varint(value: Any) -> Any:
+        number = int(writer.symbols.get(value, value))
+        if new is Kind.ENUM:
+            return names.get(number, str(value))
+        return bool(number) if new is Kind.BOOLEAN else number
+
+    return convert_varint
+
+
+def _time_text(number: int, type_: FieldType) -> str:
+    """Reads an Avro integer whose field has gained a logical type."""
+    seconds, fraction = (number * 86_400, 0) if type_.kind is Kind.DATE else divmod(number, 10 ** (type_.scale or 0))
+    try:
+        day, _, clock = (_EPOCH + timedelta(seconds=seconds)).isoformat().removesuffix("+00:00").partition("T")
+    except OverflowError:
+        return str(number)
+    clock += f".{fraction:0{type_.scale or 1}}"
+    if type_.kind is Kind.TIME:
+        return clock if 0 <= seconds < 86_400 else str(number)
+    return day if type_.kind is Kind.DATE else f"{day}T{clock}"
+
+
+def _unchanged(value: Any) -> Any:
+    return value
+
+
+def _unquote(value: Any) -> Any:
+    return Raw(value) if isinstance(value, str) and _NUMBER.fullmatch(value) else value
+
+
+def _confluent_decimal(value: dict[str, Any]) -> Any:
+    digits = base64.b64decode(value["value"])[:1000]
+    return f"{int.from_bytes(digits, signed=True)}e{-value['scale']}"
+
+
+_MESSAGES: Final[dict[str, tuple[FieldType, Convert]]] = {
+    "google.type.Date": (FieldType(Kind.DATE), "{year:04}-{month:02}-{day:02}".format_map),
+    "google.type.TimeOfDay": (
+        FieldType(Kind.TIME, scale=9),
+        "{hours:02}:{minutes:02}:{seconds:02}.{nanos:09}".format_map,
+    ),
+    "confluent.type.Decimal": (FieldType(Kind.DECIMAL), _confluent_decimal),
+}
+"""Protobuf messages that are one value in SQL, unless the query names their parts."""

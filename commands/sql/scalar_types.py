@@ -1,0 +1,100 @@
+"""Chooses the SQL type of numbers, and of text in files, by what the values have in common."""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import Final
+
+from commands.sql.fields import FieldCounter, FieldPath, is_few
+from commands.sql.shapes import BIGINT, DOUBLE, HUGE, SMALL, TEXT, WIDE
+
+NUMERIC_TEXT: Final = r"regexp_full_match(x, ' *[-+]?[0-9][0-9.,]*([eE][-+]?[0-9]+)? *')"
+LAYOUT: Final = f"if({NUMERIC_TEXT}, regexp_replace(x, '[0-9]', '0', 'g'), '')"
+"""A number in a string with each digit as 0, and "" for any other string."""
+_EXPONENT: Final = "coalesce(try_cast(regexp_extract(x, '[eE]([-+]?[0-9]+)$', 1) as int), 0)"
+_SCALE: Final = rf"(len(regexp_extract(x, '\.([0-9]*[1-9])', 1)) - {_EXPONENT})"
+_DIGITS: Final = f"(len(regexp_extract(x, '^-?0*([0-9]*)', 1)) + {_EXPONENT})"
+"""The digits before the point, as `_SCALE` has those after it."""
+_DATE: Final = r"[0-9]{4}-[0-9]{2}-[0-9]{2}"
+_CLOCK: Final = r"[0-9]{2}:[0-9]{2}(:[0-9]{2}(\.[0-9]+)?)?"
+_TIME_FORMS: Final = {
+    "DATE": _DATE,
+    "TIME": _CLOCK,
+    "TIMESTAMP": f"{_DATE}[T ]{_CLOCK}",
+    "TIMESTAMPTZ": f"{_DATE}[T ]{_CLOCK}(Z|[-+][0-9]{{2}}(:?[0-9]{{2}})?)",
+}
+_CELL_FORMS: Final = {
+    "BOOLEAN": "(?i)true|false",
+    SMALL: " *(0|-?[1-9][0-9]{0,14}) *",
+    WIDE: " *-?[1-9][0-9]* *",
+    DOUBLE: r" *-?(0|[1-9][0-9]*)(\.[0-9]+)?([eE][-+]?[0-9]+)? *",
+    HUGE: " *[-+]?[0-9][0-9.,]* *",  # 007, +49 and 1,5 show that the column is not of plain numbers.
+    **_TIME_FORMS,
+}
+
+
+def choose_number_type(types: set[str], path: FieldPath, counter: FieldCounter) -> str | None:
+    """Returns None if no type holds the numbers without rounding."""
+    if types <= {SMALL, DOUBLE}:
+        return DOUBLE if DOUBLE in types else BIGINT
+    if types.isdisjoint((DOUBLE, HUGE)):
+        return max(types - {SMALL}, key=lambda each: (each != BIGINT, scale_of(each)))
+    sizes = counter.count_by(path, f"if({NUMERIC_TEXT}, (greatest({_DIGITS}, 0), greatest({_SCALE}, 0)), null)")
+    sizes = Counter({size: count for size, count in sizes.items() if size})
+    if types <= {SMALL, BIGINT, WIDE, DOUBLE} and all(digits <= 15 for digits, _ in sizes):
+        return DOUBLE
+    misfits = {
+        scale: sum(count for (digits, needed), count in sizes.items() if needed > scale or digits + scale > 38)
+        for scale in range(39)
+    }
+    scale = min(misfits, key=misfits.__getitem__)
+    return f"DECIMAL(38,{scale})" if is_few(misfits[scale], sizes.total()) else None
+
+
+def infer_text_type(path: FieldPath, counter: FieldCounter, *, is_cell: bool) -> str:
+    """Returns the type of a file's strings. Only forms that have one reading count, so `NO` and `007` stay text."""
+    forms = _CELL_FORMS if is_cell else _TIME_FORMS
+    cases = " ".join(f"when regexp_full_match(x, '{form}') then '{name}'" for name, form in forms.items())
+    counts = counter.count_by(path, f"case {cases} else '{TEXT}' end")
+    numbers = counts.keys() & {SMALL, WIDE, DOUBLE}
+    if (
+        numbers
+        and HUGE not in counts
+        and is_few(counts.total() - sum(counts[each] for each in numbers), counts.total())
+    ):
+        if numbers == {SMALL, WIDE} or numbers == {WIDE}:
+            return WIDE if counter.count(path, "try_cast(x as bigint) is null") else BIGINT
+        return choose_number_type(numbers, path, counter) or DOUBLE
+    return str(next(iter(counts))) if len(counts) == 1 and HUGE not in counts else TEXT
+
+
+def sorts_unlike_numbers(layouts: Counter[str]) -> bool:
+    """Takes the count of each LAYOUT. Positive numbers of one layout sort as their text does."""
+    numbers = [each for each in layouts if each]
+    return (len(numbers) > 1 or any("-" in each for each in numbers)) and 2 * layouts[""] <= layouts.total()
+
+
+def describe_misfit(type_: str) -> str | None:
+    """Returns the condition under which the text `x` does not survive a cast; None if it always does."""
+    if type_ in (TEXT, "JSON"):
+        return None
+    failed = f"try_cast({cast_input('x', type_)} as {type_}) is null"
+    if type_.startswith("DECIMAL") or type_.endswith(("INT", "INTEGER")):
+        return f"{failed} or {_SCALE} > {scale_of(type_)}"
+    if type_ == "DATE":
+        return f"{failed} or regexp_matches(x, '[Tt ][0-9:]*[1-9]')"
+    if type_.startswith(("TIME", "INTERVAL")):
+        return rf"{failed} or regexp_matches(x, '\.[0-9]{{6}}0*[1-9]')"
+    if type_ in (DOUBLE, "FLOAT"):
+        is_rounded = f"try_cast(x as hugeint) != try_cast(try_cast(x as {type_}) as hugeint)"
+        return f"{failed} or (regexp_full_match(x, '-?[0-9]+') and {is_rounded})"
+    return failed
+
+
+def cast_input(text: str, type_: str) -> str:
+    """RFC 3339 allows `t` and `z`, and DuckDB does not."""
+    return f"upper({text})" if type_ in ("TIMESTAMPTZ", "TIMETZ") else text
+
+
+def scale_of(type_: str) -> int:
+    return int(type_[:-1].partition(",")[2]) if type_.startswith("DECIMAL") else 0

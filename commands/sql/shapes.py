@@ -1,0 +1,232 @@
+"""Collects which types occur in each field, from schemas and from JSON values. Pure.
+
+A shape only grows, and counts nothing. So most records need just one call of a compiled check. Where several types
+occur in a field, `columns.py` counts them and chooses.
+"""
+
+from __future__ import annotations
+
+import operator
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from functools import reduce
+from typing import Annotated, Any, Final
+
+import msgspec
+
+from commands.sql.resolution import Resolution, has_containers
+from commands.sql.usage import Usage
+from schemas.field_types import ELEMENT, FieldType, Kind
+
+FIELDS_MAX: Final = 500
+"""Of an object with more fields, only those that the query names are kept."""
+DEPTH_MAX: Final = 16
+_RECURSION_DEPTH: Final = 8
+
+SMALL: Final = "INT8"
+"""A BIGINT that a DOUBLE holds exactly."""
+BIGINT: Final = "BIGINT"
+WIDE: Final = "DECIMAL(38,0)"
+DOUBLE: Final = "DOUBLE"
+HUGE: Final = "HUGE"
+"""A number that may have more than 38 digits."""
+TEXT: Final = "VARCHAR"
+_INTEGERS: Final = {
+    SMALL: Annotated[int, msgspec.Meta(ge=-(2**53), le=2**53)],
+    BIGINT: Annotated[int, msgspec.Meta(ge=-(2**63), le=2**63 - 1)],
+}
+_NUMBER_TYPES: Final = {
+    **dict.fromkeys((Kind.INT32, Kind.UINT32, Kind.INTEGER), SMALL),
+    **dict.fromkeys((Kind.FLOAT, Kind.DOUBLE, Kind.NUMBER), DOUBLE),
+    Kind.INT64: BIGINT,
+    Kind.UINT64: WIDE,
+}
+_TEXT_TYPES: Final = {
+    **dict.fromkeys((Kind.STRING, Kind.BYTES, Kind.ENUM, Kind.UUID), TEXT),
+    Kind.DATE: "DATE",
+    Kind.TIME: "TIME",
+    Kind.TIMESTAMP: "TIMESTAMPTZ",
+    Kind.LOCAL_TIMESTAMP: "TIMESTAMP",
+    Kind.DURATION: "INTERVAL",
+}
+
+
+@dataclass(slots=True)
+class Shape:
+    has_booleans: bool = False
+    has_strings: bool = False
+    string_types: set[str] = field(default_factory=set)
+    """The SQL types that schemas give the strings."""
+    number_types: set[str] = field(default_factory=set)
+    element: Shape | None = None
+    fields: dict[str, Shape] | None = None
+    entry: Shape | None = None
+    """The values of a map."""
+    has_decimals: bool = False
+    """Some numbers are strings, which keep all digits."""
+    is_union: bool = False
+    """A schema allows several types, so none of them is odd."""
+    is_open: bool = False
+    """A schema allows any object, so its fields are no fixed set."""
+    is_cut: bool = False
+    """It has more fields than were kept."""
+    is_opaque: bool = False
+    """Its content is not inspected."""
+    has_unused_default: bool = False
+    """A JSON Schema has a default for it, which no reader applies."""
+
+    def get_field(self, name: str, usage: Usage, depth: int) -> Shape | None:
+        """Adds the field if it is new. Returns None if there is no room for it."""
+        if self.fields is None:
+            self.fields = {}
+        if name not in self.fields:
+            if len(self.fields) >= FIELDS_MAX and name.lower() not in usage.names:
+                self.is_cut = True
+                return None
+            self.fields[name] = Shape(is_opaque=not (depth or usage.uses([name])))
+        return self.fields[name]
+
+
+def add_value(shape: Shape, value: object, usage: Usage, depth: int = 0) -> None:
+    if shape.is_opaque:
+        return
+    match value:
+        case bool():
+            shape.has_booleans = True
+        case int():
+            is_long = -(2**63) <= value < 2**63
+            fit = SMALL if abs(value) <= 2**53 else BIGINT if is_long else WIDE if abs(value) < 10**38 else HUGE
+            shape.number_types.add(fit)
+        case float():
+            shape.number_types.add(DOUBLE)
+        case str():
+            shape.has_strings = True
+        case list():
+            shape.element = shape.element or Shape(is_opaque=depth >= DEPTH_MAX)
+            for each in value:
+                add_value(shape.element, each, usage, depth + 1)
+        case dict():
+            shape.fields = shape.fields or {}
+            for name, each in value.items():
+                if inner := shape.entry or shape.get_field(name, usage, depth):
+                    inner.is_opaque |= depth >= DEPTH_MAX
+                    add_value(inner, each, usage, depth + 1)
+
+
+def add_schema(shape: Shape, field_: Resolution, usage: Usage, depth: int = 0) -> bool:
+    """Returns whether the schema leaves types open, so that the values must be added too."""
+    type_, kind = field_.type, field_.type.kind
+    shape.has_unused_default |= field_.is_json and field_.reader.load_default is not None
+    shape.is_union |= field_.reader.kind is Kind.UNION
+    if shape.is_opaque:
+        return False
+    if kind is Kind.ANY or (not depth and kind is not Kind.RECORD) or _is_untyped_map(type_):
+        shape.is_open = True
+        return True
+    if depth >= DEPTH_MAX or (depth and _stays_json(field_, usage, depth)):
+        shape.is_opaque = True
+    elif kind is Kind.UNION:
+        shape.is_union = shape.is_open = True
+        is_open = [add_schema(shape, each, usage, depth) for each in field_.members.values()]
+        return any(is_open)
+    elif kind is Kind.RECORD:
+        shape.fields = shape.fields or {}
+        members = [(shape.get_field(name, usage, depth), each) for name, each in field_.members.items()]
+        is_open = [add_schema(inner, each, usage, depth + 1) for inner, each in members if inner]
+        return any(is_open)
+    elif kind is Kind.ARRAY:
+        shape.element = shape.element or Shape()
+        return add_schema(shape.element, field_.members[ELEMENT], usage, depth + 1)
+    elif kind is Kind.MAP:
+        shape.entry = shape.entry or Shape()
+        return add_schema(shape.entry, field_.members[ELEMENT], usage, depth + 1)
+    else:
+        _add_scalar(shape, type_)
+    return False
+
+
+def _add_scalar(shape: Shape, type_: FieldType) -> None:
+    kind = type_.kind
+    shape.has_booleans |= kind is Kind.BOOLEAN
+    if kind is Kind.DECIMAL:
+        shape.has_decimals = True
+        scale = 18 if type_.scale is None else type_.scale
+        shape.number_types.add(HUGE if (type_.precision or 0) > 38 else f"DECIMAL(38,{scale})")
+    elif kind in _NUMBER_TYPES:
+        shape.number_types.add(_NUMBER_TYPES[kind])
+    elif kind in _TEXT_TYPES:
+        shape.has_strings = True
+        # Only the times of JSON Schema have no scale, and they have an offset.
+        shape.string_types.add("TIMETZ" if kind is Kind.TIME and type_.scale is None else _TEXT_TYPES[kind])
+
+
+def _is_untyped_map(type_: FieldType) -> bool:
+    return type_.kind is Kind.MAP and type_.members[ELEMENT].kind is Kind.ANY
+
+
+def _stays_json(field_: Resolution, usage: Usage, depth: int) -> bool:
+    """A recursive record is expanded only as far as the query names it. Avro wraps some records of a union."""
+    if field_.type.kind is Kind.UNION:
+        return has_containers(field_.type) and not field_.is_json
+    is_named = usage.spells_out(field_.path) and usage.steps_into(field_.path[-1]) and depth <= _RECURSION_DEPTH
+    return field_.type.kind is Kind.RECORD and not is_named and _is_recursive(field_.type)
+
+
+def _is_recursive(record: FieldType) -> bool:
+    """Tells whether a record has too many nested fields to expand, as recursive types do."""
+    level = [record]
+    for _ in range(_RECURSION_DEPTH):
+        level = [member for each in level for member in each.members.values()]
+        if len(level) > FIELDS_MAX:
+            break
+    return bool(level)
+
+
+def merge_into(shape: Shape, other: Shape) -> None:
+    shape.has_booleans |= other.has_booleans
+    shape.has_strings |= other.has_strings
+    shape.is_opaque |= other.is_opaque
+    shape.is_cut |= other.is_cut
+    shape.has_decimals |= other.has_decimals
+    shape.string_types |= other.string_types
+    shape.number_types |= other.number_types
+    if other.element:
+        shape.element = shape.element or Shape()
+        merge_into(shape.element, other.element)
+    if other.entry:
+        shape.entry = shape.entry or Shape()
+        merge_into(shape.entry, other.entry)
+    if other.fields is not None:
+        shape.fields = shape.fields or {}
+        for name, each in other.fields.items():
+            merge_into(shape.fields.setdefault(name, Shape()), each)
+
+
+def compile_check(root: Shape) -> Callable[[bytes], object]:
+    """Returns a function that raises ValueError unless the JSON is an object that adds nothing to the shape."""
+    return msgspec.json.Decoder(_struct_type(root.fields or {})).decode
+
+
+def _struct_type(fields: dict[str, Shape]) -> Any:
+    names = {
+        f"f{index}": name for index, name in enumerate(fields) if not set(name) & {'"', "\\"} and name.isprintable()
+    }
+    members = [(key, _python_type(fields[name]), None) for key, name in names.items()]
+    return msgspec.defstruct("Fields", members, rename=names, forbid_unknown_fields=True, gc=False)
+
+
+def _python_type(shape: Shape) -> Any:
+    if shape.is_opaque:
+        return msgspec.Raw
+    types: list[Any] = [bool] * shape.has_booleans + [str] * shape.has_strings
+    if shape.number_types:
+        types += [_INTEGERS[BIGINT if BIGINT in shape.number_types else SMALL]] + [float] * (
+            DOUBLE in shape.number_types
+        )
+    if shape.element:
+        types.append(list[_python_type(shape.element)])  # type: ignore[misc]
+    if shape.entry:
+        types.append(dict[str, _python_type(shape.entry)])  # type: ignore[misc]
+    elif shape.fields is not None:
+        types.append(_struct_type(shape.fields))
+    return reduce(operator.or_, types, type(None))

@@ -1,0 +1,102 @@
+"""Keeps loaded rows in temporary Parquet files.
+
+DuckDB works on 2,048 rows at a time, however large they are, but never on rows of two files at once. So the size of a
+file bounds the memory of a scan.
+"""
+
+from __future__ import annotations
+
+import tempfile
+from array import array
+from itertools import accumulate
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+import duckdb
+import nanoarrow
+
+from admin.columns import Data
+from commands.sql.syntax import quote
+
+CHUNK_ROWS: Final = 120_000
+CHUNK_BYTES_MAX: Final = 16 << 20
+_CHUNKS_IN_MEMORY: Final = 64
+"""A query holds several copies of a chunk in each of its threads."""
+_TEXT: Final = "coalesce(try(decode({0})), {0}::text)"
+_INTEGERS: Final = {
+    "_partition": "_partition::int",
+    "_offset": "_offset",
+    "_time": "if(_time < 0, null, try(make_timestamptz(_time * 1000)))",
+    "is_object": "is_object = 1 and try(decode(_value)) is not null",
+}
+_STORED: Final = {
+    **_INTEGERS,
+    "_key": _TEXT.format("_key"),
+    "_value": _TEXT.format("_value"),
+    "_headers": "decode(_headers)::json",
+    "resolved": "decode(resolved)",
+}
+"""The value of each column in terms of the loaded integers and bytes."""
+FIELDS: Final = "if(is_object, coalesce(resolved, _value), null)"
+"""The JSON from which the columns of the fields are taken."""
+
+
+class Workspace(NamedTuple):
+    db: duckdb.DuckDBPyConnection
+    directory: Path
+    memory_bytes: int
+
+
+class RowStore:
+    def __init__(self, workspace: Workspace, columns: list[str]) -> None:
+        self._db = workspace.db
+        self._directory = Path(tempfile.mkdtemp(dir=workspace.directory))
+        self._chunk_bytes = min(workspace.memory_bytes // _CHUNKS_IN_MEMORY, CHUNK_BYTES_MAX)
+        self._files: list[str] = []
+        self._bytes = 0
+        self._chunk: dict[str, list[Any]] = {name: [] for name in (*columns, "is_object", "resolved")}
+
+    def add(self, columns: dict[str, list[Any]]) -> None:
+        """Takes a list for each column. Small rows stay in memory until `flush`."""
+        count = len(columns["_value"])
+        size = sum(sum(map(len, filter(None, items))) for name, items in columns.items() if name not in _INTEGERS)
+        if size > self._chunk_bytes and count > 1:  # A compressed batch may hold many large records.
+            self.add({name: items[: count // 2] for name, items in columns.items()})
+            self.add({name: items[count // 2 :] for name, items in columns.items()})
+            return
+        if self._bytes and (self._bytes + size > self._chunk_bytes or len(self._chunk["_value"]) >= CHUNK_ROWS):
+            self.flush()
+        for name, items in self._chunk.items():
+            items += columns[name]
+        self._bytes += size + count
+
+    def flush(self) -> str:
+        """Writes the rows that were added. Returns the SQL for a table of all rows."""
+        if self._bytes or not self._files:
+            self._write_chunk()
+        return f"read_parquet([{', '.join(self._files)}], hive_partitioning = false)"
+
+    def _write_chunk(self) -> None:
+        arrays = {
+            name: nanoarrow.c_array(array("q", items), nanoarrow.int64()) if name in _INTEGERS else _binary_array(items)
+            for name, items in self._chunk.items()
+        }
+        kind = nanoarrow.struct({name: each.schema for name, each in arrays.items()})
+        chunk = nanoarrow.c_array_from_buffers(kind, len(self._chunk["_value"]), [None], children=list(arrays.values()))
+        file = quote(str(self._directory / f"{len(self._files)}.parquet"), "'")
+        columns = ", ".join(f"{_STORED[name]} as {name}" for name in self._chunk)
+        self._db.register("_chunk", nanoarrow.Array(chunk))
+        self._db.execute(f"copy (select {columns} from _chunk) to {file} (compression lz4, dictionary_size_limit 0)")
+        self._db.unregister("_chunk")
+        self._files.append(file)
+        self._chunk, self._bytes = {name: [] for name in self._chunk}, 0
+
+
+def _binary_array(items: list[Data]) -> Any:
+    if not any(items) and b"" not in items:
+        buffers: list[Any] = [bytes(len(items) // 8 + 1), bytes(8 * len(items) + 8), b""]
+        return nanoarrow.c_array_from_buffers(nanoarrow.large_binary(), len(items), buffers)
+    validity = nanoarrow.c_buffer([each is not None for each in items], nanoarrow.bool_()) if None in items else None
+    values: Any = items if validity is None else [each or b"" for each in items]
+    buffers = [validity, array("q", accumulate(map(len, values), initial=0)), b"".join(values)]
+    return nanoarrow.c_array_from_buffers(nanoarrow.large_binary(), len(items), buffers)

@@ -1,0 +1,134 @@
+"""Loads the records of a topic, and defines the views `TOPIC` and `latest.TOPIC` over them."""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import msgspec
+
+from admin.columns import Data, FetchedRecords
+from admin.quantities import pluralize
+from client.errors import ClientError
+from client.schemas.errors import SerializationError
+from client.schemas.serde import Decoded, Serde
+from client.schemas.wire import Headers, SchemaId, Source, schema_header, schema_id_in
+from commands.sql import shapes
+from commands.sql.columns import Origin
+from commands.sql.resolution import Resolution
+from commands.sql.syntax import quote
+from commands.sql.table import META, Context, Table
+from commands.sql.versions import SchemaVersions
+
+
+class TopicTable(Table):
+    def __init__(
+        self, context: Context, topic: str, get_serde: Callable[[], Serde | ClientError], *, has_latest: bool
+    ) -> None:
+        needed = {"_value", *(META[:4] if has_latest else ())}
+        super().__init__(context, topic, Origin.TOPIC, [n for n in META if n in needed or context.usage.uses([n])])
+        self._get_serde, self._has_latest = get_serde, has_latest
+        self._versions: SchemaVersions | None = None
+        self._resolutions: dict[tuple[SchemaId, str | None], tuple[Resolution, bool]] = {}
+        """For each schema and message, also whether it leaves types open."""
+        self._undecoded: Counter[tuple[str, str]] = Counter()
+        self._versions_error: ClientError | None = None
+        self.count = 0
+
+    def add(self, records: FetchedRecords) -> None:
+        values, headers = records.values(), records.headers()
+        getters: dict[str, Callable[[], list[Any]]] = {
+            "_partition": lambda: [records.partition.partition] * len(records),
+            "_offset": records.offsets,
+            "_time": records.timestamps,
+            "_key": lambda: [self._decode_key(*each) for each in zip(records.keys(), headers, strict=True)],
+            "_value": lambda: values,
+            "_headers": lambda: list(map(_headers_json, headers)),
+        }
+        columns = {name: getters[name]() for name in self._meta}
+        has_schema_header = any(headers) and any(schema_header("value", each) for each in headers)
+        if not has_schema_header and self.all_fit(values):
+            columns |= {"is_object": [True] * len(values), "resolved": [None] * len(values)}
+        else:
+            rows = [self._read_value(*each) for each in zip(values, headers, strict=True)]
+            columns |= {name: [row[at] for row in rows] for at, name in enumerate(("_value", "is_object", "resolved"))}
+        self.store.add(columns)
+        self.count += len(values)
+
+    def publish(self) -> tuple[str, str]:
+        select, source = super().publish()
+        if self._has_latest:
+            # A key is in several partitions after partitions were added. Offsets order one partition, times all.
+            self._context.workspace.db.execute(f"""create or replace view latest.{quote(self.name)} as {select}
+                where _value is not null and (_partition, _offset) in (
+                    select unnest(arg_max((p, o), (coalesce(t, '-infinity'), p))) from (
+                        select _key, _partition p, max(_offset) o, arg_max_null(_time, _offset) t from {source}
+                        where _key is not null group by all) group by _key)""")
+        return select, source
+
+    def describe_problems(self) -> Iterator[str]:
+        for (part, cause), count in self._undecoded.items():
+            yield f"{pluralize(count, part)} not decoded{cause}"
+        if self._versions_error and len(self._resolutions) > 1:
+            yield f"defaults and aliases are not applied, because the versions are unknown: {self._versions_error}"
+        yield from super().describe_problems()
+
+    def _read_value(self, value: Data, headers: Headers) -> tuple[Data, bool, Data]:
+        """Returns the text of `_value`, whether it is an object, and its resolved form if that differs."""
+        decoded = self._decode(value, headers, "value")
+        if decoded is None:
+            return value, self.inspect(value), None
+        resolution, is_open = self._resolve(decoded)
+        if resolution.is_json:  # Its values are not validated, and may have more fields.
+            return decoded.json, self.inspect(decoded.json), None
+        if not decoded.json.startswith(b"{"):
+            return decoded.json, False, None
+        resolved = resolution.convert(msgspec.json.decode(decoded.json))
+        if is_open:
+            shapes.add_value(self.shape, resolved, self._context.usage)
+        text = msgspec.json.encode(resolved)
+        return decoded.json, True, None if text == decoded.json else text
+
+    def _resolve(self, decoded: Decoded) -> tuple[Resolution, bool]:
+        key = decoded.schema_id, decoded.message
+        if key not in self._resolutions:
+            serde, usage = self._get_serde(), self._context.usage
+            assert isinstance(serde, Serde)
+            writer = serde.registry.schema(decoded.schema_id, Source(self.name, "value").subject)
+            self._versions = self._versions or SchemaVersions(serde.registry, self.name)
+            try:
+                newer = self._versions.find_newer_types(*key)
+            except ClientError as error:
+                newer, self._versions_error = [], error
+            resolution = Resolution(writer.value_type(decoded.message), newer, decoded.schema_type, usage)
+            self._resolutions[key] = resolution, shapes.add_schema(self.shape, resolution, usage)
+        return self._resolutions[key]
+
+    def _decode_key(self, key: Data, headers: Headers) -> Data:
+        decoded = self._decode(key, headers, "key")
+        return key if decoded is None else decoded.json
+
+    def _decode(self, data: Data, headers: Headers, part: str) -> Decoded | None:
+        """Returns None if the data has no schema, or cannot be decoded."""
+        if data is None or (schema_id_in(data) is None and schema_header(part, headers) is None):
+            return None
+        serde = self._get_serde()
+        try:
+            if isinstance(serde, ClientError):
+                raise SerializationError(str(serde))
+            return serde.decode_or_explain(data, Source(self.name, part), headers)
+        except SerializationError as error:
+            cause = f": {error}"
+            self._undecoded[part, cause if len(self._undecoded) < 10 or (part, cause) in self._undecoded else ""] += 1
+            return None
+
+
+def _headers_json(headers: Headers) -> bytes | None:
+    """An object; a repeated name appears repeatedly."""
+    pairs = (
+        f"{json.dumps(name)}:{json.dumps(None if value is None else value.decode(errors='backslashreplace'))}"
+        for name, value in headers
+    )
+    return f"{{{','.join(pairs)}}}".encode() if headers else None

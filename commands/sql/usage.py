@@ -1,0 +1,136 @@
+"""Finds in DuckDB's syntax tree how a query uses the names of columns and fields. Pure.
+
+The findings are by name, in lower case, whichever table or struct the name belongs to. So they may include too much.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from itertools import pairwise
+from typing import Final
+
+from commands.sql.syntax import Node, walk
+
+_SORTING: Final = re.compile(
+    r"(arg_?)?(min|max)(_by|_null)?|greatest|least|median|quantile.*|(list|array)_(min|max|.*sort)"
+)
+_MATCHING: Final = re.compile(r"!?~~[*~]?|.*like.*|regexp_.*|starts_with|ends_with|contains|lower|upper|len|length")
+_PASSING: Final = re.compile(r"unnest|first|last|any_value|list|ifnull|nullif|->|.*_extract|map_values")
+"""Functions whose result has the type of a column, or of a part of it."""
+
+
+@dataclass
+class Usage:
+    has_all: bool = False
+    """The query may use every column, as `*` does."""
+    names: set[str] = field(default_factory=set)
+    whole: set[str] = field(default_factory=set)
+    """The last names of references: `city` in `customer.city`."""
+    prefixes: set[str] = field(default_factory=set)
+    """The other names of references: `customer`."""
+    steps: set[tuple[str, str]] = field(default_factory=set)
+    """The neighbours in references: `customer` and `city`."""
+    sorted: set[str] = field(default_factory=set)
+    """Names whose values are sorted, or compared by size, without a cast. `*` stands for all."""
+    matched: set[str] = field(default_factory=set)
+    """Names whose values are compared for equality, or used as text, without a cast."""
+    spellings: set[str] = field(default_factory=set)
+    """The names in the letter case of the query."""
+
+    def uses(self, path: Sequence[str]) -> bool:
+        """Tells whether the result may depend on a field such as `("customer", "city")`."""
+        names = [each.lower() for each in path]
+        end = next((at for at, name in enumerate(names, 1) if name in self.whole), None)
+        return self.has_all or self.spells_out(names[:end])
+
+    def spells_out(self, path: Sequence[str]) -> bool:
+        """Tells whether references name each step of a path."""
+        names = [each.lower() for each in path]
+        return self.names.issuperset(names[:1]) and self.steps.issuperset(pairwise(names))
+
+    def steps_into(self, name: str) -> bool:
+        return name.lower() in self.prefixes
+
+    def sorts(self, name: str) -> bool:
+        return not self.sorted.isdisjoint((name.lower(), "*"))
+
+
+def find_usage(nodes: list[Node], tables: list[Node]) -> Usage:
+    usage = Usage()
+    whole_rows = {(each["alias"] or each["table_name"]).lower() for each in tables}
+    aliases: dict[str, list[Node]] = {}
+    for each in nodes:
+        if each.get("class") and each.get("alias"):
+            aliases.setdefault(each["alias"].lower(), []).append(each)
+    for each in nodes:
+        for *prefixes, last in _find_references(each):
+            usage.spellings.update(prefixes, [last])
+            usage.prefixes.update(map(str.lower, prefixes))
+            usage.steps.update(pairwise(map(str.lower, (*prefixes, last))))
+            usage.whole.add(last.lower())
+        usage.has_all |= bool(
+            each.get("class") in ("STAR", "POSITIONAL_REFERENCE")
+            or each.get("type") in ("PIVOT", "SHOW_REF")
+            or each.get("ref_type") == "NATURAL"
+            or each.get("column_name_alias")
+            or each.get("column_names", [""])[-1].lower() in whole_rows
+        )
+        for operand in _find_sorted(each):
+            usage.sorted.update(_find_sources(operand, dict(aliases)))
+        kind = each.get("type")
+        if kind in ("COMPARE_EQUAL", "COMPARE_NOTEQUAL", "COMPARE_IN", "COMPARE_NOT_IN") or _calls(each, _MATCHING):
+            usage.matched.update(name for operand in _operands(each) for name in _find_sources(operand, dict(aliases)))
+    usage.names = usage.whole | usage.prefixes
+    return usage
+
+
+def _find_references(node: Node) -> Iterator[list[str]]:
+    yield from filter(None, [node.get("column_names")])
+    yield from ([name] for name in node.get("using_columns", ()))
+    if node.get("class") == "FUNCTION" and len(path := node["qualified_name"]["path"]) > 1:
+        yield path[:-1]  # `city.upper()` is `upper(city)`.
+
+
+def _calls(node: Node, functions: re.Pattern[str]) -> bool:
+    return bool(functions.fullmatch(node.get("function_name", "").lower()))
+
+
+def _find_sorted(node: Node) -> Iterator[Node]:
+    """Yields the expressions whose order matters to this node."""
+    kind = str(node.get("type"))
+    if "LESSTHAN" in kind or "GREATERTHAN" in kind or "BETWEEN" in kind or _calls(node, _SORTING):
+        yield from _operands(node)
+    if node.get("show_type") == "SUMMARY":
+        yield {"class": "STAR"}
+    yield from (each["expression"] for each in node.get("orders", ()) if "expression" in each)
+    for modifier in node.get("modifiers", ()):
+        for expression in (each["expression"] for each in modifier.get("orders", ())):
+            if (position := expression.get("literal", {}).get("text", "")).isdecimal():
+                selected: list[Node] = next((each["select_list"] for each in walk(node) if "select_list" in each), [])
+                yield from selected[int(position) - 1 : int(position)] or selected
+
+
+def _operands(node: Node) -> Iterator[Node]:
+    """Yields the nearest expressions inside a node."""
+    for value in node.values():
+        for each in value if isinstance(value, list) else [value]:
+            if isinstance(each, dict):
+                yield from [each] if "class" in each else _operands(each)
+
+
+def _find_sources(expression: Node, aliases: dict[str, list[Node]]) -> Iterator[str]:
+    """Yields the names whose values an expression may pass on unchanged. It consumes `aliases`."""
+    kind = expression["class"]
+    if kind == "STAR":
+        yield "*"
+    for name in map(str.lower, expression.get("column_names", ())):
+        yield name
+        for each in aliases.pop(name, ()):
+            yield from _find_sources(each, aliases)
+    if expression.get("type") in ("STRUCT_EXTRACT", "ARRAY_EXTRACT") or _calls(expression, re.compile("->>?")):
+        yield from (each["literal"].get("text", "").lower() for each in _operands(expression) if "literal" in each)
+    if kind in ("OPERATOR", "CASE") or _calls(expression, _PASSING):
+        for each in _operands(expression):
+            yield from _find_sources(each, aliases)

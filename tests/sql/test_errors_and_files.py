@@ -1,0 +1,98 @@
+"""Messages, output, memory, and local files."""
+
+import csv
+import json
+
+import pytest
+
+
+@pytest.mark.parametrize(
+    ("query", "message"),
+    [
+        ("select total from invoicez", "There is no topic invoicez; did you mean invoices?\n\nLINE 1: select total"),
+        ("from latest.invoicez", "There is no topic invoicez; did you mean invoices?"),
+        ("select totl from invoices", "There is no column totl; did you mean total?\n\nLINE 1: select totl"),
+        ("select i.totl from invoices i", "did you mean total?"),
+        ("select customer.cty from invoices", "There is no column cty; did you mean city?"),
+        ("select custmer.city from invoices", "did you mean customer?"),
+        ("select _ofset from invoices", "did you mean _offset?"),
+        ("select zzz from invoices", "The names are _partition"),
+        ("from raw.invoices", 'Quote a topic\'s name that has a dot: "raw.invoices"'),
+        ("from main.invoices", 'Quote a topic\'s name that has a dot: "main.invoices"'),
+        ("from old-invoices", 'Quote a topic\'s name that has a dash: "old-invoices"'),
+        ('from "Twin", "twin"', "differ only in letter case"),
+        ("select customer.city::int from invoices", "Could not convert string 'Oslo'"),
+        ("from 'absent.csv'", "absent.csv"),
+    ],
+)
+def test_errors_refer_to_the_query(sql, query, message):
+    if sql.run('from "twin"')[0]:
+        for topic in "invoices", "raw.invoices", "main.invoices", "Twin", "twin":
+            sql.fill(topic, ['{"total": 1, "customer": {"city": "Oslo"}}'])
+    assert sql.run(query)[0] == 1
+    assert message in sql.errors and "query(?)" not in sql.errors and "pg_" not in sql.errors
+
+
+def test_show_tables_lists_the_topics_and_describe_their_columns(sql):
+    sql.fill("listed", ['{"n": 1}'])
+    assert ["listed"] in sql.rows("show tables")
+    for query in "describe listed", "show listed":
+        assert sql.rows(query)[0][:2] == ["n", "BIGINT"]
+
+
+def test_nan_and_infinity_are_valid_json(sql, tmp_path):
+    query = """select 0 / 0 a, [1 / 0, -1 / 0] b, 'NaN,"Infinity' c, '{"x": nan}'::json as "inf" """
+    expected = '{"a":"NaN","b":["Infinity","-Infinity"],"c":"NaN,\\"Infinity","inf":{"x":"NaN"}}\n'
+    assert sql.run(query) == (0, expected)
+    assert sql.run(query, "--into", tmp_path / "a.json") == (0, "")
+    assert (tmp_path / "a.json").read_text() == expected
+
+
+def test_large_records_stay_within_the_memory_limit(sql):
+    sql.fill("large", (json.dumps({"id": n, "text": f"{n:04}" * 25_000}) for n in range(400)))
+    found = sql.run("select sum(id) a, sum(len(text)) b from large", "--memory", "32MB")
+    assert found == (0, '{"a":79800,"b":40000000}\n')
+    assert sql.run("select len(list(i)) from range(100_000_000) t(i)", "--memory", "32MB")[0] == 1
+    assert "more memory than --memory allows" in sql.errors
+
+
+@pytest.mark.parametrize(("encoding", "delimiter"), [("utf-8", ","), ("utf-16", ";"), ("utf-8-sig", "\t")])
+def test_a_csv_file_keeps_its_cells_or_the_guess_is_reported(sql, tmp_path, encoding, delimiter):
+    file = tmp_path / "users.csv"
+    text = ",id,land,zip,born,day,version\n0,9,NO,007,01/02/1990,2026-01-31,1.10\n1,100,NO,12,03/04/1991,,1.9\n"
+    file.write_text(text.replace(",", delimiter), encoding)
+    found = sql.rows(f"select id, land, zip, born, day + 1 from '{file}' order by id")
+    assert found == [[9, "NO", "007", "01/02/1990", "2026-02-01"], [100, "NO", "12", "03/04/1991", None]]
+    assert sql.errors == ""
+    assert sql.rows(f"select sum(version) from '{file}'") == [[3.0]]
+    assert "1 value of version read as numbers" in sql.errors and "`--type version=VARCHAR`" in sql.errors
+    assert sql.run(f"select min(version) v from '{file}'", "--type", "version=VARCHAR") == (0, '{"v":"1.10"}\n')
+
+
+def test_a_json_file_is_read_like_a_topic(sql, tmp_path):
+    file = tmp_path / "a.json"
+    values = [{"n": n, "day": "2026-01-31", "other": "01-02-2026"} for n in (9, 100, 5, "x")]
+    file.write_text(json.dumps(values, indent=2), "utf-16")
+    assert sql.rows(f"select max(n), max(day) + 1, max(other) from '{file}'") == [[100, "2026-02-01", "01-02-2026"]]
+    assert "1 value of n with another type" in sql.errors
+
+
+def test_each_guess_of_duckdb_is_reported(sql, tmp_path):
+    (tmp_path / "a.csv").write_text("1,NO\n2,NO\n")
+    for table in "'{}/a.csv'", "'{}/*.csv'", "read_csv('{}/a.csv')":
+        assert len(sql.rows(f"from {table.format(tmp_path)}")) == 2
+        assert sql.errors.count("DuckDB guesses") == 1
+    sql.rows(f"from read_csv('{tmp_path}/a.csv', all_varchar = true)")
+    assert sql.errors == ""
+
+
+def test_formulas_get_one_warning_or_are_escaped(sql, tmp_path):
+    file = tmp_path / "a.csv"
+    query = """select '=1+1' as "@a", -5 b, -1e30 c, e'x\\n=y,"z"' d, '+A1,"' e from range(2)"""
+    row = ["=1+1", "-5", "-1e+30", 'x\n=y,"z"', '+A1,"']
+    assert sql.run(query, "--into", file)[0] == 0 and sql.errors.count("--escape-formulas") == 1
+    assert list(csv.reader(file.read_text().splitlines(True))) == [["@a", *"bcde"], row, row]
+    assert (sql.run(query, "--into", file, "--escape-formulas"), sql.errors) == ((0, ""), "")
+    row[0], row[4] = "'=1+1", "'+A1,\""
+    assert list(csv.reader(file.read_text().splitlines(True))) == [["'@a", *"bcde"], row, row]
+    assert sql.run(query, "--escape-formulas")[0] == 1
