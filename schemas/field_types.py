@@ -72,6 +72,10 @@ class FieldType:
     """The names that an Avro field had in earlier versions."""
     number: int | None = field(default=None, compare=False)
     """The number of a Protobuf field, which identifies it in all versions."""
+    oneof: str = field(default="", compare=False)
+    """The Protobuf `oneof` that has the field."""
+    size: int = field(default=0, compare=False)
+    """The bytes of an Avro `fixed`."""
     symbols: Mapping[str, int] = field(default_factory=dict, compare=False, repr=False)
     """The allowed strings of an enum, each with its number or position."""
     default_symbol: str | None = field(default=None, compare=False)

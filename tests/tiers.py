@@ -71,7 +71,7 @@ EXCEPT = (
     "rest/test_lossless.py*",
     "rest/test_isolation.py*",
     "sql/test_csv_round_trip.py::test_random_*",
-    "sql/test_random_records.py*",
+    "sql/test_random_*",
     "scenarios/test_directories.py*",
     "scenarios/test_dynamic_config.py*",
     "testing/test_examples.py*",

@@ -23,6 +23,8 @@ from client.client import Client
 from tests.console import shop
 from tests.console.browser import chromium, serving, tab, visit
 from tests.support.node import running_node
+from tests.support.ports import free_ports
+from tests.support.queues import PATIENT, busy_queue
 
 PICTURES: Final = Path(__file__).resolve().parents[1] / "docs" / "pictures"
 CHARTED_S: Final = 60
@@ -34,11 +36,12 @@ def busy_shop() -> Iterator[str]:
     """Yields the address of its console."""
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        node = stack.enter_context(running_node(directory))
+        node = stack.enter_context(running_node(directory, {**PATIENT, "metrics.port": str(free_ports(1)[0])}))
         registry = stack.enter_context(serving("registry", "-b", node.bootstrap))
         producer = Producer({"bootstrap.servers": node.bootstrap})
-        with Client(parse_addresses(node.bootstrap)) as client:
-            shop.fill(client, producer, registry)
+        client = stack.enter_context(Client(parse_addresses(node.bootstrap)))
+        shop.fill(client, producer, registry)
+        busy_queue(client, "printers", "print-jobs", "invoice", **{"barnabas.share.backoff.ms": "240000"})
         is_over = threading.Event()
         trade = threading.Thread(target=_trade, args=(node.bootstrap, producer, is_over))
         trade.start()
@@ -82,6 +85,8 @@ def main() -> None:
             _save(page, "overview")
             visit(page, "/group?id=recommendations")
             _save(page, "group")
+            visit(page, "/group?id=printers")
+            _save(page, "queue")
         with tab(browser, address, viewport=SCREEN, color_scheme="dark") as page:
             visit(page, "/topics/orders?q=total%3E150+%26%26+paid%3Dtrue&by=field&columns=customer.city,total")
             page.locator("#records tbody tr").nth(2).click()

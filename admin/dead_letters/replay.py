@@ -8,12 +8,14 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
+from contextlib import suppress
 from enum import Enum
 from typing import Final, NamedTuple
 
 from admin.dead_letters.letters import DeadLetter, DeadLetterQueue, log_ranges, read_records
 from client.any_group import find_group, positions_of
 from client.client import Client
+from client.configs import TOPIC, Resource, describe_configs
 from client.errors import ClientError, RefusedError
 from client.groups import list_all_groups
 from client.producer import NewRecord, Producer
@@ -53,8 +55,20 @@ class TimeRange(NamedTuple):
         return not is_early and (self.until_ms is None or timestamp_ms < self.until_ms)
 
 
+ANY_TIME: Final = TimeRange()
+
+
 class Replay:
-    def __init__(self, queue: DeadLetterQueue, times: TimeRange = TimeRange(), *, is_dry_run: bool = False) -> None:  # noqa: B008
+    def __init__(
+        self,
+        queue: DeadLetterQueue,
+        times: TimeRange = ANY_TIME,
+        *,
+        is_dry_run: bool = False,
+        chosen: Collection[tuple[int, int]] | None = None,
+    ) -> None:
+        """`chosen` has the partitions and offsets of letters in the dead letter topic; None stands for all."""
+        self._chosen = chosen
         self._queue = queue
         self._client = queue.client
         self._times = times
@@ -64,8 +78,11 @@ class Replay:
         self._sent: set[tuple[TopicPartition, int, int]] = set()
 
     def pending(self) -> Iterator[DeadLetter]:
-        """Yields the letters in the range of time that have not been replayed."""
-        return (letter for letter in self._queue.unfinished() if self._times.has(letter.record.timestamp))
+        """Yields the chosen letters in the range of time that have not been replayed."""
+        for letter in self._queue.unfinished():
+            is_chosen = self._chosen is None or (letter.partition.partition, letter.record.offset) in self._chosen
+            if is_chosen and self._times.has(letter.record.timestamp):
+                yield letter
 
     def run(self) -> Iterator[ReplayResult]:
         """Raises ClientError if a topic cannot be read, or the progress cannot be saved."""
@@ -141,6 +158,32 @@ def _chunks(letters: Iterator[DeadLetter]) -> Iterator[list[DeadLetter]]:
         size += len(letter.record.value or b"")
     if chunk:
         yield chunk
+
+
+def find_originals(client: Client, letters: Sequence[DeadLetter]) -> Iterator[tuple[TopicPartition, Record]]:
+    """Yields the letters' records that are still in their logs, and that the user may read."""
+    for topic in {each.source.topic for each in letters}:
+        with suppress(RefusedError):
+            for source, offsets in log_ranges(client, topic).items():
+                wanted = {each.source_offset: each for each in letters if each.source == source}
+                for record in read_records(client, source, sorted(filter(offsets.__contains__, wanted))):
+                    if _choose(wanted[record.offset], record)[0] is Origin.ORIGINAL:
+                        yield source, record
+
+
+def describe_overwrites(client: Client, topics: Collection[str]) -> Iterator[str]:
+    """Yields a warning for each topic that is compacted, or may be."""
+    effect = "a replayed record becomes the newest of its key, and may overwrite a newer value"
+    for topic in sorted(topics):
+        resource = Resource(TOPIC, topic)
+        try:
+            entries = describe_configs(client, [resource], keys=["cleanup.policy"])[resource]
+        except RefusedError as error:
+            if error.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+                yield f"the settings of {topic} cannot be read. If it is compacted, {effect}"
+            continue
+        if any("compact" in (each.value or "") for each in entries):
+            yield f"{topic} is compacted: {effect}"
 
 
 def other_readers(client: Client, group: str, topics: Collection[str]) -> list[str]:

@@ -20,6 +20,7 @@ import os
 import re
 import resource
 import zlib
+from collections import Counter
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
@@ -135,18 +136,32 @@ async def queues(node: Node, now_ms: int, slices: Slices) -> dict[str, dict[str,
         runs = [run for run in view.runs if run.state in _OPEN]
         delivered = [run for run in runs if run.delivery_count]
         shown = delivered[: min(RUNS_MAX, room)]
-        room -= len(shown)
+        undelivered = [run for run in runs if not run.delivery_count][: min(RUNS_MAX, room - len(shown))]
+        room -= len(shown) + len(undelivered)
         found.setdefault(view.group_id, {})[f"{view.topic}-{view.partition}"] = {
             "start_offset": view.start_offset,
             "records": unread + sum(run.last_offset - run.first_offset + 1 for run in runs),
             "is_full": unread > 0 and view.is_full,
             "runs": [_run(run, now_ms) for run in shown],
             "more_runs": len(delivered) - len(shown),
+            "undelivered_runs": [{**_run(run, now_ms), "is_delayed": run.state == "delayed"} for run in undelivered],
+            "end_offset": view.end_offset,
+            "counts": _count_by_state(runs),
             "is_delayed": any(run.state == "delayed" for run in runs),
             "lock_timeout": _lock_timeout(view, now_ms),
         }
         await slices.pause()
     return found
+
+
+def _count_by_state(runs: list[RunView]) -> Counter[str]:
+    counts: Counter[str] = Counter()
+    for run in runs:
+        state = {"acquired": "in flight", "delayed": "delayed"}.get(
+            run.state, "retry" if run.backoff_left_ms else "ready"
+        )
+        counts[state] += run.last_offset - run.first_offset + 1
+    return counts
 
 
 def _lock_timeout(view: PartitionView, now_ms: int) -> dict[str, int] | None:

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from admin.dead_letters.letters import DeadLetterQueue
-from admin.dead_letters.replay import Origin, Replay, ReplayResult, TimeRange, other_readers
+from admin.dead_letters.replay import Origin, Replay, ReplayResult, TimeRange, describe_overwrites, other_readers
 from admin.quantities import pluralize
 from admin.times import time_text
 from client.escaping import escape
@@ -43,9 +43,13 @@ def run(options: argparse.Namespace) -> int:
         if not topics:
             _print(f"{queue.topic} has no dead letters of group {options.name} to replay")
             return OK
+        warnings = list(describe_overwrites(client, topics))
         if readers := other_readers(client, options.name, topics):
             others, read = describe_names(readers, "group"), describe_names(topics, "topic")
-            _print(f"warning: the replayed records go to all readers of {read}, including {others}")
+            warnings.append(f"the replayed records go to all readers of {read}, including {others}")
+        for warning in warnings:
+            _print(f"warning: {warning}")
+        if warnings:
             confirm(
                 "Replay them anyway?",
                 options.yes or options.dry_run or not (sys.stdin.isatty() and sys.stderr.isatty()),

@@ -60,6 +60,8 @@ class ColumnPlanner:
     def __init__(self, table: str, origin: Origin, counter: FieldCounter, usage: Usage, options: TypeOptions) -> None:
         self._table, self._origin, self._counter, self._usage, self._options = table, origin, counter, usage, options
         self._variables = 0
+        self._usual: dict[FieldPath, str] = {}
+        """For a field with odd values, the condition that the others meet."""
         self.warnings: list[str] = []
 
     def plan(self, root: Shape, taken: Collection[str]) -> str | None:
@@ -87,6 +89,7 @@ class ColumnPlanner:
             return self._plan_kind(kinds[0], shape, path) if kinds else _JSON
         if not self._is_used(*path.names) or not (kind := self._choose_kind(shape, path, kinds)):
             return _JSON
+        self._usual[path] = f"{_kind_of_json('j', shape)} = '{kind}'"
         inner = self._plan_kind(kind, shape, path)
         return Column(
             "JSON", self._bind(lambda j: f"if({_kind_of_json(j, shape)} = '{kind}', {inner.of_json(j)}, null)")
@@ -171,11 +174,14 @@ class ColumnPlanner:
                 self.warnings.append(
                     f"{path} has numbers in strings, which sort as text. Give it a type, as in `--type {path}={DOUBLE}`"
                 )
+            elif scalar_types.has_regional_dates(counts):
+                self.warnings.append(f"{path} has dates such as 01/02/2026, which sort as text. strptime() reads them")
         return Column(TEXT)
 
     def _cast(self, type_: str, path: FieldPath) -> Column:
         if self._is_used(*path.names) and (misfit := scalar_types.describe_misfit(type_)):
             condition = f"try_cast(j as {type_}) is null" if _is_nested(type_) else misfit
+            condition = f"({condition}) and {self._usual.get(path, 'true')}"
             self._warn(self._counter.count(path, condition), f"of {path} cannot be {type_}: NULL or rounded")
         if type_ == TEXT or type_.startswith("DECIMAL") or _is_nested(type_):
             return Column(type_)  # On its way through text, a number with a fraction would become a DOUBLE.

@@ -28,7 +28,10 @@ def explain_error(error: duckdb.Error, text: str, topics: Collection[str], colum
         # DuckDB quotes the statement that it runs, which may be one of ours.
         message, excerpt = message[: found.start()], found[0] if found[1] in text else ""
     if isinstance(error, duckdb.OutOfMemoryException):
-        return ClientError("The query needs more memory than --memory allows, or more room in $TMPDIR")
+        return ClientError(
+            "The query needs more memory than --memory allows, or more room in $TMPDIR. "
+            "Raise that, or sort and join fewer large values"
+        )
     if isinstance(error, duckdb.CatalogException) and (found := _NO_TABLE.search(message)):
         message = describe_missing_topic(found[1], topics)
     elif isinstance(error, duckdb.BinderException) and (found := _NO_COLUMN.search(message)):

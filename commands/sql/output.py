@@ -22,7 +22,7 @@ TABLE_ROWS_MAX: Final = 10_000
 FORMATS: Final = {".parquet": "parquet", ".csv": "csv", ".json": "json", ".jsonl": "json", ".ndjson": "json"}
 _FETCH_ROWS: Final = 64
 """A row may have megabytes."""
-_MAY_BE_NON_FINITE: Final = re.compile(r"NaN|nan|Inf|inf")
+_NON_FINITE_WORDS: Final = ("NaN", "nan", "Inf", "inf")
 _STRING_OR_NON_FINITE: Final = re.compile(r'"(?:[^"\\]++|\\.)*+"|(-?)(nan|inf(?:inity)?)', re.IGNORECASE)
 _CELL: Final = re.compile(r'"((?:[^"]++|"")*+)"|([^,\n]+)')
 _MAY_BE_FORMULA: Final = re.compile(r'(?:^|,)"?[ \n]*[-=+@\t\r]')
@@ -47,8 +47,8 @@ def print_result(db: duckdb.DuckDBPyConnection, text: str, mode: OutputMode) -> 
         print(f"WARN A table has the first {TABLE_ROWS_MAX} rows only. --json and --into give all.", file=sys.stderr)
 
 
-def write_result(db: duckdb.DuckDBPyConnection, text: str, file: Path, formulas: FormulaGuard) -> None:
-    """An interrupted or failed query leaves an existing file as it was."""
+def write_result(db: duckdb.DuckDBPyConnection, text: str, file: Path, formulas: FormulaGuard, group_rows: int) -> None:
+    """An interrupted or failed query leaves an existing file as it was. DuckDB buffers a Parquet row group whole."""
     kind = FORMATS[file.suffix.lower()]
     partial, unescaped = file.with_name(f".{file.name}.partial"), file.with_name(f".{file.name}.unescaped")
 
@@ -62,10 +62,10 @@ def write_result(db: duckdb.DuckDBPyConnection, text: str, file: Path, formulas:
                 if kind == "json":
                     count = _write_json(db, text, output)
                 elif kind == "csv":
-                    count = _copy(db, text, unescaped, kind)
+                    count = _copy(db, text, unescaped, "format csv")
                     output.writelines(_guard_formulas(unescaped, formulas))
             if kind == "parquet":
-                count = _copy(db, text, partial, kind)
+                count = _copy(db, text, partial, f"format parquet, row_group_size {group_rows}")
             partial.replace(file)
         except OSError as error:
             raise ClientError(f"{file} cannot be written: {error.strerror}") from None
@@ -75,7 +75,7 @@ def write_result(db: duckdb.DuckDBPyConnection, text: str, file: Path, formulas:
         print(f"Wrote {count} rows to {escape(str(file))}.", file=sys.stderr)
 
 
-def _copy(db: duckdb.DuckDBPyConnection, text: str, file: Path, kind: str) -> int:
+def _copy(db: duckdb.DuckDBPyConnection, text: str, file: Path, options: str) -> int:
     result = db.sql(text)
     # Parquet has no HUGEINT, the type of a sum, and DuckDB would write it as a DOUBLE.
     columns = ", ".join(
@@ -84,7 +84,7 @@ def _copy(db: duckdb.DuckDBPyConnection, text: str, file: Path, kind: str) -> in
         else f"#{index} as {quote(name)}"
         for index, (name, type_) in enumerate(zip(result.columns, result.types, strict=True), 1)
     )
-    target = f"{quote(str(file), chr(39))} (format {kind}, use_tmp_file false)"
+    target = f"{quote(str(file), chr(39))} ({options}, use_tmp_file false)"
     return int(db.execute(f"copy (select {columns} from query(?)) to {target}", [text]).fetchall()[0][0])
 
 
@@ -93,7 +93,8 @@ def _write_json(db: duckdb.DuckDBPyConnection, text: str, output: TextIO) -> int
     result, count = db.execute("select to_json(_result_row) from query(?) _result_row", [text]), 0
     while rows := result.fetchmany(_FETCH_ROWS):
         lines = "".join(f"{row[0]}\n" for row in rows)
-        output.write(_STRING_OR_NON_FINITE.sub(_quote_non_finite, lines) if _MAY_BE_NON_FINITE.search(lines) else lines)
+        is_suspect = any(word in lines for word in _NON_FINITE_WORDS)
+        output.write(_STRING_OR_NON_FINITE.sub(_quote_non_finite, lines) if is_suspect else lines)
         count += len(rows)
     return count
 

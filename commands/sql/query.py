@@ -32,7 +32,7 @@ from commands.sql.errors import describe_missing_topic, explain_error
 from commands.sql.files import describe_guesses, is_file, load_file
 from commands.sql.output import FORMATS, print_result, write_result
 from commands.sql.scan import find_ranges, scan
-from commands.sql.store import Workspace
+from commands.sql.store import CHUNK_ROWS, Workspace
 from commands.sql.syntax import Bounds, Node, Query, quote
 from commands.sql.table import Context, Table
 from commands.sql.topics import TopicTable
@@ -66,7 +66,8 @@ def run_query(options: argparse.Namespace) -> int:
         try:
             text = loader.load()
             if options.into:
-                write_result(db, text, Path(options.into), FormulaGuard(escapes=options.escape_formulas))
+                formulas = FormulaGuard(escapes=options.escape_formulas)
+                write_result(db, text, Path(options.into), formulas, loader.rows_per_chunk)
             else:
                 print_result(db, text, output_mode(options.shape))
         except duckdb.Error as error:
@@ -94,6 +95,10 @@ class _Loader:
         self._get_serde = cache(self._open_serde)
         self._tables: list[Table] = []
         self.topics: list[str] = []
+
+    @property
+    def rows_per_chunk(self) -> int:
+        return min((table.store.rows_per_chunk for table in self._tables), default=CHUNK_ROWS)
 
     def list_names(self) -> list[str]:
         return list(dict.fromkeys(name for table in self._tables for name in table.list_names()))

@@ -5,12 +5,18 @@ from __future__ import annotations
 from collections import Counter
 from typing import Final
 
+from commands.records.csv_cells import NULL_MARKERS
 from commands.sql.fields import FieldCounter, FieldPath, is_few
 from commands.sql.shapes import BIGINT, DOUBLE, HUGE, SMALL, TEXT, WIDE
+from commands.sql.syntax import quote
 
 NUMERIC_TEXT: Final = r"regexp_full_match(x, ' *[-+]?[0-9][0-9.,]*([eE][-+]?[0-9]+)? *')"
-LAYOUT: Final = f"if({NUMERIC_TEXT}, regexp_replace(x, '[0-9]', '0', 'g'), '')"
-"""A number in a string with each digit as 0, and "" for any other string."""
+REGIONAL_DATE: Final = "date"
+_NULL_MARKER: Final = f"x in ({', '.join(quote(each, chr(39)) for each in NULL_MARKERS)})"
+LAYOUT: Final = f"""case when {NUMERIC_TEXT} and not regexp_matches(x, '[.][0-9]+[.][0-9]{{4}}$')
+    then regexp_replace(x, '[0-9]', '0', 'g') when {_NULL_MARKER} then null
+    when regexp_matches(x, '^[0-9][0-9]?[-/.][0-9][0-9]?[-/.][0-9]{{4}}') then '{REGIONAL_DATE}' else '' end"""
+"""A number in a string with each digit as 0; REGIONAL_DATE; NULL for a word such as NA; and "" for any other string."""
 _EXPONENT: Final = "coalesce(try_cast(regexp_extract(x, '[eE]([-+]?[0-9]+)$', 1) as int), 0)"
 _SCALE: Final = rf"(len(regexp_extract(x, '\.([0-9]*[1-9])', 1)) - {_EXPONENT})"
 _DIGITS: Final = f"(len(regexp_extract(x, '^-?0*([0-9]*)', 1)) + {_EXPONENT})"
@@ -55,23 +61,35 @@ def infer_text_type(path: FieldPath, counter: FieldCounter, *, is_cell: bool) ->
     """Returns the type of a file's strings. Only forms that have one reading count, so `NO` and `007` stay text."""
     forms = _CELL_FORMS if is_cell else _TIME_FORMS
     cases = " ".join(f"when regexp_full_match(x, '{form}') then '{name}'" for name, form in forms.items())
-    counts = counter.count_by(path, f"case {cases} else '{TEXT}' end")
-    numbers = counts.keys() & {SMALL, WIDE, DOUBLE}
-    if (
-        numbers
-        and HUGE not in counts
-        and is_few(counts.total() - sum(counts[each] for each in numbers), counts.total())
-    ):
-        if numbers == {SMALL, WIDE} or numbers == {WIDE}:
+    is_plain_text = "not regexp_matches(x, '^ *[-+0-9tfTF]')"  # One cheap test settles most cells.
+    counts = counter.count_by(
+        path, f"case when {_NULL_MARKER} then null when {is_plain_text} then '' {cases} else '' end"
+    )
+    del counts[None]
+
+    def find_usual(*names: str) -> set[str]:
+        is_usual = is_few(counts.total() - sum(counts[each] for each in names), counts.total())
+        return counts.keys() & names if is_usual else set()
+
+    if HUGE not in counts and (numbers := find_usual(SMALL, WIDE, DOUBLE)):
+        if WIDE in numbers and DOUBLE not in numbers:
             return WIDE if counter.count(path, "try_cast(x as bigint) is null") else BIGINT
         return choose_number_type(numbers, path, counter) or DOUBLE
-    return str(next(iter(counts))) if len(counts) == 1 and HUGE not in counts else TEXT
+    if days := find_usual("DATE", "TIMESTAMP"):
+        return max(days)
+    return next((each for each in ("TIMESTAMPTZ", "TIME", "BOOLEAN") if find_usual(each)), TEXT)
+
+
+def has_regional_dates(layouts: Counter[str]) -> bool:
+    return layouts[REGIONAL_DATE] > layouts[""]
 
 
 def sorts_unlike_numbers(layouts: Counter[str]) -> bool:
     """Takes the count of each LAYOUT. Positive numbers of one layout sort as their text does."""
-    numbers = [each for each in layouts if each]
-    return (len(numbers) > 1 or any("-" in each for each in numbers)) and 2 * layouts[""] <= layouts.total()
+    numbers = [each for each in layouts if each and each != REGIONAL_DATE]
+    return (len(numbers) > 1 or any("-" in each for each in numbers)) and layouts[""] <= sum(
+        map(layouts.__getitem__, numbers)
+    )
 
 
 def describe_misfit(type_: str) -> str | None:

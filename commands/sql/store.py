@@ -54,6 +54,8 @@ class RowStore:
         self._chunk_bytes = min(workspace.memory_bytes // _CHUNKS_IN_MEMORY, CHUNK_BYTES_MAX)
         self._files: list[str] = []
         self._bytes = 0
+        self.rows_per_chunk = CHUNK_ROWS
+        """So many of the largest rows fit into one file."""
         self._chunk: dict[str, list[Any]] = {name: [] for name in (*columns, "is_object", "resolved")}
 
     def add(self, columns: dict[str, list[Any]]) -> None:
@@ -89,6 +91,9 @@ class RowStore:
         self._db.execute(f"copy (select {columns} from _chunk) to {file} (compression lz4, dictionary_size_limit 0)")
         self._db.unregister("_chunk")
         self._files.append(file)
+        if self._bytes:
+            fitting = self._chunk_bytes * len(self._chunk["_value"]) // self._bytes
+            self.rows_per_chunk = max(1, min(self.rows_per_chunk, fitting))
         self._chunk, self._bytes = {name: [] for name in self._chunk}, 0
 
 

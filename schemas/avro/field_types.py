@@ -31,7 +31,7 @@ def field_type(type_: Type) -> FieldType:
     kind = _RENAMED.get(type_.kind) or Kind(type_.kind)
     if kind is Kind.ENUM:
         return FieldType(kind, symbols=type_.symbols, default_symbol=type_.default_symbol)
-    return FieldType(kind, kind is Kind.NULL, load_members=lambda: _members(type_))
+    return FieldType(kind, kind is Kind.NULL, size=type_.size, load_members=lambda: _members(type_))
 
 
 def _members(type_: Type) -> dict[str, FieldType]:

@@ -31,7 +31,10 @@ def _members(message: Any) -> dict[str, FieldType]:
     printer = JsonPrinter(json_names=False)
     return {
         each.name: replace(
-            _field(each), number=each.number, load_default=None if each.has_presence else partial(printer.default, each)
+            _field(each),
+            number=each.number,
+            oneof=each.containing_oneof.name if each.containing_oneof else "",
+            load_default=None if each.has_presence else partial(printer.default, each),
         )
         for each in message.fields
     }

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import time
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
@@ -23,7 +24,7 @@ from tests.support.kafka_commands import Commands
 from tests.support.metrics_page import samples_of, scrape
 from tests.support.node import running_node
 from tests.support.ports import free_ports
-from tests.support.queues import holding, new_queue, queue_with_dead_letters, reject_all
+from tests.support.queues import busy_queue, holding, new_queue, queue_with_dead_letters, reject_all
 from tests.support.waiting import wait_until
 
 JOBS = [NewRecord(b"k%d" % each, b"v%d" % each, headers=[("trace", b"%d" % each)]) for each in range(3)]
@@ -165,6 +166,15 @@ def test_explain_names_the_setting_for_slow_workers(run, client):
 
     wait_until(lambda: "after a backoff that ends in" in explanation())
     assert "on 3 unfinished records of greedy-0" in explanation() and "lower their max.poll.records" in explanation()
+    run.text(re.search(r"run `barnabas (config set group .*?=2000)", explanation())[1])
+    assert "It lasts 2s" in explanation()
+    run.text("config set group greedy share.record.lock.duration.ms=60000")
+    assert "restart each with group.share.max.record.lock.duration.ms=3600000, and then run" in explanation()
+
+
+def test_a_replay_into_a_compacted_topic_warns(run, client):
+    busy_queue(client, "compacted", "compacted")
+    assert "may overwrite a newer value" in run.run("group replay compacted --dry-run").errors
 
 
 @pytest.mark.long

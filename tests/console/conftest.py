@@ -40,8 +40,9 @@ def served(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
     directory, (users_port,) = tmp_path_factory.mktemp("node"), free_ports(1)
     with ExitStack() as stack:
         if request.param == "barnabas":
-            (port,) = free_ports(1)
-            stack.enter_context(running_node(directory, {**secured(port, users_port), **PATIENT, UNVERIFIED: "false"}))
+            port, metrics_port = free_ports(2)
+            settings = {**secured(port, users_port), **PATIENT, UNVERIFIED: "false", "metrics.port": str(metrics_port)}
+            stack.enter_context(running_node(directory, settings))
         else:
             kafka = ApacheKafka(directory)
             port = kafka.port

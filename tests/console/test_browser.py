@@ -30,7 +30,7 @@ from tests.console.browser import PHONE, faults, log_in, serving, tab, visit
 from tests.console.conftest import Served
 from tests.console.tour import MARKUP, ODD, RIGHT_TO_LEFT, WITH_DATA
 from tests.support.hanging_transaction import make_hanging
-from tests.support.queues import holding, new_queue
+from tests.support.queues import busy_queue, holding, new_queue
 from tests.support.streams_member import StreamsMember
 from tests.support.waiting import wait_until
 
@@ -79,6 +79,7 @@ def _add_newer_groups(client: Client) -> None:
     for group in ("workers", "mailers"):
         new_queue(client, group, "payments")
     holding(client, "workers", "payments", 3)
+    busy_queue(client, "printers", "print-jobs", MARKUP)
     StreamsMember(client, "totals", MARKUP, "orders").take(3)
 
 
@@ -137,6 +138,18 @@ def test_a_page_has_its_data_and_no_fault(
     assert page.locator("main img").count() == 0
     assert faults(page) == []
     page.goto("about:blank")  # It would go on asking the console.
+
+
+def test_a_phone_has_the_whole_menu_and_chooses_dead_letters(at_night: Page) -> None:
+    visit(at_night, "/group/dead-letters?id=printers")
+    assert at_night.evaluate("[...document.querySelectorAll('time')].map((each) => each.getClientRects().length)") == [
+        1,
+        1,
+    ]
+    assert at_night.locator(".side nav").evaluate("(menu) => menu.scrollWidth <= menu.clientWidth")
+    at_night.get_by_role("checkbox").first.check()
+    at_night.get_by_role("button", name="Replay chosen").click()
+    expect(at_night.locator("main")).to_contain_text("This sends 1 record to")
 
 
 @pytest.mark.long

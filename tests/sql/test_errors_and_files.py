@@ -48,10 +48,11 @@ def test_nan_and_infinity_are_valid_json(sql, tmp_path):
     assert (tmp_path / "a.json").read_text() == expected
 
 
-def test_large_records_stay_within_the_memory_limit(sql):
+def test_large_records_stay_within_the_memory_limit(sql, tmp_path):
     sql.fill("large", (json.dumps({"id": n, "text": f"{n:04}" * 25_000}) for n in range(400)))
     found = sql.run("select sum(id) a, sum(len(text)) b from large", "--memory", "32MB")
     assert found == (0, '{"a":79800,"b":40000000}\n')
+    assert sql.run("select text from large", "--memory", "32MB", "--into", tmp_path / "a.parquet") == (0, "")
     assert sql.run("select len(list(i)) from range(100_000_000) t(i)", "--memory", "32MB")[0] == 1
     assert "more memory than --memory allows" in sql.errors
 
@@ -67,6 +68,13 @@ def test_a_csv_file_keeps_its_cells_or_the_guess_is_reported(sql, tmp_path, enco
     assert sql.rows(f"select sum(version) from '{file}'") == [[3.0]]
     assert "1 value of version read as numbers" in sql.errors and "`--type version=VARCHAR`" in sql.errors
     assert sql.run(f"select min(version) v from '{file}'", "--type", "version=VARCHAR") == (0, '{"v":"1.10"}\n')
+
+
+def test_null_markers_and_regional_dates_in_a_csv_file_get_a_warning(sql, tmp_path):
+    file = tmp_path / "r.csv"
+    file.write_text("n,born,seen\n9,31.01.1990,2026-01-31\n100,01.02.1991,2026-01-31T10:00\n" + "NA,NA,NA\n" * 9)
+    assert sql.rows(f"select max(n), hour(max(seen)), min(born) from '{file}'") == [[100, 10, "01.02.1991"]]
+    assert "9 values of n cannot be BIGINT" in sql.errors and "born has dates such as" in sql.errors
 
 
 def test_a_json_file_is_read_like_a_topic(sql, tmp_path):

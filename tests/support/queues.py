@@ -46,6 +46,22 @@ def reject_all(client: Client, group: str, topic: str, records: Sequence[NewReco
     wait_until(lambda: offsets_at(client, [letters], LATEST)[letters] >= end + len(records), "dead letters")
 
 
+def busy_queue(client: Client, group: str, topic: str, note: str = "", **settings: str) -> None:
+    """Makes a queue on a compacted topic, with 2 dead letters, 3 jobs in flight, 1 released, and 4 never delivered."""
+    create_topic(client, NewTopic(topic, 1, configs={"cleanup.policy": "compact"}))
+    partition = TopicPartition(topic, 0)
+    wait_until(lambda: list_offsets(client, {partition: LATEST}))
+    queue_with_dead_letters(client, group, topic)
+    if settings:
+        alter_configs(client, Resource(GROUP, group), settings, [])
+    jobs = [NewRecord(b"job-%d" % n, b'{"page": %d, "note": "%b"}' % (n, note.encode()), 0) for n in range(10)]
+    reject_all(client, group, topic, jobs[:2])
+    Producer().write(client, topic, jobs[2:6])
+    worker = holding(client, group, topic, 4)
+    worker.acknowledge(partition, {5: Acknowledgement.RELEASE})
+    Producer().write(client, topic, jobs[6:])
+
+
 def queue_with_dead_letters(client: Client, group: str, topic: str, *, copies: bool = True) -> None:
     """Creates a share group, and its topic and `dlq.TOPIC` if they are missing."""
     for new in (NewTopic(topic, 1), NewTopic(f"dlq.{topic}", 1, configs={ENABLE: "true"})):

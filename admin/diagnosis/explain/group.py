@@ -202,7 +202,7 @@ def _lags(client: Client, group: Group) -> list[Lag]:
     return sorted(lags, key=lambda each: -each.records)
 
 
-def sentences(facts: GroupFacts) -> Iterator[str]:
+def sentences(facts: GroupFacts, *, lists_jobs: bool = True) -> Iterator[str]:
     members = pluralize(len(facts.members), "member") if facts.members else "no members"
     subject = facts.group if facts.type is UNSET else f"The {facts.type} group {facts.group}"
     yield f"{subject} is {facts.state}, with {members}; broker {facts.coordinator} coordinates it."
@@ -210,7 +210,7 @@ def sentences(facts: GroupFacts) -> Iterator[str]:
     if facts.protocol is not UNSET:
         yield f"It reads no topics: its members share work by the protocol {facts.protocol}."
     elif facts.shares is not UNSET:
-        yield from queue.sentences(facts.group, facts.shares)
+        yield from queue.sentences(facts.group, facts.shares, lists_jobs=lists_jobs)
         if facts.dead_letter_topic is not UNSET:
             yield from dead_letters.sentences(facts.dead_letter_topic)
     else:

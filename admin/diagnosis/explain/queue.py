@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import zlib
 from collections.abc import Iterator, Mapping
+from functools import cache, partial
 from typing import Any, Final
 
 import msgspec
@@ -16,12 +17,21 @@ from admin.diagnosis.node_pages import NodePages
 from admin.quantities import duration_text, pluralize
 from client.advice import command
 from client.client import Client
+from client.configs import BROKER, GROUP, Resource, describe_configs
+from client.errors import RefusedError
 from client.groups import Group
 from client.lag import describe_full_lag
 from client.offsets import leaders
 
 PARTITIONS_NAMED: Final = 5
 RUNS_NAMED: Final = 10
+_DEPARTED: Final = "a member that has left"
+_LOCK: Final = "share.record.lock.duration.ms"
+_LOCK_LIMIT: Final = "group.share.max.record.lock.duration.ms"
+_LONGEST_LOCK_MS: Final = 3_600_000
+"""The highest value of that limit."""
+_POLL_INTERVAL_MS: Final = 300_000
+"""The clients' default of max.poll.interval.ms."""
 
 
 class InFlightRange(msgspec.Struct, kw_only=True):
@@ -47,6 +57,9 @@ class LockTimeout(msgspec.Struct, kw_only=True):
     """How many the worker had asked for."""
     is_strict: bool
     """Whether the leader now gives workers no more than they ask for."""
+    lock_ms: int | None = None
+    lock_limit_ms: int | None = None
+    """The group's lock duration, and the longest that the leader allows; None if the user may not see them."""
 
 
 class SharePartitionFacts(msgspec.Struct, kw_only=True):
@@ -76,7 +89,7 @@ def collect_facts(client: Client, group: Group, pages: NodePages) -> list[ShareP
         leader: _queue_partitions(pages.of(leader), group.id) for leader in set(there.values()) if leader is not None
     }
     names = {zlib.crc32(each.id.encode()): f"{each.name} ({each.id[:8]})" for each in group.members}
-    shares = []
+    shares, get_setting = [], cache(partial(_read_setting, client))
     for each in reach:
         leader = there.get(each.partition)
         share = SharePartitionFacts(
@@ -88,8 +101,19 @@ def collect_facts(client: Client, group: Group, pages: NodePages) -> list[ShareP
         )
         if leader is not None and (of_leader := reported[leader]) is not None:
             _add_flight(share, of_leader.get(share.partition), names)
+            if share.lock_timeout is not None:
+                share.lock_timeout.lock_ms = get_setting(Resource(GROUP, group.id), _LOCK)
+                share.lock_timeout.lock_limit_ms = get_setting(Resource(BROKER, str(leader)), _LOCK_LIMIT)
         shares.append(share)
     return sorted(shares, key=lambda each: (-(each.records or 0), each.partition))
+
+
+def _read_setting(client: Client, resource: Resource, key: str) -> int | None:
+    try:
+        entries = describe_configs(client, [resource], keys=[key])[resource]
+    except RefusedError:
+        return None
+    return next((int(each.value) for each in entries if each.name == key and each.value), None)
 
 
 def _queue_partitions(page: Mapping[str, Any], group: str) -> Mapping[str, Any] | None:
@@ -105,11 +129,12 @@ def _add_flight(share: SharePartitionFacts, reported: Mapping[str, Any] | None, 
         share.is_delayed = reported.get("is_delayed", False)
         share.lock_timeout = msgspec.convert(reported.get("lock_timeout"), LockTimeout | None)
         for run in reported["runs"]:
-            member = names.get(run["member"], "a member that has left") if "member" in run else None
+            member = names.get(run["member"], _DEPARTED) if "member" in run else None
             share.runs.append(msgspec.convert({**run, "member": member}, InFlightRange))
 
 
-def sentences(group: str, shares: list[SharePartitionFacts]) -> Iterator[str]:
+def sentences(group: str, shares: list[SharePartitionFacts], *, lists_jobs: bool = True) -> Iterator[str]:
+    """Without `lists_jobs`, only a partition that is stalled gets a sentence."""
     left = [each for each in shares if each.records or each.runs]
     unknown = [each.partition for each in shares if each.records is None]
     if left:
@@ -117,23 +142,31 @@ def sentences(group: str, shares: list[SharePartitionFacts]) -> Iterator[str]:
         yield f"It has {pluralize(total, 'record')} left, in {pluralize(len(left), 'partition')}."
     elif not unknown:
         yield "It has no records left."
-    for share in left[:PARTITIONS_NAMED]:
+    named = [each for each in left if lists_jobs or each.is_full or not each.has_leader]
+    for share in named[:PARTITIONS_NAMED]:
         records = pluralize(share.records or 0, "record")
         yield f"{share.partition}: {records} from offset {share.start_offset} on{_why(share)}."
+        if not lists_jobs:
+            continue
         runs = share.runs or []
         yield from (_run(share.partition, run) for run in runs[:RUNS_NAMED])
         if more := len(runs[RUNS_NAMED:]) + share.more_runs:
             yield f"{share.partition} has {pluralize(more, 'more run')} of records in flight."
     timeouts = [(each.partition, each.lock_timeout) for each in shares if each.lock_timeout is not None]
     if timeouts:
-        yield _explain_timeout(*min(timeouts, key=lambda each: each[1].ago_ms))
+        yield _explain_timeout(group, *min(timeouts, key=lambda each: each[1].ago_ms))
+    if any(run.member == _DEPARTED for each in shares for run in each.runs or ()):
+        yield (
+            "A worker has left the group in the middle of a job. It does so when the jobs of one poll take longer "
+            "than its max.poll.interval.ms (5 minutes unless set): raise that in the workers."
+        )
     if unknown:
         seek = command("group", "seek", "--to=start", f"--topic={unknown[0].rpartition('-')[0]}", names=[group])
         yield (
             f"It has stored no start offset in {some(unknown)}. It begins at the end there, unless its "
             f"share.auto.offset.reset names another place; without members, `{seek}` gives it the older records."
         )
-    if any(each.runs is None and each.has_leader for each in left):
+    if lists_jobs and any(each.runs is None and each.has_leader for each in left):
         yield "The metrics of a Barnabas leader would show which records are handed out (--metrics)."
 
 
@@ -168,7 +201,7 @@ def _run(partition: str, run: InFlightRange) -> str:
     )
 
 
-def _explain_timeout(partition: str, timeout: LockTimeout) -> str:
+def _explain_timeout(group: str, partition: str, timeout: LockTimeout) -> str:
     ago, records = duration_text(timeout.ago_ms // 1000), pluralize(timeout.records, "unfinished record")
     fact = f"A lock expired {ago} ago on {records} of {partition}; the worker had asked for {timeout.max_records}."
     advice = []
@@ -181,8 +214,36 @@ def _explain_timeout(partition: str, timeout: LockTimeout) -> str:
     if timeout.max_records > 1:
         advice.append(
             "Unless that worker was stuck, workers ask for more than they finish within a lock: lower their "
-            "max.poll.records, or raise share.record.lock.duration.ms."
+            "max.poll.records, or lengthen the lock."
         )
     elif timeout.records == 1:
-        advice.append("If one job can take that long, raise share.record.lock.duration.ms.")
+        advice.append("If one job can take that long, lengthen the lock.")
+    if timeout.max_records > 1 or timeout.records == 1:
+        advice += _advise_longer_lock(group, timeout.lock_ms, timeout.lock_limit_ms)
     return " ".join([fact, *advice])
+
+
+def _advise_longer_lock(group: str, lock_ms: int | None, limit_ms: int | None) -> Iterator[str]:
+    """The nodes refuse a lock beyond their limit, and a worker leaves the group if it does not poll in time."""
+    if lock_ms is None or limit_ms is None:
+        yield (
+            f"That is the group's {_LOCK}. Beyond 60 s, first restart the nodes with a higher {_LOCK_LIMIT}; "
+            "beyond 5 minutes, also raise the workers' max.poll.interval.ms."
+        )
+        return
+    if lock_ms >= _LONGEST_LOCK_MS:
+        yield "No lock can be longer than an hour, so such jobs must renew their locks, or be split."
+        return
+    longer_ms = min(2 * lock_ms, limit_ms if lock_ms < limit_ms else _LONGEST_LOCK_MS)
+    change = command("config", "set", "group", names=[group, f"{_LOCK}={longer_ms}"])
+    if longer_ms > limit_ms:
+        yield (
+            f"It lasts {duration_text(lock_ms / 1000)}, the most that the nodes allow: restart each with "
+            f"{_LOCK_LIMIT}={_LONGEST_LOCK_MS}, and then run `{change}`."
+        )
+    else:
+        yield f"It lasts {duration_text(lock_ms / 1000)}: run `{change}`."
+        if limit_ms < _LONGEST_LOCK_MS:
+            yield f"For more than {duration_text(limit_ms / 1000)}, restart the nodes with a higher {_LOCK_LIMIT}."
+    if longer_ms >= _POLL_INTERVAL_MS:
+        yield f"The workers' max.poll.interval.ms (5 minutes unless set) must be at least {longer_ms} too."

@@ -115,7 +115,7 @@ function addressOf(form) {
   $$("[data-zone]", form).forEach(setZone);
   const fields = new FormData(form);
   const query = new URLSearchParams([...fields].filter(([, value]) => value)).toString();
-  return location.pathname + (query && `?${query}`);
+  return (form.getAttribute("action") ?? location.pathname) + (query && `?${query}`);
 }
 
 let filtering = null;
@@ -185,6 +185,5 @@ document.addEventListener("click", ({ target }) => {
 
 addEventListener("pageshow", () => $$("form").forEach(showFields)); // The browser has put typed values back by then.
 $$("form").forEach(showFields);
-$(".side [aria-current]")?.scrollIntoView({ block: "nearest", inline: "nearest" });
 $$("[data-load]").forEach(keepLoaded);
 keepLive();

@@ -6,7 +6,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final, NamedTuple
 
 from gateway.console.request_context import RequestContext
-from gateway.console.views import access, groups, nodes, overview, records, schemas, topics, transactions
+from gateway.console.views import access, groups, nodes, overview, queues, records, schemas, topics, transactions
 
 
 class View(NamedTuple):
@@ -29,7 +29,8 @@ VIEWS: Final = (
     View("/topics/{topic}/records/{partition:int}/{offset:int}", "topics/record.html", records.one_record),
     View("/groups", "groups/list.html", groups.all_groups),
     View("/group", "groups/group.html", groups.one_group),
-    View("/group/dead-letters", "groups/dead_letters.html", groups.dead_letters),
+    View("/group/dead-letters", "groups/dead_letters.html", queues.dead_letters),
+    View("/group/queue", "groups/queue.html", queues.queue),
     View("/group/explanation", "groups/explanation.html", groups.explanation),
     View("/schemas", "schemas/list.html", schemas.all_subjects),
     View("/schema", "schemas/schema.html", schemas.one_version),
