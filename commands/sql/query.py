@@ -23,7 +23,7 @@ from client.escaping import escape
 from client.exits import OK
 from client.interrupts import cleanup_on_interrupt
 from client.schemas.serde import Serde
-from client.topics import INTERNAL, topic_names
+from client.topics import topic_names
 from commands.clusters.arguments import client_of
 from commands.records.formulas import FormulaGuard
 from commands.schemas.locator import registry_of
@@ -39,6 +39,7 @@ from commands.sql.topics import TopicTable
 from commands.sql.usage import find_usage
 from commands.terminal.progress import progress
 from commands.terminal.rows import output_mode
+from protocol.internal_topics import is_hidden_from
 
 _SETTINGS: Final = (
     "autoinstall_known_extensions",
@@ -148,7 +149,7 @@ class _Loader:
                 uses.setdefault(topic, []).append(each)
         if len({topic.lower() for topic in uses}) < len(uses):
             raise ClientError(f"One query cannot read topics whose names differ only in letter case: {', '.join(uses)}")
-        for topic in sorted(set(self.topics) - set(INTERNAL)) if query.lists_tables else ():
+        for topic in (each for each in self.topics if query.lists_tables and not is_hidden_from("*", each)):
             self._db.execute(
                 f"create view if not exists main.{quote(topic)} as select null::text as _value where false"
             )
