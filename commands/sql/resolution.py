@@ -73,6 +73,8 @@ class Resolution:
             return convert
         if writer.kind is Kind.RECORD:
             return self._record
+        if writer.kind is Kind.UNION and not self.path:
+            return self._event
         if writer.kind is Kind.UNION:
             return _unchanged if has_containers(writer) else self._union
         if writer.kind in CONTAINERS:
@@ -127,6 +129,11 @@ class Resolution:
 
     def _map(self, value: dict[str, Any]) -> dict[str, Any]:
         return dict(zip(value, self._array(list(value.values())), strict=True))
+
+    def _event(self, value: dict[str, Any]) -> Any:
+        """A topic with several types of events has a union of records. Its JSON names only the ambiguous ones."""
+        label = next(iter(value)) if len(value) == 1 else None
+        return value[label] if label in self.members and isinstance(value[label], dict) else value
 
     def _union(self, value: Any) -> Any:
         if isinstance(value, dict):

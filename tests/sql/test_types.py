@@ -99,6 +99,14 @@ def test_avro_gives_maps_and_unions_of_numbers_their_types(sql):
     assert "s has mixed types (2 numbers, 1 string)" in sql.errors
 
 
+def test_the_records_of_a_topic_with_a_union_share_their_columns(sql):
+    fields = [{"name": "n", "type": "long"}]
+    union = [{"type": "record", "name": name, "fields": fields} for name in "AB"]
+    union.append({"type": "record", "name": "C", "fields": [*fields, {"name": "c", "type": "int"}]})
+    sql.fill_with_schemas("events", "AVRO", [(json.dumps(union), [{"A": {"n": 9}}, {"n": 100, "c": 1}])])
+    assert (sql.rows("select sum(n) from events"), sql.errors) == ([[109]], "")
+
+
 def test_protobuf_gives_times_maps_and_structs_their_types(sql):
     files = "google/protobuf/duration", "google/protobuf/struct", "confluent/type/decimal"
     imports = "".join(f'import "{each}.proto";' for each in files)
