@@ -43,15 +43,23 @@ x-cluster: &cluster
   KAFKA_SUPER_USERS: User:node1;User:node2;User:node3;User:admin
   KAFKA_DEFAULT_REPLICATION_FACTOR: 3
   KAFKA_MIN_INSYNC_REPLICAS: 2
+  # The nodes report healthy only once the user and its ACLs exist.
+  KAFKA_BARNABAS_APPLY_FILE: /cluster.yaml
 
 services:
   certificates:
     <<: *image
-    command: [sh, /certificates.sh, /etc/kafka/secrets, "node1=node1,localhost", "node2=node2,localhost", "node3=node3,localhost", admin]
+    command:
+      - sh
+      - -c
+      - >-
+        sh /certificates.sh /etc/kafka/secrets node1=node1,localhost node2=node2,localhost node3=node3,localhost admin
+        && sh /secrets.sh /etc/kafka/secrets app
     environment: {AUTHORITY: /var/lib/barnabas/data}
     healthcheck: {disable: true}
     volumes:
       - ./ops/certificates.sh:/certificates.sh:ro
+      - ./ops/compose/secrets.sh:/secrets.sh:ro
       - secrets:/etc/kafka/secrets
       - authority:/var/lib/barnabas/data
 
@@ -63,7 +71,7 @@ services:
       KAFKA_SSL_KEYSTORE_LOCATION: /etc/kafka/secrets/node1.pem
       KAFKA_ADVERTISED_LISTENERS: CLIENTS://localhost:${NODE1_PORT:-9092},BROKERS://node1:19092
     ports: ["127.0.0.1:${NODE1_PORT:-9092}:9092"]
-    volumes: ["node1:/var/lib/barnabas/data", "secrets:/etc/kafka/secrets:ro"]
+    volumes: ["node1:/var/lib/barnabas/data", "secrets:/etc/kafka/secrets:ro", "./ops/compose/cluster.yaml:/cluster.yaml:ro"]
   node2:
     <<: *node
     environment:
@@ -72,7 +80,7 @@ services:
       KAFKA_SSL_KEYSTORE_LOCATION: /etc/kafka/secrets/node2.pem
       KAFKA_ADVERTISED_LISTENERS: CLIENTS://localhost:${NODE2_PORT:-9093},BROKERS://node2:19092
     ports: ["127.0.0.1:${NODE2_PORT:-9093}:9092"]
-    volumes: ["node2:/var/lib/barnabas/data", "secrets:/etc/kafka/secrets:ro"]
+    volumes: ["node2:/var/lib/barnabas/data", "secrets:/etc/kafka/secrets:ro", "./ops/compose/cluster.yaml:/cluster.yaml:ro"]
   node3:
     <<: *node
     environment:
@@ -81,22 +89,20 @@ services:
       KAFKA_SSL_KEYSTORE_LOCATION: /etc/kafka/secrets/node3.pem
       KAFKA_ADVERTISED_LISTENERS: CLIENTS://localhost:${NODE3_PORT:-9094},BROKERS://node3:19092
     ports: ["127.0.0.1:${NODE3_PORT:-9094}:9092"]
-    volumes: ["node3:/var/lib/barnabas/data", "secrets:/etc/kafka/secrets:ro"]
+    volumes: ["node3:/var/lib/barnabas/data", "secrets:/etc/kafka/secrets:ro", "./ops/compose/cluster.yaml:/cluster.yaml:ro"]
 
-  # Makes the user, and is where an administrator finds the commands, with admin.properties to be let in:
+  # Run administrative commands here, with admin.properties:
   #   docker compose -f docker-compose.secure.yml exec tools kafka-topics --bootstrap-server node1:19092 \
   #     --command-config /etc/kafka/secrets/admin.properties --create --topic app.orders --partitions 3
   tools:
     <<: *image
     restart: unless-stopped
     init: true
-    command: [sh, /users.sh, app]
+    command: [sleep, infinity]
     environment: {BOOTSTRAP_SERVERS: "node1:19092,node2:19092,node3:19092"}
-    healthcheck: {test: [CMD, test, -e, /tmp/ready], interval: 1s, retries: 120}
+    healthcheck: {test: [CMD, "true"], interval: 1s}
     tmpfs: [/tmp]
-    volumes:
-      - ./ops/compose/users.sh:/users.sh:ro
-      - secrets:/etc/kafka/secrets
+    volumes: ["secrets:/etc/kafka/secrets"]
     depends_on:
       node1: {condition: service_healthy}
       node2: {condition: service_healthy}

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import argparse
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from admin.ineffective_acls import canonical_user, is_user_list
 from admin.name_matching import did_you_mean
-from admin.quantities import parse_size
+from admin.quantities import LONG_MAX, parse_size
 
 KINDS: Final = {"user": "user", "client": "client-id", "ip": "ip"}
+_DEFAULTS: Final = {f"default-{word}": kind for word, kind in KINDS.items()}
 _BYTES: Final = ("producer_byte_rate", "consumer_byte_rate")
 OF_CLIENTS: Final = (*_BYTES, "request_percentage", "controller_mutation_rate")
 OF_ADDRESSES: Final = ("connection_creation_rate",)
@@ -34,6 +35,31 @@ def quota(text: str, entity: Mapping[str, str | None]) -> tuple[str, float]:
     if not 0 < number < math.inf:
         raise QuotaSyntaxError(f"{text}: it must be greater than 0; `quota unset` removes a quota")
     return key, number
+
+
+def parse_entity(words: Sequence[str]) -> tuple[dict[str, str | None], list[str]]:
+    """Returns the quota entity, by Kafka's entity types and with None for a default, and the remaining words.
+
+    Raises QuotaSyntaxError.
+    """
+    left = list(words)
+    entity: dict[str, str | None] = {}
+    while left and (left[0] in KINDS or left[0] in _DEFAULTS):
+        word = left.pop(0)
+        kind = KINDS.get(word) or _DEFAULTS[word]
+        if kind in entity:
+            raise QuotaSyntaxError(f"{word}: one is named already; each has quotas of its own")
+        if word in KINDS and not left:
+            raise QuotaSyntaxError(f"{word}: name one; default-{word} is for all without a quota of their own")
+        entity[kind] = left.pop(0) if word in KINDS else None
+    if "ip" in entity and len(entity) > 1:
+        raise QuotaSyntaxError("an address has quotas by itself, without a user or a client")
+    return entity, left
+
+
+def format_quota(value: float) -> float:
+    """Formats a quota. The cluster stores doubles, which cannot represent the largest long."""
+    return min(round(value), LONG_MAX) if value == round(value) else value
 
 
 def without_principal_type(entity: Mapping[str, str | None]) -> dict[str, str | None]:

@@ -12,7 +12,13 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 if TYPE_CHECKING:
+    from pathlib import Path
+
     from barnabas.testing import Broker, Cluster
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addini("kafka_apply", "a file for `barnabas apply`: the topics, schemas and users that each test finds")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -28,11 +34,18 @@ def kafka_config() -> Mapping[str, str]:
 
 
 @pytest.fixture(scope="session")
-def kafka_broker(kafka_config: Mapping[str, str]) -> Iterator[Broker]:
+def kafka_apply(pytestconfig: pytest.Config) -> Path | None:
+    """A file for `barnabas apply`, whose content each test finds. Set the option kafka_apply, or override this."""
+    file = pytestconfig.getini("kafka_apply")
+    return (pytestconfig.inipath.parent if pytestconfig.inipath else pytestconfig.rootpath) / file if file else None
+
+
+@pytest.fixture(scope="session")
+def kafka_broker(kafka_config: Mapping[str, str], kafka_apply: Path | None) -> Iterator[Broker]:
     """The broker behind `kafka`, for session-scoped fixtures. Each test that uses `kafka` resets it."""
     from barnabas.testing import Broker
 
-    with Broker(kafka_config) as broker:
+    with Broker(kafka_config, apply=kafka_apply) as broker:
         yield broker
 
 
@@ -50,7 +63,9 @@ def kafka(kafka_broker: Broker, request: pytest.FixtureRequest) -> Broker:
 
 
 @pytest.fixture
-def kafka_cluster(kafka_config: Mapping[str, str], request: pytest.FixtureRequest) -> Iterator[Cluster]:
+def kafka_cluster(
+    kafka_config: Mapping[str, str], kafka_apply: Path | None, request: pytest.FixtureRequest
+) -> Iterator[Cluster]:
     """A new three-node Kafka cluster, whose nodes the test can `kill`, `pause`, `cut_off` and `start` again.
 
     Configure it with `@pytest.mark.kafka_cluster(nodes=5, config={"min.insync.replicas": "2"})`.
@@ -58,7 +73,7 @@ def kafka_cluster(kafka_config: Mapping[str, str], request: pytest.FixtureReques
     from barnabas.testing import Cluster
 
     marker = request.node.get_closest_marker("kafka_cluster")
-    wanted: dict[str, Any] = {} if marker is None else dict(marker.kwargs)
+    wanted: dict[str, Any] = {"apply": kafka_apply, **({} if marker is None else marker.kwargs)}
     if marker is not None and marker.args:
         raise pytest.UsageError("the marker kafka_cluster takes its arguments by name: nodes=5, config={...}")
     with Cluster(wanted.pop("nodes", 3), {**kafka_config, **wanted.pop("config", {})}, **wanted) as cluster:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from client.client import Client
@@ -58,7 +58,11 @@ def describe_acls(client: Client, pattern: Pattern) -> dict[Pattern, list[Entry]
 
 
 def create_acls(client: Client, pattern: Pattern, entries: Iterable[Entry]) -> None:
-    """Raises RefusedError if the cluster rejects any of them."""
+    create_all_acls(client, {pattern: entries})
+
+
+def create_all_acls(client: Client, acls: Mapping[Pattern, Iterable[Entry]]) -> None:
+    """Creates them with one request. Raises RefusedError if the cluster rejects any of them."""
     creations = [
         CreateAclsRequest.AclCreation(
             resource_type=pattern.type,
@@ -69,6 +73,7 @@ def create_acls(client: Client, pattern: Pattern, entries: Iterable[Entry]) -> N
             operation=entry.operation,
             permission_type=entry.permission,
         )
+        for pattern, entries in acls.items()
         for entry in entries
     ]
 

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from client.client import ANYONE, CONTROLLER, Client
-from client.errors import RefusedError, UnreachableError, check
+from client.errors import RefusedError, UnreachableError, UnsupportedApiError, check
+from protocol.acls import Operation
 from protocol.errors import ErrorCode
 from protocol.ids import METADATA_TOPIC_NAME
 from protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
@@ -32,6 +34,15 @@ def describe_brokers(client: Client, *, include_fenced: bool = False) -> list[Br
         return response.brokers
 
     return client.retry(attempt)
+
+
+def check_cluster_permission(client: Client, operation: Operation) -> None:
+    """Raises RefusedError if the cluster reports that the user lacks it. Clusters before Kafka 2.8 do not report it."""
+    request = DescribeClusterRequest(include_cluster_authorized_operations=True)
+    with suppress(UnsupportedApiError):
+        granted = client.retry(lambda: client.ask(request, DescribeClusterResponse)).cluster_authorized_operations
+        if granted >= 0 and not granted & 1 << operation:
+            raise RefusedError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED, None, operation.name.lower())
 
 
 def describe_quorum_request() -> DescribeQuorumRequest:

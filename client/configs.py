@@ -92,12 +92,14 @@ def alter_configs(
     client.retry(attempt)
 
 
-def config_resources(client: Client) -> list[str]:
-    """Returns the names of the client metrics subscriptions."""
+def config_resources(client: Client, resource_type: int | None = None) -> list[str]:
+    """Returns the names of the resources that have settings; without a type, the client metrics subscriptions."""
     from protocol.messages.list_config_resources import ListConfigResourcesRequest, ListConfigResourcesResponse
 
     def attempt() -> list[str]:
-        response = client.ask(ListConfigResourcesRequest(), ListConfigResourcesResponse, newest=0)
+        version = 0 if resource_type is None else 1
+        request = ListConfigResourcesRequest(resource_types=[] if resource_type is None else [resource_type])
+        response = client.ask(request, ListConfigResourcesResponse, newest=version, oldest=version)
         check(response.error_code, operation="describe-configs")
         return sorted(each.resource_name for each in response.config_resources)
 

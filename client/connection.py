@@ -68,8 +68,10 @@ class Connection:
         until: float,
         security: Outgoing = OPEN,
         current_security: Callable[[], Outgoing] | None = None,
+        connected: socket.socket | None = None,
     ) -> None:
-        """`current_security` returns the credentials for a re-authentication, if they can change."""
+        """`current_security` returns the credentials for a re-authentication, if they can change. A `connected` socket
+        is used instead of the address."""
         self._current_security = current_security or (lambda: security)
         self._session_due_s = math.inf
         self._reauthenticated_s = -math.inf
@@ -82,7 +84,7 @@ class Connection:
         self._ranges = BEFORE_AGREEMENT
         self._is_authenticated = False
         """Whether this side has authenticated, or was served without authentication."""
-        self._socket = self._connect(until)
+        self._socket = connected or self._connect(until)
         try:
             context = security.tls()
             if context is not None:

@@ -53,12 +53,21 @@ def describe_quotas(
     ]
 
 
-def alter_quotas(client: Client, entity: Entity, changes: Mapping[str, float], deletions: Iterable[str] = ()) -> None:
+def alter_quotas(
+    client: Client,
+    entity: Entity,
+    changes: Mapping[str, float],
+    deletions: Iterable[str] = (),
+    *,
+    validate_only: bool = False,
+) -> None:
     """Sets some quotas of an entity, and removes others."""
     operations = [AlterClientQuotasRequest.OpData(key=key, value=value) for key, value in changes.items()]
     operations += [AlterClientQuotasRequest.OpData(key=key, remove=True) for key in deletions]
     parts = [AlterClientQuotasRequest.EntityData(entity_type=kind, entity_name=name) for kind, name in entity.items()]
-    request = AlterClientQuotasRequest(entries=[AlterClientQuotasRequest.EntryData(entity=parts, ops=operations)])
+    request = AlterClientQuotasRequest(
+        entries=[AlterClientQuotasRequest.EntryData(entity=parts, ops=operations)], validate_only=validate_only
+    )
 
     def attempt() -> None:
         for each in client.ask(request, AlterClientQuotasResponse, CONTROLLER).entries:

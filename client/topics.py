@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
-from typing import Final, NamedTuple
+from functools import partial
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from client.client import CONTROLLER, Client, ClusterMetadata
 from client.errors import RefusedError, UnsupportedApiError, check
@@ -14,9 +15,14 @@ from protocol.ids import Uuid
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.topic_names import topic_name_problem
 
+if TYPE_CHECKING:
+    from protocol.messages.create_topics import CreateTopicsResponse
+
 CLUSTER_DEFAULT: Final = -1
 """Stands for the cluster's default number of partitions or replicas."""
 PAGE_PARTITIONS: Final = 2000
+BATCH_RECORDS: Final = 1000
+DEFAULT_PARTITIONS_ASSUMED: Final = 50
 CREATION_S: Final = 5.0
 """How long to wait for a topic to be auto-created."""
 CREATION_PAUSE_S: Final = 0.05
@@ -190,32 +196,82 @@ def partitions_to_write(client: Client, topic: str) -> tuple[int, bool]:
 
 def create_topic(client: Client, topic: NewTopic, *, validate_only: bool = False) -> tuple[int, int]:
     """Returns the topic's numbers of partitions and of replicas; -1 where the user may not see its settings."""
-    from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
-
-    creatable = CreateTopicsRequest.CreatableTopic(
-        name=topic.name,
-        num_partitions=topic.partitions,
-        replication_factor=topic.replication_factor,
-        assignments=[
-            CreateTopicsRequest.CreatableReplicaAssignment(partition_index=index, broker_ids=list(replicas))
-            for index, replicas in enumerate(topic.assignment)
-        ],
-        configs=[
-            CreateTopicsRequest.CreatableTopicConfig(name=name, value=value) for name, value in topic.configs.items()
-        ],
-    )
-    request = CreateTopicsRequest(topics=[creatable], timeout_ms=client.request_timeout_ms, validate_only=validate_only)
 
     def attempt() -> tuple[int, int]:
-        (result,) = client.ask(request, CreateTopicsResponse, CONTROLLER).topics
+        (result,) = _create(client, [topic], validate_only)
         check(result.error_code, result.error_message, "create", topic=result.name)
         return result.num_partitions, result.replication_factor
 
     return client.retry(attempt)
 
 
+def create_topics(
+    client: Client, topics: Sequence[NewTopic], *, validate_only: bool = False
+) -> dict[str, RefusedError]:
+    """Creates topics in batches, and returns the refusals by name."""
+
+    def attempt(batch: Sequence[NewTopic]) -> dict[str, RefusedError]:
+        results = [each for each in _create(client, batch, validate_only) if each.error_code]
+        errors = {
+            each.name: RefusedError(each.error_code, each.error_message, "create", topic=each.name) for each in results
+        }
+        for error in errors.values():
+            if error.is_retriable:
+                raise error
+        return errors
+
+    refused: dict[str, RefusedError] = {}
+    for batch in _batches(topics):
+        refused |= client.retry(partial(attempt, batch))
+    return refused
+
+
+def _batches(topics: Sequence[NewTopic]) -> Iterator[list[NewTopic]]:
+    """A controller refuses a request that needs more than 10,000 metadata records."""
+    batch: list[NewTopic] = []
+    records = 0
+    for topic in topics:
+        size = 1 + len(topic.configs) + (topic.partitions if topic.partitions > 0 else DEFAULT_PARTITIONS_ASSUMED)
+        if batch and records + size > BATCH_RECORDS:
+            yield batch
+            batch, records = [], 0
+        batch.append(topic)
+        records += size
+    if batch:
+        yield batch
+
+
+def _create(
+    client: Client, topics: Sequence[NewTopic], validate_only: bool
+) -> list[CreateTopicsResponse.CreatableTopicResult]:
+    from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
+
+    creatable = [
+        CreateTopicsRequest.CreatableTopic(
+            name=topic.name,
+            num_partitions=topic.partitions,
+            replication_factor=topic.replication_factor,
+            assignments=[
+                CreateTopicsRequest.CreatableReplicaAssignment(partition_index=index, broker_ids=list(replicas))
+                for index, replicas in enumerate(topic.assignment)
+            ],
+            configs=[
+                CreateTopicsRequest.CreatableTopicConfig(name=name, value=value)
+                for name, value in topic.configs.items()
+            ],
+        )
+        for topic in topics
+    ]
+    request = CreateTopicsRequest(topics=creatable, timeout_ms=client.request_timeout_ms, validate_only=validate_only)
+    return client.ask(request, CreateTopicsResponse, CONTROLLER).topics
+
+
 def add_partitions(
-    client: Client, totals: Mapping[str, int], assignment: Sequence[Sequence[int]] | None = None
+    client: Client,
+    totals: Mapping[str, int],
+    assignment: Sequence[Sequence[int]] | None = None,
+    *,
+    validate_only: bool = False,
 ) -> None:
     """Adds partitions to topics.
 
@@ -228,7 +284,7 @@ def add_partitions(
         CreatePartitionsRequest.CreatePartitionsTopic(name=name, count=count, assignments=new)
         for name, count in totals.items()
     ]
-    request = CreatePartitionsRequest(topics=topics, timeout_ms=client.request_timeout_ms)
+    request = CreatePartitionsRequest(topics=topics, timeout_ms=client.request_timeout_ms, validate_only=validate_only)
 
     def attempt() -> None:
         for result in client.ask(request, CreatePartitionsResponse, CONTROLLER).results:

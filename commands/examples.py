@@ -79,6 +79,9 @@ user delete alice
 quota set user alice producer_byte_rate=10MB
 quota list
 quota unset user alice
+export > cluster.yaml
+apply cluster.yaml --dry-run
+apply cluster.yaml
 acl allow User:alice consume topic orders group readers
 acl deny User:alice write topic orders
 acl list

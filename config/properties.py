@@ -119,7 +119,8 @@ class _Settings:
         for entry in self._of_file:
             if entry.key in self.texts and entry.key in BROKER_KEYS:
                 self.warnings.append(f"{entry.key} is set more than once in {file}; line {entry.line} counts")
-            value = str(file.absolute().parent / entry.value) if entry.key == MIGRATED_METADATA else entry.value
+            is_path = entry.key in (MIGRATED_METADATA, "barnabas.apply.file") and entry.value
+            value = str(file.absolute().parent / entry.value) if is_path else entry.value
             self._set(entry.key, value, f"{file.name}:{entry.line}")
 
     def add_environment(self, environ: Mapping[str, str]) -> None:

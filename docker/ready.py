@@ -48,6 +48,10 @@ def has_metrics(settings: Mapping[str, str]) -> bool:
 def why_not(settings: Mapping[str, str]) -> str | None:
     if has_metrics(settings):
         return why_metrics_say_not(settings.get("metrics.host", "").strip(), settings.get("metrics.port", DEFAULT_PORT))
+    if any(
+        "BARNABAS_DELAYS_READINESS" in environ for _, environ, _ in running("apply-for-node", program="/__main__.py")
+    ):
+        return "the cluster file is not applied yet"
     return why_no_client_is_served(settings)
 
 
@@ -127,12 +131,13 @@ def of_running_nodes() -> Iterator[dict[str, str]]:
         yield {**from_files(words, folder), **from_environment(environ), **from_overrides(words)}
 
 
-def running(*commands: str) -> Iterator[tuple[list[str], dict[str, str], Path]]:
+def running(*commands: str, program: str = "/barnabas") -> Iterator[tuple[list[str], dict[str, str], Path]]:
     """Yields the command line, the variables and the folder of each such command in this container."""
     for folder in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
             words = [word.decode(errors="replace") for word in (folder / "cmdline").read_bytes().split(b"\0")[:-1]]
-            if len(words) < 3 or not words[1].endswith("/barnabas") or words[2] not in commands:
+            words = [word for word in words if word != "-P"]
+            if len(words) < 3 or not words[1].endswith(program) or words[2] not in commands:
                 continue
             if os.stat(folder / "ns/net") != os.stat("/proc/self/ns/net"):
                 continue

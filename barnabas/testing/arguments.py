@@ -18,6 +18,7 @@ T = TypeVar("T")
 
 _ALSO_TAKEN: Final[Mapping[type, tuple[type, ...]]] = {bytes: (bytearray, memoryview), float: (int,)}
 _CONTENT: Final = (bytes, bytearray, memoryview, str, NoneType)
+_APPLY_FILE: Final = "barnabas.apply.file"
 _SETTING: Final = (str, int, float, os.PathLike)
 
 
@@ -67,6 +68,13 @@ def setting_texts(config: Mapping[str, object] | None) -> dict[str, str]:
         if not isinstance(value, _SETTING):
             raise _wrong_type(key, value, "str or a number")
     return {key: str(value) for key, value in (config or {}).items()}
+
+
+def node_settings(config: Mapping[str, object] | None, apply: str | os.PathLike[str] | None) -> dict[str, str]:
+    """The path of the cluster file is made absolute, because a node runs in a folder of its own."""
+    settings = setting_texts(config)
+    file = apply or settings.get(_APPLY_FILE)
+    return {**settings, _APPLY_FILE: os.path.abspath(file)} if file else settings
 
 
 def _classes(hint: Any) -> tuple[type, ...]:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
+from os import PathLike
 from types import TracebackType
 from typing import Self
 
 from barnabas.node_messages import Reset
-from barnabas.testing.arguments import check_arguments, setting_texts
+from barnabas.testing.arguments import check_arguments, node_settings
 from barnabas.testing.errors import BrokerError
 from barnabas.testing.helpers import Helpers
 from barnabas.testing.members import Member, Members
@@ -26,9 +27,10 @@ class Broker(Helpers):
     """
 
     @check_arguments
-    def __init__(self, config: Mapping[str, str] | None = None) -> None:
-        """`config` has keys of a `server.properties`."""
-        self._config = setting_texts(config)
+    def __init__(self, config: Mapping[str, str] | None = None, *, apply: str | PathLike[str] | None = None) -> None:
+        """`config` has keys of a `server.properties`. `apply` is a file for `barnabas apply`, which holds after the
+        start and after each reset."""
+        self._config = node_settings(config, apply)
         self._cluster: Members | None = None
         self._was_ended = False
 
@@ -64,7 +66,8 @@ class Broker(Helpers):
         self._member.process.resume()
 
     def reset(self) -> None:
-        """Removes all topics, groups, transactions and faults. Starts the broker if it is not running."""
+        """Removes all topics, groups, transactions and faults, and applies the file of `apply` again. Starts the broker
+        if it is not running."""
         process = self._member.process
         if self._was_ended or not process.is_running:
             # Its files may hold changed settings that a reset would mistake for the initial ones.

@@ -5,11 +5,12 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Mapping
+from os import PathLike
 from types import TracebackType
 from typing import Final, Self
 
 from barnabas.node_messages import ActiveController, Cut
-from barnabas.testing.arguments import check_arguments, setting_texts
+from barnabas.testing.arguments import check_arguments, node_settings
 from barnabas.testing.errors import BrokerError
 from barnabas.testing.helpers import Helpers
 from barnabas.testing.members import Member, Members
@@ -26,12 +27,14 @@ class Cluster(Helpers):
         cluster.kill(cluster.leader("orders"))"""
 
     @check_arguments
-    def __init__(self, nodes: int = 3, config: Mapping[str, str] | None = None) -> None:
-        """`config` has keys of a `server.properties`, for all nodes."""
+    def __init__(
+        self, nodes: int = 3, config: Mapping[str, str] | None = None, *, apply: str | PathLike[str] | None = None
+    ) -> None:
+        """`config` has keys of a `server.properties`, for all nodes. `apply` is a file for `barnabas apply`."""
         if nodes < 1:
             raise ValueError("a cluster has at least one node")
         self._count = nodes
-        self._config = setting_texts(config)
+        self._config = node_settings(config, apply)
         self._nodes: Members | None = None
         self._cuts: set[frozenset[int]] = set()
         """The pairs of nodes that do not reach each other."""

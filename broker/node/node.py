@@ -107,6 +107,8 @@ class Node:
         self.election_counts = ElectionCounts(config.node_id)
         self.loop_watch = LoopMonitor(environment.clock, thread_cpu_s)
         self.page = None if new_page is None else new_page(self)
+        self.pending_startup: str | None = None
+        """Why a node that has started does not report ready yet."""
         self._down = AsyncExitStack()
         self._down.callback(environment.executor.close)
 
@@ -435,7 +437,9 @@ class Node:
         if self._is_stopping:
             return "the node stops"
         problem = self._why_not_ready()
-        return self._waiting.explained(problem) if problem is not None and self.is_wired else problem
+        if problem is None:
+            return self.pending_startup
+        return self._waiting.explained(problem) if self.is_wired else problem
 
     def _why_not_ready(self) -> str | None:
         problem = self._why_broker_not_ready() if self._config.is_broker else None

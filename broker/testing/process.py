@@ -126,7 +126,7 @@ class _Process:
             return _encode_response(await self._tested.handle(request))
         except ApiError as error:
             return Failure(f"{error.code.name}: {error.message or error.code.message}")
-        except (UnknownNameError, ConversionError, OSError) as error:
+        except (UnknownNameError, ConversionError, StartupError, OSError) as error:
             return Failure(str(error))
         except Exception as error:
             logger.exception("a request of the test API failed")

@@ -21,6 +21,8 @@ COMMANDS: Final = {
     "user": "list, create and delete users with passwords",
     "acl": "list, add and remove ACLs",
     "quota": "list, set and remove quotas of clients",
+    "apply": "create and change topics, schemas, users, ACLs and quotas from a file",
+    "export": "print the cluster as a file for apply",
     "backup": "show, list and verify a backup",
     "doctor": "find problems, and show their remedies",
     "explain": "explain the state of a group, a partition or a transaction",

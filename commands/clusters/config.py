@@ -8,7 +8,7 @@ from typing import Final
 
 from admin.ineffective_settings import find_ineffective_changes
 from admin.name_matching import is_pattern, match_names, unknown_name_error
-from admin.settings import config_error_hints, known_keys
+from admin.settings import config_error_hints, known_keys, without_listener
 from client.client import Client
 from client.configs import BROKER, DEFAULT, STATIC, TOPIC, Entry, Resource, alter_configs, describe_configs
 from client.exits import OK
@@ -79,9 +79,6 @@ def _select_entries(entries: list[Entry], options: argparse.Namespace) -> list[E
     return [by_key[key] for key in options.keys if key in by_key]
 
 
-_OF_LISTENER: Final = "listener.name."
-
-
 def _run_change(options: argparse.Namespace) -> int:
     settings = dict(options.settings)
     removed = options.keys
@@ -119,8 +116,7 @@ def _check_keys(kind: str, keys: Iterable[str]) -> None:
     since it may belong to a plug-in, and would remove any key."""
     known = known_keys(kind)
     for key in keys:
-        plain = key.split(".", 3)[-1] if key.startswith(_OF_LISTENER) else key
-        if plain not in known:
+        if without_listener(key) not in known:
             raise unknown_name_error(key, known, f"setting of a {kind}")
 
 

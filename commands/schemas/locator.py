@@ -52,15 +52,23 @@ def usual_url(bootstrap: str) -> str | None:
     return None
 
 
+def _properties(options: argparse.Namespace) -> dict[str, str]:
+    return client_properties(*filter(None, [options.command_config]), servers=bootstrap_of(options))
+
+
+def named_url(options: argparse.Namespace) -> str | None:
+    """Returns the registry address that the user has given, if any."""
+    named = (options.schema_registry, os.environ.get(VARIABLE), _properties(options).get(REGISTRY_URL))
+    return next((each for each in named if each and each.strip()), None)
+
+
 def registry_of(options: argparse.Namespace, timeout_s: float = 30.0) -> Registry:
     """Returns a client. Raises ClientError if no registry is known."""
     from client.schemas.access import access_of
     from client.schemas.registry import Registry
 
     bootstrap = bootstrap_of(options)
-    properties = client_properties(*filter(None, [options.command_config]), servers=bootstrap)
-    named = (options.schema_registry, os.environ.get(VARIABLE), properties.get(REGISTRY_URL))
-    told = next((each for each in named if each and each.strip()), None)
+    properties, told = _properties(options), named_url(options)
     url = told or usual_url(bootstrap)
     if url is None:
         raise ClientError(f"No Schema Registry is known for {bootstrap}: {NAME_IT}")

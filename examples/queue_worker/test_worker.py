@@ -1,4 +1,4 @@
-"""The broker of these tests is the fixture `kafka`; it comes with Barnabas."""
+"""The broker of these tests is the fixture `kafka`; it comes with Barnabas, and has the content of cluster.yaml."""
 
 from collections.abc import Iterator
 from threading import Event, Thread
@@ -8,22 +8,11 @@ from worker import Worker
 
 from barnabas.testing import Broker
 
-SETTINGS = {
-    "share.auto.offset.reset": "earliest",
-    "share.delivery.count.limit": "3",
-    "barnabas.share.strict.limit": "true",
-    "barnabas.share.backoff.ms": "20",
-    "errors.deadletterqueue.topic.name": "dlq.jobs",
-    "errors.deadletterqueue.copy.record.enable": "true",
-}
-
 
 @pytest.fixture(autouse=True)
 def attempts(kafka: Broker) -> Iterator[list[str]]:
     """Runs a worker, and returns the names of the jobs that it has started. Each job says how often it fails."""
-    kafka.create_topic("jobs")
-    kafka.create_topic("dlq.jobs", config={"errors.deadletterqueue.group.enable": "true"})
-    kafka.configure_group("workers", SETTINGS)
+    kafka.configure_group("workers", {"share.delivery.count.limit": "3", "barnabas.share.backoff.ms": "20"})
     started: list[str] = []
 
     def handle(job: dict) -> None:

@@ -1,12 +1,6 @@
 """A worker that takes one job at a time from a queue, retries failed jobs, and rejects invalid ones.
 
-The broker does the waiting and keeps the dead letters. Set them up once:
-
-    barnabas topic create jobs
-    barnabas topic create dlq.jobs -c errors.deadletterqueue.group.enable=true
-    barnabas config set group workers share.auto.offset.reset=earliest \\
-        barnabas.share.strict.limit=true barnabas.share.backoff.ms=1000 \\
-        errors.deadletterqueue.topic.name=dlq.jobs errors.deadletterqueue.copy.record.enable=true
+The broker does the waiting and keeps the dead letters. `barnabas apply cluster.yaml` sets them up.
 
 `barnabas group replay workers` queues the dead letters again.
 """

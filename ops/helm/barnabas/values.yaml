@@ -20,6 +20,10 @@ clusterDomain: cluster.local
 # Additional broker settings, such as log.retention.hours: 72. Quote numbers of more than 15 digits.
 config: {}
 
+# Topics, schemas, users, ACLs and quotas, which the brokers apply when they start: the content of a file for
+# `barnabas apply`. Give schemas as `text`, and the variables of `password-env` in extraEnv.
+apply: {}
+
 brokers:
   # Ignored in the single layout.
   replicas: 3

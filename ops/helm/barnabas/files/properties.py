@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from pod import host_of
+from pod import CHART, host_of
 
 RUN = Path("/run/barnabas")
 LOG_DIR = Path("/var/lib/barnabas/data/log")
@@ -88,6 +88,8 @@ def node_properties(pod: str, settings: Settings, password: str, host_ip: str) -
         found["gateway.host"] = "0.0.0.0"
         found["gateway.registry.port"] = 8081
         found["gateway.registry.config"] = RUN / "registry.properties"
+    if settings.get("apply_checksum"):
+        found["barnabas.apply.file"] = CHART / "cluster.yaml"
     return {**found, **settings["config"]}
 
 
@@ -133,6 +135,16 @@ def client_properties(settings: Settings, password: str) -> Properties:
     if has_sasl(settings):
         found |= {"sasl.mechanism": "PLAIN", "sasl.jaas.config": _plain_login(password)}
     return found
+
+
+def registry_client_properties(pod: str, settings: Settings) -> Properties:
+    """Returns the properties with which commands and the cluster file reach the pod's own registry."""
+    if not (settings["has_registry"] and is_broker(pod, settings)):
+        return {}
+    found: Properties = {"schema.registry.url": f"http{'s' * has_tls(settings)}://{host_of(pod, settings)}:8081"}
+    if has_tls(settings):
+        found |= {f"schema.registry.{key}": value for key, value in TRUST_STORE.items()}
+    return found | {"basic.auth.credentials.source": "SASL_INHERIT"} if has_sasl(settings) else found
 
 
 def registry_properties(settings: Settings, password: str) -> Properties:

@@ -32,6 +32,7 @@ from properties import (
     is_broker,
     node_properties,
     read_password,
+    registry_client_properties,
     registry_properties,
     write_properties,
 )
@@ -72,7 +73,9 @@ def main() -> None:
     properties = node_properties(pod, settings, password, os.environ["HOST_IP"])
     if settings["rack_from_zone"] and is_broker(pod, settings):
         properties["broker.rack"] = _zone_of(os.environ["HOST_NAME"])
-    write_properties("client.properties", client_properties(settings, password))
+    write_properties(
+        "client.properties", client_properties(settings, password) | registry_client_properties(pod, settings)
+    )
     write_properties("registry.properties", registry_properties(settings, password))
     file = str(write_properties("server.properties", properties))
     if not (LOG_DIR / "meta.properties").exists():

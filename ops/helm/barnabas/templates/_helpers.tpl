@@ -65,6 +65,7 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
   "has_registry" .Values.registry.enabled
   "rack_from_zone" .Values.spread.rackFromZone
   "config" .Values.config
+  "apply_checksum" (empty .Values.apply | ternary "" (toJson .Values.apply | sha256sum))
   | toPrettyJson }}
 {{- end }}
 

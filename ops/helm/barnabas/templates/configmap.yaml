@@ -12,6 +12,9 @@ data:
     {{ $pool.name }}-{{ . }}
     {{- end }}
     {{- end }}
+  {{- with .Values.apply }}
+  cluster.yaml: {{ toYaml . | printf "%s\n" | quote }}
+  {{- end }}
   {{- if .Values.console.enabled }}
   console.properties: |
     security.protocol={{ include "barnabas.protocol" . }}

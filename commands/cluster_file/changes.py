@@ -1,0 +1,67 @@
+"""The differences between a cluster file and a cluster, and the steps that remove them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from client.errors import ClientError, LoginRefusedError, RefusedError, UnreachableError, with_remedy
+from client.schemas.errors import RegistryRefusedError, RegistryUnavailableError
+from protocol.errors import ErrorCode
+
+
+class Change(NamedTuple):
+    kind: str
+    name: str
+    action: str
+    """`create`, or the name of what changes."""
+    old: str | None = None
+    new: str | None = None
+    risk: str | None = None
+    """Why it needs a confirmation."""
+
+    def __str__(self) -> str:
+        values = f"{f' from {self.old}' if self.old else ''}{f' to {self.new}' if self.new is not None else ''}"
+        what = f"create{f' ({self.new})' if self.new else ''}" if self.action == "create" else self.action + values
+        return f"{f'{self.kind} {self.name}'.rstrip()}: {what}"
+
+
+@dataclass
+class Plan:
+    withholds: bool = False
+    """Whether changes that need a confirmation are left out."""
+    changes: list[Change] = field(default_factory=list)
+    withheld: list[Change] = field(default_factory=list)
+    steps: list[Callable[[], object]] = field(default_factory=list)
+    """In an order that is safe to interrupt."""
+    warnings: list[str] = field(default_factory=list)
+    problems: list[str] = field(default_factory=list)
+    """What cannot be done. No step may run if there are any."""
+    lacks_brokers: bool = False
+    """Whether more brokers would solve a problem."""
+
+    def add(self, change: Change) -> bool:
+        """Returns whether the change is to be made."""
+        is_withheld = self.withholds and change.risk is not None
+        (self.withheld if is_withheld else self.changes).append(change)
+        return not is_withheld
+
+    @contextmanager
+    def checking(self, place: str, subject: str) -> Iterator[None]:
+        """Records a refusal as a problem, so that one run reports them all."""
+        try:
+            yield
+        except ClientError as error:
+            if is_temporary(error) or isinstance(error, LoginRefusedError):
+                raise
+            self.problems.append(f"{place}: {subject}: {with_remedy(error)}")
+
+
+def is_temporary(error: ClientError) -> bool:
+    if isinstance(error, RefusedError):
+        return error.code in (ErrorCode.REQUEST_TIMED_OUT, ErrorCode.THROTTLING_QUOTA_EXCEEDED)
+    if isinstance(error, RegistryRefusedError):
+        return error.status >= 500
+    return isinstance(error, UnreachableError | RegistryUnavailableError)

@@ -1,0 +1,265 @@
+"""What a cluster file declares, and the checks that need no cluster."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from admin import acl_syntax
+from admin.name_matching import did_you_mean
+from admin.quotas import QuotaSyntaxError, parse_entity, quota
+from admin.settings import key_table, setting_hint, without_listener
+from client.acls import Entry, Pattern
+from client.errors import ClientError
+from client.schemas.languages import language_of
+from client.schemas.registry import AVRO, JSON, PROTOBUF, Definition
+from commands.cluster_file.document import FileError, Value, read_document
+from commands.clusters.user import password_in
+from commands.schemas.files import read_schema
+from config.definition import ConfigError, Type, parse_type
+from protocol.acls import WILDCARD, Permission
+from protocol.internal_topics import INTERNAL_TOPICS
+from protocol.sasl.scram import MECHANISMS
+from protocol.topic_names import topic_name_problem
+from schemas.levels import Level
+
+SECTIONS: Final = ("cluster", "topics", "groups", "users", "acls", "quotas")
+SCHEMA_KEYS: Final = {"key-schema": "-key", "value-schema": "-value"}
+"""With the suffix of the subject."""
+TOPIC_KEYS: Final = ("partitions", "replicas", "config", *SCHEMA_KEYS)
+DEFINITION_KEYS: Final = ("file", "text", "type", "compatibility", "references")
+USER_KEYS: Final = ("password-env", "password-file", "mechanisms")
+ACL_KEYS: Final = ("allow", "deny", "from")
+STATE_KEYS: Final = frozenset(
+    {
+        *("barnabas.backup.generation", "barnabas.compatible.release"),
+        *("barnabas.read.only", "barnabas.retention.paused"),
+        *("leader.replication.throttled.replicas", "follower.replication.throttled.replicas"),
+    }
+)
+"""Settings in which a restore, a repair, a migration or a reassignment keeps its state."""
+TEXT_BYTES_MAX: Final = 32767
+"""The longest string of Kafka's protocol."""
+
+
+class Settings(NamedTuple):
+    place: str
+    values: dict[str, str]
+
+
+class Topic(NamedTuple):
+    place: str
+    partitions: int | None
+    replicas: int | None
+    config: dict[str, str]
+
+
+class Subject(NamedTuple):
+    place: str
+    name: str
+    definition: Definition
+    level: Level | None
+    references: dict[str, Subject]
+
+
+class User(NamedTuple):
+    place: str
+    variable: str | None
+    file: Path | None
+    mechanisms: list[str]
+    """Empty if the file does not name any."""
+
+    def read_password(self) -> str:
+        """Raises ClientError."""
+        if self.file is not None:
+            password, source = password_in(str(self.file)), f"the first line of {self.file} is empty"
+        else:
+            password, source = os.environ.get(self.variable or "", ""), f"the variable {self.variable} is not set"
+        if not password:
+            raise ClientError(f"there is no password: {source}")
+        if password != password.encode(errors="replace").decode() or {"\r", "\n"} & set(password):
+            raise ClientError("the password must be one line of UTF-8 text")
+        return password
+
+
+class Quotas(NamedTuple):
+    place: str
+    entity: dict[str, str | None]
+    values: dict[str, float]
+
+
+class Acls(NamedTuple):
+    place: str
+    entries: dict[Pattern, list[Entry]]
+
+
+@dataclass
+class Declarations:
+    cluster: Settings = field(default_factory=lambda: Settings("", {}))
+    topics: dict[str, Topic] = field(default_factory=dict)
+    subjects: list[Subject] = field(default_factory=list)
+    groups: dict[str, Settings] = field(default_factory=dict)
+    users: dict[str, User] = field(default_factory=dict)
+    acls: list[Acls] = field(default_factory=list)
+    quotas: list[Quotas] = field(default_factory=list)
+
+
+def read_declarations(file: str) -> Declarations:
+    """Paths in the file are relative to its folder. Raises FileError."""
+    document, folder, found = read_document(file), Path(file).parent, Declarations()
+    # As in Compose, keys that begin with x- are a place for anchors.
+    used = {key: value for key, value in document.entries("the file").items() if not key.startswith("x-")}
+    empty = Value("", document.place, is_plain=True)
+    sections = dict.fromkeys(SECTIONS, empty) | document._replace(content=used).entries("the file", SECTIONS)
+    found.cluster = _settings("cluster", sections["cluster"])
+    similar: dict[str, str] = {}
+    for name, value in sections["topics"].entries("topics").items():
+        if problem := topic_name_problem(name) or (name in INTERNAL_TOPICS and f"{name} is an internal topic"):
+            raise value.error(problem)
+        if (other := similar.setdefault(name.replace(".", "_"), name)) != name:
+            raise value.error(f"the topics {other} and {name} collide, because Kafka treats . and _ alike")
+        keys = value.entries(f"topic {name}", TOPIC_KEYS)
+        counts = _count(keys, "partitions", 2**31 - 1), _count(keys, "replicas", 2**15 - 1)
+        found.topics[name] = Topic(value.place, *counts, _config("topic", keys))
+        found.subjects += [_subject(name + end, keys[key], folder) for key, end in SCHEMA_KEYS.items() if key in keys]
+    found.groups = {name: _settings("group", value) for name, value in _named(sections["groups"], "groups")}
+    found.users = {name: _user(name, value, folder) for name, value in _named(sections["users"], "users")}
+    found.acls = [parse_acls(value) for value in sections["acls"].items("acls")]
+    owners: dict[frozenset[object], str] = {}
+    for owner, value in _named(sections["quotas"], "quotas"):
+        found.quotas.append(parse_quotas(owner, value))
+        if (other := owners.setdefault(frozenset(found.quotas[-1].entity.items()), owner)) != owner:
+            raise value.error(f"{owner} is the same as {other}")
+    return found
+
+
+def _named(section: Value, what: str) -> Iterator[tuple[str, Value]]:
+    for name, value in section.entries(what).items():
+        if not 0 < len(name.encode()) <= TEXT_BYTES_MAX:
+            raise value.error(f"a name must have 1 to {TEXT_BYTES_MAX} bytes")
+        yield name, value
+
+
+def _count(keys: Mapping[str, Value], key: str, limit: int) -> int | None:
+    if key not in keys:
+        return None
+    text = keys[key].text(key)
+    if not re.fullmatch(r"[0-9]{1,10}", text) or not 1 <= int(text) <= limit:
+        raise keys[key].error(f"{key} must be a whole number from 1 to {limit}")
+    return int(text)
+
+
+def _settings(kind: str, value: Value) -> Settings:
+    return Settings(value.place, _config(kind, value.entries(f"a {kind}", ["config"])))
+
+
+def _config(kind: str, keys: Mapping[str, Value]) -> dict[str, str]:
+    entries = keys["config"].entries("config") if "config" in keys else {}
+    return {name: parse_setting(kind, name, value) for name, value in entries.items()}
+
+
+def parse_setting(kind: str, name: str, value: Value) -> str:
+    """Checks the key and the type. Ranges differ between releases, so the cluster checks those."""
+    table = key_table(kind)
+    key = table.get(without_listener(name))
+    if key is None:
+        shown = re.split("[=:]", name)[0]
+        hint = "; write it as `KEY: VALUE`" if shown != name else did_you_mean(name.lower(), table)
+        raise value.error(f"a {kind} has no setting {shown}{hint}")
+    if key.is_sensitive or name in STATE_KEYS:
+        what = "a secret" if key.is_sensitive else "the state of an operation"
+        raise value.error(f"{name} is {what}, which does not belong in this file: use `barnabas config set`")
+    parts = value.content if key.type is Type.LIST and isinstance(value.content, list) else [value]
+    text = ",".join(part.text(name) for part in parts)
+    if len(text.encode()) > TEXT_BYTES_MAX:
+        raise value.error(f"{name} has more than {TEXT_BYTES_MAX} bytes")
+    try:
+        parse_type(key, text)
+    except ConfigError as error:
+        raise value.error(f"{error}{setting_hint(kind, key.name, text)}") from None
+    return text
+
+
+def _choice(value: Value, what: str, choices: tuple[str, ...]) -> str:
+    text = value.text(what).upper()
+    if text not in choices:
+        raise value.error(f"{what} must be one of {', '.join(choices)}{did_you_mean(text, choices)}")
+    return text
+
+
+def _subject(name: str, value: Value, folder: Path, *, is_reference: bool = False) -> Subject:
+    known = (*DEFINITION_KEYS, *["subject"] * is_reference)
+    keys = {"file": value} if isinstance(value.content, str) else value.entries("a schema", known)
+    if ("file" in keys) == ("text" in keys):
+        raise value.error("a schema needs either `file` or `text`")
+    language = _choice(keys["type"], "type", (AVRO, JSON, PROTOBUF)) if "type" in keys else None
+    if "file" in keys:
+        with _at(keys["file"]):
+            definition = read_schema(str((folder / keys["file"].text("a schema's file")).absolute()), language)
+    else:
+        text = keys["text"].text("text (write it as a block, after |)")
+        definition = Definition(text, language or language_of(text) or AVRO)
+    level = Level(_choice(keys["compatibility"], "compatibility", tuple(Level))) if "compatibility" in keys else None
+    references = keys["references"].entries("references") if "references" in keys else {}
+    return Subject(
+        value.place,
+        keys["subject"].text("subject") if "subject" in keys else name,
+        definition,
+        level,
+        {key: _subject(key, each, folder, is_reference=True) for key, each in references.items()},
+    )
+
+
+def _user(name: str, value: Value, folder: Path) -> User:
+    keys = value.entries(f"user {name}", (*USER_KEYS, "password"))
+    if "password" in keys or ("password-env" in keys) == ("password-file" in keys):
+        raise value.error(f"user {name} needs either password-env or password-file; the file holds no passwords")
+    variable = keys["password-env"].text("password-env") if "password-env" in keys else None
+    if variable is not None and not re.fullmatch(r"[A-Za-z_][A-Za-z0-9_]*", variable):
+        raise keys["password-env"].error("password-env must be the name of a variable, without a $")
+    file = folder / keys["password-file"].text("password-file") if "password-file" in keys else None
+    listed = keys["mechanisms"].items("mechanisms") if "mechanisms" in keys else []
+    mechanisms = sorted({_choice(each, "a mechanism", tuple(MECHANISMS)) for each in listed})
+    return User(value.place, variable, file, mechanisms)
+
+
+def parse_acls(value: Value) -> Acls:
+    keys = value.entries("an ACL (such as `allow: User:shop produce topic orders`)", ACL_KEYS)
+    if ("allow" in keys) == ("deny" in keys):
+        raise value.error("an ACL needs either `allow` or `deny`")
+    word = "allow" if "allow" in keys else "deny"
+    host = keys["from"].text("from") if "from" in keys else WILDCARD
+    with _at(keys[word]):
+        spec = acl_syntax.parse(shlex.split(keys[word].text(word)))
+        if not all(pattern.name for pattern in spec.patterns):
+            raise ClientError("a resource has an empty name")
+        return Acls(value.place, acl_syntax.entries(spec, Permission[word.upper()], host))
+
+
+def parse_quotas(owner: str, value: Value) -> Quotas:
+    with _at(value):
+        entity, rest = parse_entity(shlex.split(owner))
+        if rest or not entity:
+            raise ClientError(f"{owner}: the owner of a quota is `user NAME`, `client ID`, both, or `ip ADDRESS`")
+    values: dict[str, float] = {}
+    for key, each in value.entries(f"the quotas of {owner}").items():
+        with _at(each):
+            values[key] = float(quota(f"{key}={each.text(key)}", entity)[1])
+    return Quotas(value.place, entity, values)
+
+
+@contextmanager
+def _at(value: Value) -> Iterator[None]:
+    """Adds the place to the errors of other parsers. ValueError is that of `shlex`."""
+    try:
+        yield
+    except FileError:
+        raise
+    except (ClientError, ValueError, acl_syntax.AclSyntaxError, QuotaSyntaxError) as error:
+        raise value.error(str(error)) from None

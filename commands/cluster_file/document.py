@@ -1,0 +1,163 @@
+"""Reads a YAML file into values that keep their text as typed, and their line for error messages.
+
+It uses only the library's parser. Its loaders would convert `no` and `010`, accept repeated keys, and expand aliases
+without a limit. No message quotes a line of the file, because it might hold a password.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Collection, Iterator
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+
+import yaml
+
+from admin.name_matching import did_you_mean
+from client.errors import ClientError
+from config.definition import ConfigError
+from config.text_file import decode_text
+
+BYTES_MAX: Final = 32 << 20
+DEPTH_MAX: Final = 64
+VALUES_MAX: Final = 2_000_000
+"""An alias counts with all the values that it stands for."""
+STANDARD_INPUT: Final = "-"
+_NULLS: Final = ("", "~", "null", "Null", "NULL")
+
+
+class FileError(ClientError):
+    """The file cannot be used. The message begins with the place."""
+
+
+class Value(NamedTuple):
+    content: str | list[Value] | dict[str, Value]
+    place: str
+    """FILE:LINE. For an entry of a mapping, it is the line of the key."""
+    is_plain: bool = False
+    """Whether it is text without quotes."""
+    size: int = 1
+
+    def error(self, problem: str) -> FileError:
+        return FileError(f"{self.place}: {problem}")
+
+    @property
+    def is_null(self) -> bool:
+        return self.is_plain and self.content in _NULLS
+
+    def text(self, what: str) -> str:
+        if not isinstance(self.content, str):
+            raise self.error(f"{what} must be a single value")
+        if self.is_plain and not self.content:
+            raise self.error(f"{what} has no value")
+        return self.content
+
+    def items(self, what: str) -> list[Value]:
+        if not (self.is_null or isinstance(self.content, list)):
+            raise self.error(f"{what} must be a list, whose entries begin with a dash")
+        return self.content if isinstance(self.content, list) else []
+
+    def entries(self, what: str, known: Collection[str] | None = None) -> dict[str, Value]:
+        """Returns a mapping whose keys are all `known`, if that is given."""
+        if not (self.is_null or isinstance(self.content, dict)):
+            raise self.error(f"{what} must be a mapping, with entries of the form `KEY: VALUE`")
+        entries = self.content if isinstance(self.content, dict) else {}
+        for key, value in entries.items():
+            if known is not None and key not in known:
+                hint = did_you_mean(key.lower(), known) or f"; the keys are {', '.join(known)}"
+                # After a missing space or a stray comma, the key includes a part of a value.
+                is_word = key.replace("-", "").replace("_", "").isalpha()
+                raise value.error(f"{what} has an unknown key{f' {key}' if is_word else ''}{hint}")
+        return entries
+
+
+def read_document(file: str) -> Value:
+    """Raises FileError."""
+    try:
+        with sys.stdin.buffer if file == STANDARD_INPUT else Path(file).open("rb") as source:
+            data = source.read(BYTES_MAX + 1)
+        if len(data) > BYTES_MAX:
+            raise ConfigError(f"it has more than {BYTES_MAX >> 20} MB")
+        text, is_utf_8 = decode_text(data, "YAML file")
+    except OSError as error:
+        raise FileError(f"{file} cannot be read: {error.strerror}") from None
+    except ConfigError as error:
+        raise FileError(f"{file}: {error}") from None
+    is_guessed = not is_utf_8 and text.encode("latin-1", "replace") == data and b"\0" not in data
+    return parse_document(text.rstrip("\x1a"), file, is_ascii_only=is_guessed)
+
+
+def parse_document(text: str, file: str, *, is_ascii_only: bool = False) -> Value:
+    """Raises FileError."""
+    try:
+        return _Composer(text, file, is_ascii_only).document()
+    except yaml.MarkedYAMLError as error:
+        line = error.problem_mark.line if error.problem_mark else 0
+        has_tab = any("\t" in each for each in text.splitlines()[line : line + 1])
+        problem = "YAML allows no tab here: use spaces" if has_tab else f"this is not valid YAML: {error.problem}"
+        raise FileError(f"{file}:{line + 1}: {problem}") from None
+    except yaml.reader.ReaderError:
+        found = yaml.reader.Reader.NON_PRINTABLE.search(text)
+        line = text.count("\n", 0, found.start() if found else 0)
+        raise FileError(f"{file}:{line + 1}: YAML allows no control characters") from None
+
+
+class _Composer:
+    def __init__(self, text: str, file: str, is_ascii_only: bool) -> None:
+        self._events: Iterator[Any] = yaml.parse(text, getattr(yaml, "CBaseLoader", yaml.BaseLoader))
+        self._file = file
+        self._is_ascii_only = is_ascii_only
+        self._anchors: dict[str, Value] = {}
+        self._count = 0
+
+    def document(self) -> Value:
+        documents = (self._value(event, 0) for event in self._events if isinstance(event, yaml.NodeEvent))
+        filled = (each for each in documents if not each.is_null)
+        if (first := next(filled, None)) is None:
+            raise FileError(f"{self._file} is empty; a file that declares nothing contains {{}}")
+        if (second := next(filled, None)) is not None:
+            raise second.error("a second YAML document begins here, but there must be only one")
+        return first
+
+    def _value(self, event: Any, depth: int) -> Value:
+        place, before = f"{self._file}:{event.start_mark.line + 1}", self._count
+        is_alias = isinstance(event, yaml.AliasEvent)
+        if is_alias and event.anchor not in self._anchors:
+            raise FileError(f"{place}: this alias has no anchor before it; a text that begins with * needs quotes")
+        self._count += self._anchors[event.anchor].size if is_alias else 1
+        if depth > DEPTH_MAX or self._count > VALUES_MAX:
+            raise FileError(f"{place}: the limits are {DEPTH_MAX} levels of nesting and {VALUES_MAX:,} values")
+        if is_alias:
+            return self._anchors[event.anchor]
+        if event.tag not in (None, "tag:yaml.org,2002:str"):
+            raise FileError(f"{place}: YAML tags are not supported; a text that begins with ! needs quotes")
+        if isinstance(event, yaml.ScalarEvent):
+            if self._is_ascii_only and not event.value.isascii():
+                raise FileError(f"{place}: this is not UTF-8 text; save the file as UTF-8")
+            value = Value(event.value, place, not event.style)
+        else:
+            children = list(self._children(depth + 1))
+            content = children if isinstance(event, yaml.SequenceStartEvent) else _mapping(children)
+            value = Value(content, place, size=self._count - before)
+        if event.anchor is not None:
+            self._anchors[event.anchor] = value
+        return value
+
+    def _children(self, depth: int) -> Iterator[Value]:
+        while not isinstance(event := next(self._events), yaml.CollectionEndEvent):
+            yield self._value(event, depth)
+
+
+def _mapping(children: list[Value]) -> dict[str, Value]:
+    entries: dict[str, Value] = {}
+    merged: dict[str, Value] = {}
+    for key, value in zip(children[::2], children[1::2], strict=True):
+        name = key.text("a key")
+        if name == "<<" and key.is_plain:
+            for source in value.content if isinstance(value.content, list) else [value]:
+                merged = source.entries("the value of <<") | merged
+        elif name in entries:
+            raise key.error(f"the key {name} is repeated; it is also at {entries[name].place}")
+        else:
+            entries[name] = value._replace(place=key.place)
+    return merged | entries

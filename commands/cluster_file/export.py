@@ -1,0 +1,182 @@
+"""Writes the cluster file of an existing cluster.
+
+Each entry is read back with the parser of `apply`. One that would not mean the same is left out, with a warning.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from typing import Any
+
+import yaml
+
+from admin.acl_syntax import kind_word, name_word, operation_word
+from admin.ineffective_acls import find_ineffective_acls
+from admin.quotas import KINDS, format_entity, format_quota
+from admin.settings import SOURCES
+from client.acls import Entry as AclEntry
+from client.acls import Pattern
+from client.client import Client
+from client.configs import BROKER, GROUP, TOPIC, Entry, Resource, config_resources, describe_configs
+from client.errors import ClientError, UnsupportedApiError
+from client.quotas import describe_quotas
+from client.schemas.registry import DEPTH_MAX, LATEST, Registry
+from client.topics import all_topics
+from client.users import describe_passwords
+from commands.cluster_file.access import HALF_CREATED, existing_acls
+from commands.cluster_file.declarations import SCHEMA_KEYS, STATE_KEYS, parse_acls, parse_quotas, parse_setting
+from commands.cluster_file.document import FileError, Value
+from commands.cluster_file.topics import CLUSTER, replica_counts
+from protocol.acls import WILDCARD, ResourceType
+from protocol.internal_topics import INTERNAL_TOPICS
+from protocol.sasl.scram import MECHANISMS
+
+
+class Exporter:
+    def __init__(self, client: Client, registry: Registry | None, warn: Callable[[str], None]) -> None:
+        self._client, self._registry, self._warn = client, registry, warn
+
+    def export(self) -> str:
+        """Raises ClientError."""
+        client = self._client
+        cluster = self._config("cluster", "the cluster", describe_configs(client, [CLUSTER])[CLUSTER])
+        if cluster.get("min.insync.replicas") == 1:
+            del cluster["min.insync.replicas"]  # A controller stores this default by itself.
+        content = {
+            "cluster": cluster and {"config": cluster},
+            "topics": dict(self._topics()),
+            "groups": dict(self._groups()),
+            "users": dict(self._users()),
+            "acls": list(self._acls()),
+            "quotas": dict(sorted(self._quotas())),
+        }
+        return yaml.dump(_filled(content), Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=2**30)
+
+    def _config(self, kind: str, owner: str, entries: Iterable[Entry]) -> dict[str, object]:
+        found: dict[str, object] = {}
+        for each in sorted(entries, key=lambda each: each.name):
+            if SOURCES.get(each.config_source) == kind and each.name not in STATE_KEYS:
+                try:
+                    text = parse_setting(kind, each.name, Value(each.value or "", owner))
+                except FileError as error:
+                    self._warn(f"left out: {error}")
+                else:
+                    is_number = re.fullmatch(r"0|-?[1-9][0-9]{0,14}", text)
+                    found[each.name] = int(text) if is_number else {"true": True, "false": False}.get(text, text)
+        return found
+
+    def _topics(self) -> Iterator[tuple[str, object]]:
+        topics = [each for each in all_topics(self._client) if not (each.is_internal or each.name in INTERNAL_TOPICS)]
+        configs = describe_configs(self._client, [Resource(TOPIC, each.name) for each in topics])
+        replicas = replica_counts(self._client, topics)
+        broker = Resource(BROKER, str(min(self._client.retry(self._client.view).nodes)))
+        default = describe_configs(self._client, [broker], keys=["default.replication.factor"])[broker]
+        subjects = set(self._registry.subjects()) if self._registry is not None else set()
+        for topic in topics:
+            count, *others = replicas[topic.name]
+            if others:
+                self._warn(f"left out: the replicas of topic {topic.name}, whose partitions have different numbers")
+            content = {
+                "partitions": len(topic.partitions),
+                "replicas": None if others or any(each.value == str(count) for each in default) else count,
+                "config": self._config("topic", f"topic {topic.name}", configs[Resource(TOPIC, topic.name)]),
+                **{
+                    key: self._schema(topic.name + end, LATEST, 0)
+                    for key, end in SCHEMA_KEYS.items()
+                    if topic.name + end in subjects
+                },
+            }
+            yield topic.name, _filled(content)
+
+    def _schema(self, subject: str, version: int | str, depth: int) -> dict[str, object]:
+        assert self._registry is not None
+        if depth > DEPTH_MAX:
+            raise ClientError(f"The references of {subject} form a cycle, or a chain of more than {DEPTH_MAX}")
+        found = self._registry.version(subject, version, deleted=version != LATEST)
+        references = {
+            each.name: {"subject": each.subject, **self._schema(each.subject, each.version, depth + 1)}
+            for each in found.references or ()
+        }
+        level = self._registry.level(subject)
+        return _filled(
+            {"type": found.schema_type, "compatibility": level, "text": found.schema, "references": references}
+        )
+
+    def _groups(self) -> Iterator[tuple[str, object]]:
+        try:
+            names = config_resources(self._client, GROUP)
+        except UnsupportedApiError:
+            self._warn("left out: any settings of groups, which clusters before Kafka 4.1 cannot list")
+            return
+        for resource, entries in sorted(describe_configs(self._client, [Resource(GROUP, n) for n in names]).items()):
+            if config := self._config("group", f"group {resource.name}", entries):
+                yield resource.name, {"config": config}
+
+    def _users(self) -> Iterator[tuple[str, object]]:
+        taken: set[str] = set()
+        for name, present in sorted(describe_passwords(self._client).items()):
+            stem = variable = re.sub(r"^(?=[0-9])|[^A-Z0-9]", "_", name.upper()) + "_PASSWORD"
+            number = 1
+            while variable in taken:
+                variable = f"{stem}_{(number := number + 1)}"
+            taken.add(variable)
+            has_all = present.keys() == MECHANISMS.keys() or present == HALF_CREATED
+            yield name, _filled({"password-env": variable, "mechanisms": None if has_all else sorted(present)})
+
+    def _acls(self) -> Iterator[dict[str, str]]:
+        operations: dict[tuple[str, Pattern, int, str], list[AclEntry]] = {}
+        for pattern, entries in (existing_acls(self._client) or {}).items():
+            for entry in sorted(entries):
+                if problem := self._problem_with_acl(pattern, entry):
+                    self._warn(f"left out: the ACL `{' '.join(_acl(pattern, [entry]).values())}`: {problem}")
+                else:
+                    operations.setdefault((entry.principal, pattern, entry.permission, entry.host), []).append(entry)
+        return (_acl(key[1], entries) for key, entries in sorted(operations.items()))
+
+    def _problem_with_acl(self, pattern: Pattern, entry: AclEntry) -> str | None:
+        problems = find_ineffective_acls(self._client, {pattern: [entry]})
+        with suppress(FileError):
+            written = {key: Value(text, "") for key, text in _acl(pattern, [entry]).items()}
+            if not problems and parse_acls(Value(written, "")).entries == {pattern: [entry]}:
+                return None
+        return problems[0] if problems else "it matches no request"
+
+    def _quotas(self) -> Iterator[tuple[str, object]]:
+        for entity, values in describe_quotas(self._client, {}, is_strict=False):
+            named = {kind: entity[kind] for kind in KINDS.values() if kind in entity}
+            owner = format_entity({kind: None if name is None else _quote(name) for kind, name in named.items()})
+            numbers = {key: format_quota(value) for key, value in sorted(values.items())}
+            try:
+                parse_quotas(owner, Value({key: Value(str(each), owner) for key, each in numbers.items()}, owner))
+            except FileError as error:
+                self._warn(f"left out: the quotas of {error}")
+            else:
+                yield owner, numbers
+
+
+def _acl(pattern: Pattern, entries: list[AclEntry]) -> dict[str, str]:
+    principal, host, _, permission = entries[0]
+    words = [principal, ",".join(operation_word(each.operation) for each in entries), kind_word(pattern)]
+    words += [] if pattern.type is ResourceType.CLUSTER else [name_word(pattern)]
+    return {permission.name.lower(): " ".join(map(_quote, words)), **({} if host == WILDCARD else {"from": host})}
+
+
+def _quote(word: str) -> str:
+    return word if re.fullmatch(r"""[^\s'"\\]+""", word) else shlex.quote(word)
+
+
+def _filled(content: dict[str, Any]) -> dict[str, object]:
+    return {key: value for key, value in content.items() if value}
+
+
+class _Dumper(yaml.SafeDumper):
+    def represent_text(self, text: str) -> yaml.ScalarNode:
+        """Only double quotes escape the characters that a terminal or a YAML parser would interpret."""
+        style = None if text.isprintable() else "|" if text.replace("\n", "").isprintable() else '"'
+        return self.represent_scalar("tag:yaml.org,2002:str", text, style)
+
+
+_Dumper.add_representer(str, _Dumper.represent_text)

@@ -1,0 +1,107 @@
+"""The child process that applies a node's cluster file. `broker/process/cluster_file.py` is the other side.
+
+Standard input is a socket. Each request on it comes with a connection that has the node's own permissions, so this
+works before any user or ACL exists, and whatever addresses the node advertises.
+"""
+
+from __future__ import annotations
+
+import os
+import socket
+from contextlib import ExitStack
+from typing import TypeVar
+
+import msgspec
+
+from client.addresses import Address
+from client.client import ANYONE, Client
+from client.connection import Connection
+from client.errors import ClientError, RefusedError
+from client.schemas.access import access_of
+from client.schemas.registry import Registry
+from client.settings import REGISTRY_URL
+from commands.cluster_file.changes import is_temporary
+from commands.cluster_file.declarations import Declarations, read_declarations
+from commands.cluster_file.plan import Applier, UnsettledError
+from commands.clusters.arguments import COMMAND_CONFIG
+from commands.kafka.connection import read_properties
+from commands.schemas.locator import VARIABLE
+from config.apply_messages import MESSAGE_BYTES_MAX, ApplyReport, ApplyRequest
+from protocol.errors import ErrorCode
+from protocol.schema import Message
+
+M = TypeVar("M", bound=Message)
+NODE = Address("this node", 0)
+
+
+def main() -> int:
+    channel = socket.socket(fileno=0)
+    try:
+        while (received := socket.recv_fds(channel, MESSAGE_BYTES_MAX, 1))[0]:
+            with socket.socket(fileno=received[1][0]) as connected:
+                report = _attempt(msgspec.json.decode(received[0], type=ApplyRequest), connected)
+            channel.sendall(msgspec.json.encode(report) + b"\n")
+    except (ConnectionError, NodeGoneError):
+        return 1
+    return 0
+
+
+def _attempt(request: ApplyRequest, connected: socket.socket) -> ApplyReport:
+    try:
+        wanted = read_declarations(request.file)
+        with ExitStack() as stack:
+            registry = stack.enter_context(_registry(request)) if wanted.subjects else None
+            client, changes = stack.enter_context(_NodeClient(connected)), []
+            if registry is not None and request.is_new_cluster:
+                # The registry itself may need one of these users, or an ACL.
+                access = Applier(client, None, Declarations(users=wanted.users, acls=wanted.acls))
+                if (first := access.plan()).changes and not first.problems:
+                    access.apply(first)
+                    changes = first.changes
+            applier = Applier(client, registry, wanted, withholds=True)
+            plan = applier.plan()
+            if plan.problems:
+                return ApplyReport(
+                    changes=[*map(str, changes)], problems=plan.problems, is_temporary=plan.lacks_brokers
+                )
+            if plan.changes:
+                applier.apply(plan)
+    except ClientError as error:
+        lost_broker = isinstance(error, RefusedError) and error.code == ErrorCode.INVALID_REPLICATION_FACTOR
+        may_pass = is_temporary(error) or lost_broker or isinstance(error, UnsettledError)
+        return ApplyReport(problems=[str(error)], is_temporary=may_pass)
+    withheld = [
+        f"{each}: not made, because it {each.risk}; `barnabas apply` asks and makes it" for each in plan.withheld
+    ]
+    return ApplyReport(changes=[*map(str, changes + plan.changes)], warnings=plan.warnings + withheld)
+
+
+def _registry(request: ApplyRequest) -> Registry:
+    file = os.environ.get(COMMAND_CONFIG, "").strip() if request.reads_environment else ""
+    properties = read_properties(file) if file else {}
+    named = os.environ.get(VARIABLE, "").strip() if request.reads_environment else ""
+    if url := named or properties.get(REGISTRY_URL) or request.registry_url:
+        return Registry(url, access_of(properties))
+    raise ClientError(f"The file has schemas, but this node has no registry: set gateway.registry.port or ${VARIABLE}")
+
+
+class NodeGoneError(Exception):
+    """The node has closed the connection. There is no other."""
+
+
+class _NodeClient(Client):
+    """Sends every request to the node, which forwards those for the controller."""
+
+    def __init__(self, connected: socket.socket) -> None:
+        super().__init__([NODE])
+        self._unused = [connected]
+
+    def ask(
+        self, request: Message, response_type: type[M], to: int = ANYONE, *, newest: int | None = None, oldest: int = 0
+    ) -> M:
+        return self.ask_at(NODE, request, response_type, newest, oldest)
+
+    def _open(self, address: Address) -> Connection:
+        if not self._unused:
+            raise NodeGoneError
+        return Connection(address, "barnabas-apply", self._clock, self._due(), connected=self._unused.pop())

@@ -1,0 +1,69 @@
+"""Compares a cluster file with a cluster, and applies the differences.
+
+The cluster validates each change before the first one is made. Nothing is ever removed, and each step can be repeated,
+so the next run completes an interrupted one.
+"""
+
+from __future__ import annotations
+
+import time
+from typing import Final, NamedTuple
+
+from client.client import Client
+from client.errors import ClientError, RefusedError
+from client.listing import some_of
+from client.schemas.registry import Registry
+from commands.cluster_file.access import plan_acls, plan_quotas, plan_users
+from commands.cluster_file.changes import Plan
+from commands.cluster_file.declarations import Declarations
+from commands.cluster_file.subjects import SubjectPlanner
+from commands.cluster_file.topics import TopicPlanner
+
+VISIBLE_S: Final = 15.0
+"""The time for the changes to reach the broker that this client asks."""
+PAUSE_S: Final = 0.02
+
+
+class Applier(NamedTuple):
+    client: Client
+    registry: Registry | None
+    """Only a file with schemas needs one."""
+    wanted: Declarations
+    withholds: bool = False
+
+    def plan(self, *, updates_passwords: bool = False) -> Plan:
+        """Changes nothing. Raises ClientError."""
+        plan = Plan(self.withholds)
+        TopicPlanner(self.client, self.wanted, plan).plan()
+        # A registry creates its topic at its first request, with no more replicas than there are brokers.
+        if self.registry is not None and not plan.lacks_brokers:
+            SubjectPlanner(self.registry, plan).plan(self.wanted.subjects)
+        plan_users(self.client, self.wanted.users, plan, updates_passwords=updates_passwords)
+        plan_quotas(self.client, self.wanted.quotas, plan)
+        plan_acls(self.client, self.wanted.acls, plan)
+        return plan
+
+    def apply(self, plan: Plan) -> None:
+        """Returns once the cluster shows the changes. Raises ClientError at the first step that fails."""
+        assert not plan.problems
+        for step in plan.steps:
+            step()
+        deadline_s, pause_s = time.monotonic() + VISIBLE_S, PAUSE_S
+        while left := self._differences(plan):
+            if time.monotonic() > deadline_s:
+                raise UnsettledError(f"The cluster still differs, perhaps by somebody else's change: {some_of(left)}")
+            time.sleep(pause_s := min(pause_s * 2, 1.0))
+
+    def _differences(self, applied: Plan) -> list[str]:
+        try:
+            now = self.plan()
+        except RefusedError as error:
+            if error.missing_permission is None or not any(each.kind == "acl" for each in applied.changes):
+                raise
+            applied.warnings.append(f"the result is not verified, because of the new ACLs: {error}")
+            return []
+        return [*map(str, now.changes), *now.problems]
+
+
+class UnsettledError(ClientError):
+    """All steps succeeded, but the cluster does not match the file."""

@@ -1,0 +1,205 @@
+"""Plans the topics of a cluster file, and the settings of topics, groups and the cluster."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Mapping, Sequence
+from functools import partial
+from typing import Final
+
+from admin.settings import SOURCES, config_error_hints, key_table, without_listener
+from client.client import Client
+from client.configs import BROKER, GROUP, TOPIC, Entry, Resource, alter_configs, describe_configs
+from client.errors import ClientError, RefusedError
+from client.listing import some_of
+from client.reassignments import reassignments_if_available
+from client.topics import CLUSTER_DEFAULT, NewTopic, Topic, add_partitions, all_topics, create_topics
+from commands.cluster_file.changes import Change, Plan
+from commands.cluster_file.declarations import Declarations, Settings
+from config.definition import ConfigError, parse_type
+from config.dynamic import TOPIC_SYNONYMS
+from protocol.errors import ErrorCode
+from protocol.ids import TopicPartition
+from protocol.internal_topics import INTERNAL_TOPICS
+
+CLUSTER: Final = Resource(BROKER, "")
+POLICY: Final = "cleanup.policy"
+_LIMITS: Final = {
+    "retention.ms": "delete",
+    "retention.bytes": "delete",
+    "delete.retention.ms": "compact",
+    "min.compaction.lag.ms": "compact",
+}
+"""Settings that delete records if they are lowered, under this cleanup policy."""
+_SWITCHES: Final = {"remote.storage.enable": "false", "unclean.leader.election.enable": "true"}
+"""Settings that delete records if they are changed to this value."""
+_RISKY_KEYS: Final = (POLICY, *_LIMITS, *_SWITCHES)
+_TOPIC_KEY_OF: Final = {each.name: key for key in _RISKY_KEYS for each in TOPIC_SYNONYMS.get(key, ())[:1]}
+
+Config = dict[str, Entry]
+
+
+def deletes_records(key: str, new: str, config: Config, new_policy: str) -> bool:
+    """Whether a topic with `config` can lose records through a setting. An unknown old value counts as a risk."""
+    if key not in _RISKY_KEYS:
+        return False
+    old, policy = (config[each].value if each in config else None for each in (key, POLICY))
+    if old is None or policy is None:
+        return True
+    if key == POLICY:
+        return not _words(new) <= _words(old)
+    if key in _SWITCHES:
+        return new.strip().lower() == _SWITCHES[key] != old.lower()
+    old_limit, new_limit = (math.inf if int(each) < 0 else int(each) for each in (old, new))
+    return new_limit < old_limit and _LIMITS[key] in _words(policy) | _words(new_policy)
+
+
+def _words(text: str) -> set[str]:
+    return {word.strip().lower() for word in text.split(",")} - {""}
+
+
+def replica_counts(client: Client, topics: Iterable[Topic]) -> dict[str, set[int]]:
+    """A partition that is being moved counts with the replicas that it will have."""
+    leaving = {key: len(each.removing) for key, each in reassignments_if_available(client).items()}
+    return {
+        topic.name: {
+            len(each.replicas) - leaving.get(TopicPartition(topic.name, each.number), 0) for each in topic.partitions
+        }
+        for topic in topics
+    }
+
+
+class TopicPlanner:
+    """The number of its requests depends on the number of changes, and not on the number of topics."""
+
+    def __init__(self, client: Client, wanted: Declarations, plan: Plan) -> None:
+        self._client, self._wanted, self._plan = client, wanted, plan
+        self._existing = {each.name: each for each in all_topics(client) if each.name not in INTERNAL_TOPICS}
+        self._own_values: dict[str, Mapping[str, str]] = {}
+        """The settings that the plan gives to existing topics."""
+
+    def plan(self) -> None:
+        wanted = self._wanted
+        affects_all = any(key in _TOPIC_KEY_OF for key in wanted.cluster.values)
+        declared = {name: topic for name, topic in wanted.topics.items() if name in self._existing}
+        keys = {*_RISKY_KEYS, *(key for topic in declared.values() for key in topic.config)}
+        names = self._existing if affects_all else [name for name, topic in declared.items() if topic.config]
+        configs = self._describe(TOPIC, names, sorted(keys))
+        # Topics come before the cluster, so that a topic's own retention protects it from a shorter default.
+        for name, topic in declared.items():
+            if topic.config:
+                self._own_values[name] = self._change_topic(name, Settings(topic.place, topic.config), configs[name])
+        if wanted.cluster.values:
+            risks = {key: self._cluster_risk(key, configs) for key in wanted.cluster.values}
+            self._change_settings("cluster", CLUSTER, wanted.cluster, self._describe(BROKER, [""])[""], risks)
+        self._create_topics([name for name in wanted.topics if name not in declared])
+        replicas = replica_counts(self._client, self._existing.values()) if declared else {}
+        for name, topic in declared.items():
+            with self._plan.checking(topic.place, f"topic {name}"):
+                self._change_size(name, replicas[name])
+        with self._plan.checking(next((each.place for each in wanted.groups.values()), ""), "groups"):
+            with config_error_hints("group", {}):
+                configs = self._describe(GROUP, [name for name, each in wanted.groups.items() if each.values])
+            for name, config in configs.items():
+                self._change_settings("group", Resource(GROUP, name), wanted.groups[name], config, {})
+
+    def _describe(self, kind: int, names: Iterable[str], keys: Sequence[str] | None = None) -> dict[str, Config]:
+        found = describe_configs(self._client, [Resource(kind, name) for name in names], keys=keys)
+        return {resource.name: {each.name: each for each in entries} for resource, entries in found.items()}
+
+    def _change_topic(self, name: str, settings: Settings, config: Config) -> dict[str, str]:
+        policy = settings.values.get(POLICY, "")
+        risky = [key for key, new in settings.values.items() if deletes_records(key, new, config, policy)]
+        risks = dict.fromkeys(risky, "deletes records")
+        return self._change_settings("topic", Resource(TOPIC, name), settings, config, risks)
+
+    def _cluster_risk(self, cluster_key: str, configs: Mapping[str, Config]) -> str | None:
+        values, key = self._wanted.cluster.values, _TOPIC_KEY_OF.get(cluster_key, "")
+        affected = [
+            name
+            for name, config in configs.items()
+            if key not in (own := self._own_values.get(name, {}))
+            and not (key in config and SOURCES.get(config[key].config_source) == "topic")
+            and deletes_records(key, values[cluster_key], config, own.get(POLICY, values.get(f"log.{POLICY}", "")))
+        ]
+        return f"deletes records of {some_of(affected)}" if affected else None
+
+    def _change_settings(
+        self, kind: str, resource: Resource, settings: Settings, config: Config, risks: Mapping[str, str | None]
+    ) -> dict[str, str]:
+        """Returns the values that it is going to set."""
+        values = {}
+        for key, new in settings.values.items():
+            entry = config.get(key)
+            old = None if entry is None else entry.value
+            is_own = entry is not None and SOURCES.get(entry.config_source) == kind
+            if not (is_own and old is not None and _is_same_value(kind, key, old, new)):
+                shown = old if is_own or old is None else f"{old} (inherited)"
+                if self._plan.add(Change(kind, resource.name, key, shown, new, risks.get(key))):
+                    values[key] = new
+        if values:
+            subject = f"{kind} {resource.name}".rstrip()
+            with self._plan.checking(settings.place, subject), config_error_hints(kind, values):
+                alter_configs(self._client, resource, values, validate_only=True)
+            self._plan.steps.append(partial(alter_configs, self._client, resource, values))
+        return values
+
+    def _create_topics(self, names: Sequence[str]) -> None:
+        new = []
+        for name in names:
+            _, partitions, replicas, config = self._wanted.topics[name]
+            new.append(NewTopic(name, partitions or CLUSTER_DEFAULT, replicas or CLUSTER_DEFAULT, configs=config))
+            values = {"partitions": partitions, "replicas": replicas, **config}
+            shown = ", ".join(f"{key}={value}" for key, value in values.items() if value is not None)
+            self._plan.add(Change("topic", name, "create", new=shown or None))
+        for name, error in _refusals(self._client, new, validate_only=True).items():
+            topic = self._wanted.topics[name]
+            self._plan.lacks_brokers |= error.code == ErrorCode.INVALID_REPLICATION_FACTOR
+            with self._plan.checking(topic.place, f"topic {name}"), config_error_hints("topic", topic.config):
+                raise error
+        self._plan.steps.append(partial(_create_missing, self._client, new))
+
+    def _change_size(self, name: str, replicas: set[int]) -> None:
+        topic, count = self._wanted.topics[name], len(self._existing[name].partitions)
+        if topic.replicas is not None and replicas != {topic.replicas}:
+            raise ClientError(
+                f"it has {' or '.join(map(str, sorted(replicas)))} replicas, not {topic.replicas}; "
+                f"`barnabas cluster reassign` with --replicas changes that"
+            )
+        if topic.partitions is None or topic.partitions == count:
+            return
+        if topic.partitions < count:
+            raise ClientError(f"it has {count} partitions, which cannot be reduced to {topic.partitions}")
+        if self._plan.add(Change("topic", name, "partitions", str(count), str(topic.partitions), "moves keys")):
+            add_partitions(self._client, {name: topic.partitions}, validate_only=True)
+            self._plan.steps.append(partial(_grow, self._client, name, topic.partitions))
+
+
+def _is_same_value(kind: str, name: str, old: str, new: str) -> bool:
+    """A cluster returns 0.10 as 0.1."""
+    key = key_table(kind)[without_listener(name)]
+    try:
+        return old == new or parse_type(key, old) == parse_type(key, new)
+    except ConfigError:
+        return False
+
+
+# Another run may be faster than this one. The comparison after the last step shows whether it wanted the same.
+
+
+def _refusals(client: Client, topics: Sequence[NewTopic], *, validate_only: bool) -> dict[str, RefusedError]:
+    refused = create_topics(client, topics, validate_only=validate_only)
+    return {name: error for name, error in refused.items() if error.code != ErrorCode.TOPIC_ALREADY_EXISTS}
+
+
+def _create_missing(client: Client, topics: Sequence[NewTopic]) -> None:
+    for name, error in _refusals(client, topics, validate_only=False).items():
+        raise RefusedError(error.code, f"topic {name}: {error}")
+
+
+def _grow(client: Client, name: str, count: int) -> None:
+    try:
+        add_partitions(client, {name: count})
+    except RefusedError as error:
+        if error.code != ErrorCode.INVALID_PARTITIONS:
+            raise
