@@ -34,9 +34,15 @@ def test_a_group_subscribes_to_what_fits_later() -> None:
 @pytest.mark.parametrize(
     ("topics", "passed_over"),
     [
-        (["*"], ["__consumer_offsets", "__share_group_state", "__transaction_state"]),
-        (["*", "__consumer_offsets"], ["__share_group_state", "__transaction_state"]),
-        (["__*"], []),
+        (
+            ["*"],
+            ["__consumer_offsets", "__remote_log_metadata", "__share_group_state", "__transaction_state", "_schemas"],
+        ),
+        (
+            ["*", "__consumer_offsets"],
+            ["__remote_log_metadata", "__share_group_state", "__transaction_state", "_schemas"],
+        ),
+        (["__*"], ["_schemas"]),
     ],
 )
 def test_a_group_does_not_subscribe_to_kafkas_own_topics(topics: list[str], passed_over: list[str]) -> None:
