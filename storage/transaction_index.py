@@ -53,6 +53,8 @@ def decode(base_offset: int, data: bytes) -> list[AbortedTransaction]:
         entry = AbortedTransaction(*fields)
         if version != VERSION or entry.last_offset <= last_offset or entry.first_offset > entry.last_offset:
             raise CorruptIndexError(f"version {version} {entry} after offset {last_offset}")
+        if not any(entry):
+            raise CorruptIndexError("an entry has only zeros")
         last_offset = entry.last_offset
         entries.append(entry)
     return entries

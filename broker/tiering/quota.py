@@ -28,8 +28,9 @@ class ByteQuota:
         self._throttle_times = Average()
 
     def record(self, size: int) -> None:
+        """A negative size takes back an estimate."""
         self._update()
-        self._used += size
+        self._used = max(self._used + size, 0.0)
 
     def throttle_ms(self) -> int:
         """Returns how long the next transfer has to wait."""

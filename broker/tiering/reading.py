@@ -85,6 +85,9 @@ class RemoteLogReader:
 
     async def read(self, replica: Replica, offset: int, max_bytes: int, *, is_read_committed: bool) -> RemoteRecords:
         await self.quota.wait()
+        # Counted in advance, because all reads that start before the first one ends would otherwise pass the limit.
+        expected_bytes = min(max_bytes, self._storage.settings.block_bytes)
+        self.quota.record(expected_bytes)
         log, counters = replica.log, self._context.counters[replica.topic_partition.topic]
         truncations = log.truncations
         counters.fetch_requests += 1
@@ -94,6 +97,8 @@ class RemoteLogReader:
         except ApiError:
             await asyncio.sleep(ERROR_DELAY_S)
             raise
+        finally:
+            self.quota.record(-expected_bytes)
         if not records.size:
             await asyncio.sleep(ERROR_DELAY_S)
         if log.truncations != truncations:
@@ -121,7 +126,7 @@ class RemoteLogReader:
     async def _read_any_copy(
         self, replica: Replica, lineage: Lineage, offset: int, max_bytes: int, end_offset: int
     ) -> tuple[RemoteSegment, RemoteSlice | None]:
-        failure: Exception = ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"no remote segment has offset {offset}")
+        failure: Exception = _missing_segment(offset)
         for segment in list(self._metadata.segments_of(replica).copies(offset, lineage)):
             try:
                 limit = min(lineage.common_end(segment), end_offset)
@@ -208,13 +213,17 @@ class RemoteLogReader:
         lineage, limit = lineage_of(log), replica.settings.rules.max_decompressed_bytes
         finished = self._metadata.segments_of(replica).finished.copy()
         damaged: set[Uuid] = set()
-        for segment in await self._context.executor.run(_reaching, finished, timestamp, local_start):
+        gap = await self._context.executor.run(_first_gap, finished, lineage, log.log_start_offset, local_start)
+        searched_end = local_start if gap is None else gap
+        for segment in await self._context.executor.run(_reaching, finished, timestamp, searched_end):
             start_offset, common_end = max(log.log_start_offset, segment.start_offset), lineage.common_end(segment)
             if start_offset < common_end:
                 with self._skipping_replaced(replica, segment, damaged):
                     found = await self._storage.offset_for_timestamp(segment, timestamp, start_offset, limit)
                     if found is not None and found.offset < common_end:
                         return found
+        if gap is not None:
+            raise _missing_segment(gap)  # The record may be there, and a later one would make a consumer skip it.
         return None
 
     async def offset_of_max_timestamp(self, replica: Replica) -> TimestampAndOffset | None:
@@ -232,6 +241,9 @@ class RemoteLogReader:
         log, limit = replica.log, replica.settings.rules.max_decompressed_bytes
         lineage, damaged = lineage_of(log), set[Uuid]()
         finished = self._metadata.segments_of(replica).finished.copy()
+        remote_range = log.log_start_offset, log.local_start_offset
+        if (gap := await self._context.executor.run(_first_gap, finished, lineage, *remote_range)) is not None:
+            raise _missing_segment(gap)
         for segment in await self._context.executor.run(_latest_first, finished, log.log_start_offset):
             if segment.max_timestamp_ms <= largest:
                 break
@@ -241,6 +253,19 @@ class RemoteLogReader:
                     found = await self._storage.largest_timestamp(segment, start_offset, end_offset, limit)
                     largest = max(largest, found)
         return largest
+
+
+def _missing_segment(offset: int) -> ApiError:
+    return ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"no remote segment has offset {offset}")
+
+
+def _first_gap(segments: list[RemoteSegment], lineage: Lineage, offset: int, end_offset: int) -> int | None:
+    """Returns the first offset of the range for which no segment has the log's record."""
+    for segment in sorted(segments, key=attrgetter("start_offset")):
+        if segment.start_offset > offset:
+            break
+        offset = max(offset, lineage.common_end(segment))
+    return offset if offset < end_offset else None
 
 
 def _reaching(segments: list[RemoteSegment], timestamp: int, end_offset: int) -> list[RemoteSegment]:

@@ -91,6 +91,11 @@ class SegmentReader:
 
         The search begins at `from_offset`, which comes from the time index.
         """
+        if from_offset > max(start_offset, self._segment.start_offset):
+            # The index has no checksum. If the batch contradicts its entry, the record may be an earlier one.
+            indexed = await self._find(from_offset)
+            if indexed is None or (indexed.max_timestamp or NO_TIMESTAMP) > timestamp:
+                from_offset = start_offset
         position = await self._search_start(max(from_offset, start_offset))
         while position < self._blocks.size:
             self._release_before(position)

@@ -207,7 +207,10 @@ class LoadIndex:
             return OffsetIndex.decode(self.segment.start_offset, data, manifest.size)
         if self.index_name == "timestamp":
             return TimeIndex.decode(self.segment.start_offset, data)
-        return transaction_index.decode(self.segment.start_offset, data)
+        entries = transaction_index.decode(self.segment.start_offset, data)
+        if entries and entries[-1].last_offset > self.segment.end_offset:
+            raise CorruptIndexError(f"{entries[-1]} ends after its segment")
+        return entries
 
 
 def read_manifest(store: ObjectStore, segment: RemoteSegment) -> Manifest:

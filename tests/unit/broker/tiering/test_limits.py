@@ -158,3 +158,14 @@ def test_a_cache_folder_that_does_not_exist_stops_the_start():
     cluster = TieredCluster(1, {"rsm.config.fetch.chunk.cache.path": "/missing"})
     with pytest.raises(AssertionError, match=r"fetch\.chunk\.cache\.path: cannot create a file"):
         cluster.run(None)
+
+
+@on_cluster(settings={"remote.log.manager.fetch.max.bytes.per.second": "20"})
+async def test_parallel_reads_stay_within_the_fetch_limit(cluster):
+    await cluster.create({"local.retention.bytes": "-2"})
+    await write_wide_topic(cluster)
+    offsets = [0] * PARTITIONS
+    task = asyncio.create_task(consume(cluster, offsets, 0.3))
+    await asyncio.sleep(5)
+    assert 0 < sum(offsets) <= 2
+    await cluster.until(task.done, 600)

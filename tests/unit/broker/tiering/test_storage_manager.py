@@ -9,6 +9,7 @@ from functools import cache
 import pytest
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import rsa
+from msgspec.structs import replace
 
 from broker.environment.environment import Environment, SystemRandom
 from broker.environment.local_store_client import LocalStoreClient
@@ -395,3 +396,13 @@ async def test_an_unusable_store_is_logged_once_and_so_is_its_return(setup, capl
     with pytest.raises(StoreAccessError):
         await setup.copy(manager, SourceSegment())
     await until(lambda: manager.last_error, "a failed job restarts the check")
+
+
+@pytest.mark.parametrize("entry", [AbortedTransaction(0, 0, 0, 0), AbortedTransaction(7, 990, 1 << 20, 1004)])
+async def test_an_impossible_transaction_index_is_not_believed(setup, entry):
+    source, manager = SourceSegment(), setup.manager()
+    source.segment = replace(source.segment, start_offset=0)
+    source.indexes = SegmentIndexes(b"", b"", b"", b"0\n0\n", entry.encode())
+    await setup.copy(manager, source)
+    with pytest.raises(CorruptObjectError, match="transaction index"):
+        await manager.aborted_transactions(source.segment)
