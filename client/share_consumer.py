@@ -109,7 +109,9 @@ class ShareConsumer:
             if isinstance(error, RefusedError) and not _is_retriable(error):
                 raise
             self._leaders = None
-            if isinstance(error, UnreachableError) or self._clock() - self._worked_s > QUIET_S:
+            # The errors of tiered storage alternate with empty responses, so they never seem to last.
+            is_urgent = isinstance(error, UnreachableError) or error.code == ErrorCode.KAFKA_STORAGE_ERROR
+            if is_urgent or self._clock() - self._worked_s > QUIET_S:
                 self._on_error(str(error))
             time.sleep(PAUSE_S)
             return []
