@@ -18,6 +18,7 @@ from commands.clusters.names import names_in
 from commands.clusters.settings import ENTRY_COLUMNS, entry_rows, key_value
 from commands.terminal.rows import Column, Row, show, warn
 from config.dead_letters import TOPIC_NAME
+from protocol.internal_topics import INTERNAL_TOPICS
 
 KINDS: Final = {
     "topic": ("TOPIC", "a topic, or a pattern such as 'order*'"),
@@ -93,7 +94,7 @@ def _run_change(options: argparse.Namespace) -> int:
                 problems = find_ineffective_changes(client, options.kind, resource, settings, removed)
                 with config_error_hints(options.kind, {**settings, **dict.fromkeys(removed)}):
                     alter_configs(client, resource, settings, removed)
-                warn(*problems)
+                warn(*problems, *_risks_for_internal_topic(options.kind, resource.name, settings))
                 result = "set" if settings else "unset"
                 rows += [{"kind": options.kind, "name": resource.name, "key": key, "result": result} for key in keys]
         if options.kind == "group" and rows and settings.get(TOPIC_NAME):
@@ -101,6 +102,14 @@ def _run_change(options: argparse.Namespace) -> int:
     named = () if options.kind == "cluster" else (Column("name", options.kind),)
     show(rows, (*named, Column("key", "setting"), Column("result")), output_format(options))
     return attempts.code
+
+
+def _risks_for_internal_topic(kind: str, name: str, settings: dict[str, str]) -> Iterator[str]:
+    topic = INTERNAL_TOPICS.get(name) if kind == "topic" else None
+    for key, value in settings.items():
+        is_limit = key in ("retention.ms", "retention.bytes") and value.strip() != "-1"
+        if topic is not None and (is_limit or (key == "cleanup.policy" and "delete" in value)):
+            yield f"{name} is the internal topic of {topic.users}, and {key} may delete its records. {topic.loss}"
 
 
 def _warn_of_dead_letter_topic(client: Client, name: str) -> None:
