@@ -98,6 +98,11 @@ def local_retention(values: Mapping[str, ConfigValue], unit: str) -> int:
     return as_int(values[f"retention.{unit}"])
 
 
+def is_tiered_and_compacted(values: Mapping[str, ConfigValue]) -> bool:
+    """A topic cannot set both, but it can inherit a log.cleanup.policy that changes later."""
+    return bool(values[ENABLE]) and "compact" in as_list(values["cleanup.policy"])
+
+
 def copy_lag(values: Mapping[str, ConfigValue], unit: str) -> int:
     """Returns the effective remote.copy.lag.ms or remote.copy.lag.bytes; negative if it does not apply."""
     lag, limit = as_int(values[f"remote.copy.lag.{unit}"]), local_retention(values, unit)
@@ -122,7 +127,7 @@ def check_topic(values: Mapping[str, ConfigValue], before: Mapping[str, ConfigVa
             f"{ENABLE} = true: Tiered Storage functionality is disabled in the broker. Set {TIERED_URL} on all "
             "brokers and controllers"
         )
-    if "compact" in as_list(values["cleanup.policy"]):
+    if is_tiered_and_compacted(values):
         raise ConfigError(f"a topic with {ENABLE} = true cannot be compacted")
     for unit in ("bytes", "ms"):
         _check_local_retention(values, unit)

@@ -293,6 +293,9 @@ class LogDirectories:
         there = {job.name.topic_partition for job in jobs}
         known = {*directory.recovery_points, *directory.log_start_offsets, *directory.first_dirty_offsets}
         for topic_partition in known - there:
+            # After a crash, the checkpoint may still name a log that the node itself has deleted.
+            if directory.had_clean_shutdown and (end_offset := directory.recovery_points.get(topic_partition)):
+                directory.missing[topic_partition] = end_offset, directory.log_start_offsets.get(topic_partition)
             directory.log_is_gone(topic_partition)
         return jobs
 

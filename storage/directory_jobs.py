@@ -66,6 +66,9 @@ class LogDirectory:
         new log of the same name has to wait for a checkpoint without the old one."""
         self.gone_number = 0
         """The latest of these numbers."""
+        self.missing: dict[TopicPartition, tuple[int, int | None]] = {}
+        """Logs that had records at the clean shutdown and were not found at the start, each with its end offset and its
+        checkpointed start."""
 
     @property
     def id(self) -> Uuid | None:
@@ -101,6 +104,16 @@ class LogDirectory:
         self.changes += 1
         self.gone_number += 1
         self.gone[topic_partition] = self.gone_number
+
+    def keep_missing(self, name: TopicPartition) -> None:
+        """Keeps a missing log in the checkpoints, so that the next start and fsck miss it too."""
+        end_offset, start_offset = self.missing[name]
+        self._note(self.recovery_points, name, end_offset)
+        self._note(self.log_start_offsets, name, start_offset)
+
+    def forget_missing(self, name: TopicPartition) -> None:
+        if self.missing.pop(name, None) is not None and name in self.recovery_points:
+            self.log_is_gone(name)
 
     def forget_gone(self, up_to_number: int) -> None:
         """Forgets the logs up to this number, because no checkpoint on disk names them any more. This is called on the

@@ -21,6 +21,7 @@ from config.dynamic import ConfigLayers
 from config.mistakes import similar_key
 from config.node_config import NodeConfig
 from config.stored_settings import KEEPING_VALUES, topic_problems
+from config.tiered_topics import ENABLE, is_tiered_and_compacted
 from protocol.safeguards import Reason
 
 logger = logging.getLogger(__name__)
@@ -72,7 +73,11 @@ class DynamicConfig:
 
     def take(self, image: MetadataImage) -> None:
         stored, own = image.configs.of(CLUSTER_DEFAULT), image.configs.of(self._own)
+        policy = self.config.log_cleanup_policy
         self.layers = self.layers.with_dynamic(stored, own)
+        if self.config.log_cleanup_policy != policy:
+            for topic in image.topics.by_name:
+                self._check_topic(topic, image.configs.of_topic(topic))
         self._report_ignored()
         self._report_pause()
         self._warn_of_unknown({name for name in (*stored, *own) if find_broker_key(name) is None})
@@ -98,6 +103,8 @@ class DynamicConfig:
             f"topic {topic} {name}": _consequence(problem, name if name in KEEPING_VALUES else None)
             for name, problem in topic_problems(overrides).items()
         }
+        if ENABLE in overrides and is_tiered_and_compacted(self.layers.topic_values(overrides)):
+            details[f"topic {topic} log.cleanup.policy"] = "`compact` is ignored, because the topic is tiered"
         self._report(topic, details)
 
     def _report(self, topic: str, details: dict[str, str]) -> None:

@@ -227,6 +227,9 @@ class ReplicaPublisher:
         if missing:
             await self._create(missing)
         if is_first:
+            for directory in self._directories.online:
+                for name in [each for each in directory.missing if self._manager.offline_topic_id(each) is None]:
+                    del directory.missing[name]
             self._manager.moves.drop_strays()
         report_kept_folders(self._directories, self._manager.safeguards)
 
@@ -326,6 +329,10 @@ class ReplicaPublisher:
         for reason in (Reason.LOG_FOLDER_TAKEN, Reason.LOG_MISSING):
             self._manager.safeguards.update(reason, str(name), None)
 
+    def _forget_missing(self, name: TopicPartition) -> None:
+        for directory in self._directories.online:
+            directory.forget_missing(name)
+
     def _has_unknown_topic(self, partition_log: Log) -> bool:
         """Whether the topic of the log's records is unknown. The first flush syncs the topic id, so a log without one
         after an unclean shutdown was never flushed, and may belong to a deleted topic of the same name. Kafka also
@@ -388,6 +395,16 @@ class ReplicaPublisher:
                 )
                 self._withhold(wanted, Reason.LOG_MISSING, detail)
                 return None
+        if directory is not None and name in directory.missing and _is_needed(wanted.registration, self._node_id):
+            directory.keep_missing(name)
+            detail = (
+                f"{name} is offline: its only replica in sync ended at offset {directory.missing[name][0]}, and its "
+                f"folder is no longer in {directory.path}. Put it back and restart the node. If it is lost, stop the "
+                "node and run `barnabas fsck --repair`, or delete the topic"
+            )
+            self._withhold(wanted, Reason.LOG_MISSING, detail)
+            return None
+        self._forget_missing(name)
         preferred = self._manager.moves.take_preferred(name)
         if preferred is not None and self._directories.directories[preferred].is_online:
             directory = self._directories.directories[preferred]
@@ -441,6 +458,7 @@ class ReplicaPublisher:
             self._manager.remove(replica, ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
         self._manager.forget_offline(topic_partition)
         self._end_safeguards(topic_partition)
+        self._forget_missing(topic_partition)
         found = self._directories.log(topic_partition)
         if found is None or found.topic_id != topic_id:
             return

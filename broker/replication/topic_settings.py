@@ -14,7 +14,7 @@ from config.definition import ConfigValue, as_int, as_list
 from config.dynamic import ConfigLayers
 from config.node_config import NodeConfig
 from config.stored_settings import KEEPING_VALUES
-from config.tiered_topics import copy_lag, local_retention
+from config.tiered_topics import copy_lag, is_tiered_and_compacted, local_retention
 from protocol.internal_topics import COORDINATOR_TOPICS, REMOTE_LOG_METADATA_TOPIC
 from protocol.records.compression import CompressionType
 from storage.log_config import LogConfig
@@ -65,6 +65,9 @@ def topic_settings(layers: ConfigLayers, overrides: Mapping[str, str]) -> TopicS
     values = layers.topic_values(overrides)
     if layers.effective.barnabas_retention_paused:
         values |= {name: KEEPING_VALUES[name] for name in _PAUSED_KEYS}
+    if is_tiered_and_compacted(values):
+        # Compaction would remove local tombstones while the records that they delete stay in the store.
+        values["cleanup.policy"] = [each for each in as_list(values["cleanup.policy"]) if each != "compact"]
     rules = _rules(values, layers.effective)
     on_loop = min(rules.max_decompressed_bytes, DECOMPRESSED_ON_LOOP_BYTES_MAX)
     log_config = _log_config(values, layers.effective)

@@ -27,6 +27,9 @@ class Case(NamedTuple):
 def _unset_setting(case: Case) -> str:
     """The subject is `cluster KEY`, `broker ID KEY` or `topic NAME KEY`."""
     kind, *names = case.subject.split(" ")
+    if kind == "topic" and names[-1] == "log.cleanup.policy":
+        own_policy = case.command("config", "set", kind, names=(names[0], "cleanup.policy=delete"))
+        return f"check the topic's retention, and give it a policy of its own: {own_policy}"
     return f"set a valid value, or remove it: {case.command('config', 'unset', kind, names=tuple(names))}"
 
 
@@ -43,7 +46,9 @@ def _return_log_directory(case: Case) -> str:
     elect = case.command("cluster", "elect", "--unclean", names=(f"{topic}:{partition}",))
     return (
         f"repair or mount the log directory of broker {case.broker}, list it in log.dirs, and restart the broker. "
-        f"If it is lost and the partition has no leader, accept the loss of records: {elect}, or delete the topic"
+        "If only the partition's folder is gone, stop the broker, and put it back or run barnabas fsck --repair. "
+        f"If the directory is lost and the partition has no leader, accept the loss of records: {elect}, "
+        "or delete the topic"
     )
 
 

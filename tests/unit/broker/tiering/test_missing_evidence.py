@@ -21,6 +21,7 @@ STARTS_FILE = f"{DATA}/log-start-offset-checkpoint"
 KEEP_LOCAL = {"local.retention.bytes": "-2", "retention.ms": "-1"}
 UNREADABLE = [("remote-copy-unreadable", f"{TOPIC}-0")]
 BROKER_RESOURCE = 4
+MAX_TIMESTAMP = -3
 
 
 async def restart(cluster, files):
@@ -284,3 +285,64 @@ async def test_the_index_of_another_segment_skips_no_records(cluster):
     assert data[:16] == struct.pack(">4i", 1, 170, 2, 340)
     cluster.store.change(name, struct.pack(">4i", 0, 170, 1, 340) + data[16:])
     assert await cluster.read(1) == values(1, 4)
+
+
+@on_cluster()
+async def test_a_search_by_time_does_not_skip_a_gap(cluster):
+    await cluster.create({"retention.ms": "-1"})
+    await cluster.write_remote(2, range(100, 120))
+    await requests.delete(await cluster.connect(cluster.machines[0]), REMOTE_LOG_METADATA_TOPIC)
+    await cluster.until(cluster.safeguards)
+    await cluster.write_remote(1, range(100, 120))
+    for timestamp in (101, 107, 109, MAX_TIMESTAMP):
+        assert await cluster.list_offset(timestamp) == "KAFKA_STORAGE_ERROR"
+    assert await cluster.delete_records(6) == ErrorCode.NONE
+    assert [await cluster.list_offset(each) for each in (101, 107, MAX_TIMESTAMP)] == [6, 7, 9]
+
+
+@on_cluster()
+async def test_a_wrong_time_index_skips_no_records(cluster):
+    await cluster.create({"index.interval.bytes": "1", "retention.ms": "-1"})
+    await cluster.write_remote(1, range(100, 104))
+    (name,) = cluster.objects_of(0, ".indexes")
+    right, wrong = struct.pack(">qiqi", 101, 1, 102, 2), struct.pack(">qiqi", 37, 1, 38, 2)
+    assert right in cluster.store.objects[name]
+    cluster.store.change(name, cluster.store.objects[name].replace(right, wrong))
+    assert await cluster.list_offset(101) == 1
+
+
+@on_cluster()
+async def test_a_tiered_topic_does_not_inherit_compaction(cluster):
+    await cluster.create()
+    assert await cluster.configure({"log.cleanup.policy": "compact,delete"}, BROKER_RESOURCE, "") == ErrorCode.NONE
+    await cluster.until(cluster.safeguards)
+    assert cluster.safeguards() == [("setting-unusable", f"topic {TOPIC} log.cleanup.policy")]
+    assert not cluster.log.config.is_compacted
+    await cluster.write_remote(1)  # A compacted topic would reject these records, which have no keys.
+    assert await cluster.configure({"cleanup.policy": "delete"}) == ErrorCode.NONE
+    await cluster.until(lambda: not cluster.safeguards())
+
+
+@on_cluster()
+async def test_a_missing_folder_of_the_only_replica_is_not_created_empty(cluster):
+    (machine,) = cluster.machines
+    folder = f"{DATA}/{TOPIC}-0"
+
+    async def restart_after_rename(source, target):
+        await cluster.stop(machine)
+        machine.disk.rename(source, target)
+        await cluster.start(machine)
+        await asyncio.sleep(5)
+
+    await cluster.create()
+    await cluster.write_remote(1)
+    await restart_after_rename(folder, f"{DATA}/elsewhere")
+    assert cluster.safeguards(machine) == [("log-missing", f"{TOPIC}-0")]
+    await restart(cluster, {})
+    assert cluster.safeguards(machine) == [("log-missing", f"{TOPIC}-0")]
+    await restart_after_rename(f"{DATA}/elsewhere", folder)
+    assert (await cluster.read(), cluster.safeguards()) == (values(0, 4), [])
+    await restart_after_rename(folder, f"{DATA}/elsewhere")
+    await requests.delete(await cluster.connect(machine), TOPIC)
+    await cluster.create()
+    assert (await cluster.produce(b"new"), cluster.safeguards()) == (0, [])
