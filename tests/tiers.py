@@ -8,6 +8,7 @@ from fnmatch import fnmatchcase
 
 QUICK = (
     "unit/*",
+    "apply/*",
     "clients/*",
     "console/*",
     "diagnosis/*",

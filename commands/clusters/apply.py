@@ -95,5 +95,5 @@ def _run_export(options: argparse.Namespace) -> int:
                 raise
             print(escape(f"WARN left out: any schemas. {error}"), file=sys.stderr)
         text = Exporter(client, registry, warn).export()
-    sys.stdout.buffer.write(text.encode())
+    sys.stdout.write(text)
     return OK

@@ -10,6 +10,7 @@ import tomllib
 import pytest
 import yaml
 
+from commands.cluster_file.declarations import read_declarations
 from config.properties import load_node_config
 from tests.support.needs import needs_tool
 from tests.support.node import ROOT
@@ -66,6 +67,20 @@ def test_each_pod_gets_valid_properties(layout, ids, script, tmp_path, monkeypat
     assert configs[0].log_retention_bytes == 10737418240
     (container, _) = manifests["StatefulSet", "kafka"]["spec"]["template"]["spec"]["containers"]
     assert ("lifecycle" in container) == (("PodDisruptionBudget", "kafka") in manifests) == (layout != "single")
+
+
+def test_the_value_apply_becomes_the_cluster_file_of_the_nodes(script, tmp_path):
+    (tmp_path / "values.yaml").write_text("apply: {topics: {orders: {config: {retention.ms: 604800000}}, events: {}}}")
+    done = helm("template", "kafka", CHART, "--namespace=default", f"--values={tmp_path}/values.yaml")
+    (data,) = (each["data"] for each in yaml.safe_load_all(done.stdout) if each and each["kind"] == "ConfigMap")
+    (tmp_path / "cluster.yaml").write_text(data["cluster.yaml"])
+    topics = read_declarations(str(tmp_path / "cluster.yaml")).topics
+    assert {name: each.config for name, each in topics.items()} == {
+        "events": {},
+        "orders": {"retention.ms": "604800000"},
+    }
+    found = script("properties").node_properties("kafka-0", json.loads(data["settings.json"]), "", "10.0.0.1")
+    assert str(found["barnabas.apply.file"]) == "/etc/barnabas/chart/cluster.yaml"
 
 
 def test_more_brokers_restart_no_pod():

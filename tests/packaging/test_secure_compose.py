@@ -10,6 +10,7 @@ from typing import Any
 
 import yaml
 
+from commands.cluster_file.declarations import read_declarations
 from config.properties import load_node_config
 from tests.packaging.test_compose import ROOT, image_environment
 
@@ -72,3 +73,15 @@ def test_certificates_are_made_once_and_the_key_of_the_authority_lies_apart(tmp_
         check=True,
     )
     assert "DNS:node1, DNS:localhost, IP Address:10.0.0.1" in shown.stdout
+
+
+def test_the_password_of_the_cluster_file_is_the_one_that_clients_get(tmp_path: Path) -> None:
+    (tmp_path / "ca.pem").touch()
+    file = tmp_path / "cluster.yaml"
+    file.write_text((ROOT / "ops/compose/cluster.yaml").read_text().replace("/etc/kafka/secrets/", ""))
+    passwords = set()
+    for _ in range(2):
+        subprocess.run(["sh", ROOT / "ops/compose/secrets.sh", tmp_path, "app"], check=True)
+        passwords.add(read_declarations(str(file)).users["app"].read_password())
+    (password,) = passwords
+    assert f'password="{password}";' in (tmp_path / "clients/app.properties").read_text()
