@@ -56,7 +56,7 @@ GUARDS = [
         ],
     ),
     (
-        ["broker/replication/follower/test_state_machine.py"],
+        ["broker/replication/follower/test_truncation.py"],
         _of("broker.replication.follower.state_machine", "_truncation_for"),
     ),
     (
@@ -107,5 +107,27 @@ GUARDS = [
 ]
 """Test paths below tests/unit, and functions."""
 
-UNOBSERVABLE = {}
+_SHORTCUT = "It only saves work: the result is the same."
+_CHECKED_AGAIN = "The function that it calls checks the same."
+
+UNOBSERVABLE = {
+    "_culprits: key.is_cluster_default -> True": "It adds a key paired with itself, which is already a candidate.",
+    "_predecessor: is_epoch_known -> True": "It would match by the log's first epoch, as the next rule does.",
+    "_predecessor: min(offset, segment.end_offset) -> offset": "Beyond its end, a segment reports its last epoch.",
+    "RemotePartition.copied_end: offset > limit -> False": _SHORTCUT,
+    "RemotePartition.copied_end: segment.end_offset - self._longest > offset -> False": _SHORTCUT,
+    "VerifySegment.run: size -> True": "Only other programs write empty objects; without it, local segments stay.",
+    "VerifySegment.run: manifest.size -> True": "The same.",
+    "SegmentDeleter._abandoned: not segments -> False": _SHORTCUT,
+    "SegmentDeleter._abandoned: not self._is_abandoned(key, replica) -> False": "It is checked again after the wait.",
+    "RemoteParts._apply: replica.state.is_leader -> True": _CHECKED_AGAIN,
+    "RemoteParts._apply: part.start_offset > log.log_start_offset -> True": _CHECKED_AGAIN,
+    "SegmentReader._search_start: not position -> False": _SHORTCUT,
+    "DeleteExpired.run: expired -> True": _SHORTCUT,
+    "FindOldest.run: header.is_full -> False": "A full point is its own base.",
+    "_snapshots: 0 -> False": "A leader always has the start offset of its epoch, and False is 0.",
+    "ReplicaPublisher._has_unknown_topic: not self._directories.of(partition_log).had_clean_shutdown -> True": (
+        "After a clean shutdown, a log opens with its recovery point at its end."
+    ),
+}
 """Mutants that no test can catch, each with the reason."""

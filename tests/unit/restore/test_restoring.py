@@ -10,6 +10,7 @@ from protocol.records.builder import build_batch
 from protocol.records.record import Record
 from restore import node_restore
 from restore.automatic import restore_before_start
+from restore.directories import NodeDirectories
 from restore.errors import DamagedLogError, OriginalMayRunError, RestoreError
 from restore.metadata import place_replicas
 from restore.plan import Mode
@@ -164,6 +165,16 @@ def test_an_interrupted_restore_can_be_replaced_by_one_of_another_point(monkeypa
     interrupted_at(backup, "data/000000000003", monkeypatch, files, force=True)
     restore_node(backup.store, files, force=True, point=1)
     assert values(files) == [b"a"]
+
+
+def test_a_restore_that_starts_over_clears_the_metadata_log_and_no_other_folder():
+    files, config = MemoryFiles(), node_config()
+    data = config.log_dirs[0]
+    for folder, name in (("__cluster_metadata-0", "quorum-state"), ("kept", f"{0:020d}.log")):
+        files.make_dirs(f"{data}/{folder}")
+        files.write_bytes(f"{data}/{folder}/{name}", b"x")
+    NodeDirectories(config, files).remove_logs(data)
+    assert files.list_dir(data) == ["kept"]
 
 
 def test_a_restore_that_starts_over_deletes_no_foreign_file(monkeypatch):

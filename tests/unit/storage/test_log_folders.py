@@ -10,7 +10,7 @@ from protocol.ids import TopicPartition, Uuid
 from storage.directory import DirectoryError
 from storage.failures import CorruptLogError, ForeignFolderError
 from storage.files import DiskFiles
-from storage.log_folders import foreign_names, has_log_files, remove_log_folder
+from storage.log_folders import describe_foreign, foreign_names, has_log_files, remove_log_folder
 from tests.unit.storage.logs import NOW, append
 from tests.unit.storage.test_unexpected_files import CONFIG, FIRST, T0, opened
 
@@ -170,3 +170,23 @@ def test_a_future_log_does_not_free_its_name_by_deleting_another_log(tmp_path):
     log = directories.create(T0, TOPIC_ID, CONFIG, NOW)
     directories.free_name(log)
     assert f"{FIRST}.log" in names_in(tmp_path / "t-0")
+
+
+def test_a_log_with_a_users_file_is_not_foreign_and_neither_is_a_file(tmp_path):
+    put(tmp_path / "t-0", "notes.txt", f"{FIRST}.log")
+    put(tmp_path, "t-1")
+    assert [describe_foreign(DiskFiles(), str(tmp_path / name)) for name in ("t-0", "t-1")] == [None, None]
+    assert remove_log_folder(DiskFiles(), str(tmp_path / "t-1")) and (tmp_path / "t-1").exists()
+
+
+def test_an_empty_segment_is_removed_before_a_log_is_created_but_not_before_it_is_opened(tmp_path):
+    directories = opened(tmp_path)
+    segment = put(tmp_path / "t-0") / f"{7:020d}.log"
+    segment.touch()
+    job = directories.begin_create(T0, TOPIC_ID, CONFIG, NOW)
+    job._topic_id = None
+    job._remove_half_made()
+    assert segment.exists()
+    job._topic_id = TOPIC_ID
+    job._remove_half_made()
+    assert not segment.exists()

@@ -1,11 +1,14 @@
 """Which segments retention deletes, and which ones it must keep."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from protocol.errors import ApiError
 from storage.leader_epochs import LeaderEpochs
 from storage.log_config import LogConfig
 from storage.log_setup import confirmed_start_offset
+from storage.retention import _count_prefix, _older_than
 from tests.unit.storage.logs import NOW, append, batch, new_log
 
 LATER = NOW + 1000
@@ -111,3 +114,19 @@ def test_the_start_moves_only_forward_and_only_over_committed_records():
 @pytest.mark.parametrize(("epochs", "start"), [([], 7), ([(0, 9)], 7), ([(0, 7)], 7), ([(0, 3), (1, 8)], 3)])
 def test_the_leader_epochs_must_confirm_the_checkpoint_of_the_start(epochs, start):
     assert confirmed_start_offset("/data/t-0", 7, LeaderEpochs(epochs)) == start
+
+
+def test_an_empty_segment_before_the_active_one_does_not_stop_retention():
+    sealed, active = (SimpleNamespace(base_offset=offset, size=size) for offset, size in ((0, 0), (5, 10)))
+    assert _count_prefix([sealed, active], lambda *_: True, 6, 6) == 2
+
+
+@pytest.mark.parametrize(
+    ("is_copied", "timestamp", "is_old"), [(False, 2 * LATER, False), (True, 2 * LATER, True), (True, LATER, False)]
+)
+def test_the_time_of_the_file_counts_only_for_a_copied_segment_from_the_future(
+    is_copied, timestamp, is_old, monkeypatch
+):
+    monkeypatch.setattr("storage.retention._warn_of_future", lambda *_: None)
+    segment = SimpleNamespace(largest_timestamp=lambda: timestamp, modified_ms=lambda: 0)
+    assert _older_than(10, LATER, is_copied)(segment, None) == is_old

@@ -116,3 +116,12 @@ def test_a_time_is_refused_only_if_it_may_lie_in_a_store_that_the_node_lacks(is_
     search = Mock(cancelled=lambda: False, exception=lambda: None, result=lambda: Mock(offset=found))
     share_partition.SharePartition._on_time_found(partition, None, 9, search)
     assert (partition.close.called, partition._begin.called) == (is_refused, not is_refused)
+
+
+@pytest.mark.parametrize(
+    "doubt", [{}, {"_is_start_stored": True}, {"_records": None}, {"failure": ErrorCode.FENCED_STATE_EPOCH}]
+)
+def test_the_start_is_stored_once_and_only_by_a_loaded_partition_that_is_not_fenced(doubt):
+    partition = Mock(**{"_is_start_stored": False, "_records": object(), "failure": None, **doubt})
+    share_partition.SharePartition._ensure_start_stored(partition)
+    assert partition._store_start.called == (not doubt)

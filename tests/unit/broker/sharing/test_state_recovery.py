@@ -46,6 +46,8 @@ async def begin_epoch(node: MiniNode) -> None:
         (0, 18, [(2, 0), (3, 4), (9, 15)], 4),
         (0, 30, [(2, 0), (3, 4)], 4),
         (5, 5, [(7, 12)], None),  # Retention has removed the records of the stored epoch.
+        (0, 10, [(2, 0), (4, 10), (9, 15)], None),  # The state ends where its epoch ends.
+        (0, 18, [(2, 0), (3, 4)], None),  # The current epoch has no records yet.
         (-1, -1, [], None),
     ],
 )

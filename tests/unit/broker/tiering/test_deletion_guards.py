@@ -1,11 +1,15 @@
 """A leader deletes remote segments only by settings and metadata that it knows to be current."""
 
 import asyncio
+from itertools import product
+from types import SimpleNamespace
 from unittest.mock import AsyncMock, patch
 
 import pytest
+from msgspec.structs import replace
 
 from broker.replication.replica import Replica
+from broker.tiering.metadata_topic import key_of
 from protocol.errors import ErrorCode
 from tests.simulation.object_store import StoreFaults
 from tests.support import requests_in_memory as requests
@@ -97,3 +101,49 @@ async def test_a_finished_copy_is_removed_without_that_delay(cluster):
     await cluster.write_remote(1)
     await cluster.delete_records(3)
     await cluster.until(lambda: not cluster.stored_offsets(), FAILED_COPY_DELAY_S / 2)
+
+
+@pytest.mark.parametrize("doubt", [None, "not current", "deposed", "writing", "deleted meanwhile"])
+def test_a_discarded_segment_goes_only_if_the_leader_has_no_doubt(doubt, monkeypatch):
+    cluster = TieredCluster()
+
+    async def test():
+        await cluster.create({"retention.ms": "-1"})
+        await cluster.write_remote(1)
+        replica, tiering = cluster.replica(), cluster.tiering
+        (segment,) = tiering.metadata.segments_of(replica).finished
+        found = replace(segment) if doubt == "deleted meanwhile" else segment
+        tiering.context.is_metadata_current = AsyncMock(return_value=doubt != "not current")
+        with monkeypatch.context() as patches:
+            patches.setattr("broker.tiering.deletion.expired_unreferenced", lambda *_: [found])
+            patches.setattr(Replica, "is_certainly_leader", lambda _: False)
+            patches.setattr(Replica, "leads_in", lambda *_: doubt != "deposed")
+            patches.setattr(Replica, "is_writing", doubt == "writing")
+            assert await tiering.deleter._expired(replica) == ([] if doubt else [segment])
+
+    cluster.run(test)
+
+
+@on_cluster()
+async def test_only_a_running_leader_gives_up_the_objects_of_a_topic_that_is_no_longer_tiered(cluster):
+    await cluster.create()
+    key, deleter = key_of(cluster.replica()), cluster.tiering.deleter
+    with patch.object(type(deleter), "_is_disabled", lambda *_: True):
+        assert not deleter._is_abandoned(key, None)
+        for is_leader, is_stopped in product((True, False), repeat=2):
+            replica = SimpleNamespace(state=SimpleNamespace(is_leader=is_leader), is_stopped=is_stopped)
+            assert deleter._is_abandoned(key, replica) == (is_leader and not is_stopped)
+
+
+@on_cluster()
+async def test_nothing_is_copied_before_the_remote_metadata_is_loaded_or_right_after_a_failure(cluster):
+    await cluster.create()
+    await cluster.write_remote(1)
+    copier, replica = cluster.tiering.copier, cluster.replica()
+    assert not copier._has_candidate(replica)
+    with patch.object(type(copier), "_next_end_offset", lambda *_: 1):
+        assert copier._has_candidate(replica)
+        with patch.object(type(cluster.tiering.metadata), "is_loaded", lambda *_: False):
+            assert not copier._has_candidate(replica)
+        with patch.dict(copier.failures, {replica: SimpleNamespace(may_try=lambda _: False)}):
+            assert not copier._has_candidate(replica)

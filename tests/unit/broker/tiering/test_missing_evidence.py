@@ -5,12 +5,16 @@ from __future__ import annotations
 import asyncio
 import random
 import struct
+from types import SimpleNamespace
+from unittest.mock import AsyncMock, patch
 
 import pytest
 
-from broker.tiering.local_retention import CHECKED_AT_ONCE, COPIES_MAX
+from broker.tiering.local_retention import CHECKED_AT_ONCE, COPIES_MAX, DamagedCopyError, LocalRetention
 from protocol.errors import ErrorCode
 from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
+from storage.remote.errors import StoreError
+from storage.remote.partition_state import Lineage
 from tests.simulation.object_store import SimulatedStore
 from tests.support import requests_in_memory as requests
 from tests.support.virtual_cluster import DATA
@@ -346,3 +350,33 @@ async def test_a_missing_folder_of_the_only_replica_is_not_created_empty(cluster
     await requests.delete(await cluster.connect(machine), TOPIC)
     await cluster.create()
     assert (await cluster.produce(b"new"), cluster.safeguards()) == (0, [])
+
+
+@on_cluster()
+async def test_a_copy_that_leaves_the_logs_history_lets_no_local_segment_go(cluster):
+    await copy_and_keep(cluster, 1)
+    check = cluster.tiering._local_retention._check_copy
+    assert await check(cluster.replica(), 0) == 3
+    with patch.object(Lineage, "includes", lambda *_: False):
+        assert "no remote segment has offset 0" in (await check(cluster.replica(), 0)).detail
+
+
+@pytest.mark.parametrize(("error", "is_replaced"), [(StoreError, False), (DamagedCopyError, True)])
+def test_a_copy_is_replaced_only_if_the_store_shows_that_it_is_damaged(error, is_replaced):
+    cluster = TieredCluster()
+
+    async def test():
+        await copy_and_keep(cluster, 1)
+        retention = cluster.tiering._local_retention
+        with patch.object(type(retention._storage), "verify_segment", AsyncMock(side_effect=error("a test"))):
+            assert bool((await retention._check_copy(cluster.replica(), 0)).damaged) == is_replaced
+
+    cluster.run(test)
+
+
+@pytest.mark.parametrize(("segment_size", "checked_end"), [(1, CHECKED_AT_ONCE), (500, 500)])
+async def test_one_check_covers_a_batch_of_copies_and_at_least_one_local_segment(segment_size, checked_end):
+    segments = [SimpleNamespace(base_offset=offset) for offset in range(0, 1000, segment_size)]
+    replica = SimpleNamespace(log=SimpleNamespace(local_start_offset=0, log_start_offset=0, segments=segments))
+    retention = SimpleNamespace(_check_copy=AsyncMock(side_effect=lambda _, offset: offset + 1))
+    assert await LocalRetention._check_copies(retention, replica, 1000) == (checked_end, None)

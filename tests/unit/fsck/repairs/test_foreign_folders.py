@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+from unittest.mock import Mock
+
 import pytest
 
+from fsck.checks.directory import check_directories
+from fsck.checks.findings import Findings
 from fsck.repairs.directory import Rename
 from protocol.ids import Uuid
 from tests.unit.fsck.checks.written import DATA, ORDERS, findings_in, written_cleanly
@@ -50,3 +55,14 @@ def test_a_folder_without_log_files_is_foreign_unless_it_is_empty_and_known(fold
     for name in names:
         files.write_bytes(f"{DATA}/{folder}/{name}", b"mine")
     assert any("not partitions" in each.problem for each in findings_in(files)) == is_foreign
+
+
+def test_a_log_with_a_users_file_and_an_emptied_metadata_log_are_checked():
+    files = written_cleanly()
+    files.write_bytes(f"{DATA}/{ORDERS}/notes.txt", b"mine")
+    assert not any("not partitions" in each.problem for each in findings_in(files))
+    files.make_dirs(f"{DATA}/__cluster_metadata-0")
+    check_metadata_log = Mock(side_effect=InterruptedError)
+    with suppress(InterruptedError):
+        check_directories(files, (DATA,), Findings(lambda _: None), check_metadata_log=check_metadata_log)
+    assert check_metadata_log.called

@@ -147,3 +147,19 @@ def test_a_failed_copy_is_deleted_only_once_another_has_its_records():
     partition = partition_of(segment(0, 9), started=started)
     assert ranges(failed_copies(partition, ONE_EPOCH, 0, 50)) == [(0, 8)]
     assert ranges(failed_copies(partition, ONE_EPOCH, 20, 50)) == [(0, 8), (5, 19)]
+
+
+def test_a_second_copy_of_the_same_records_does_not_count_toward_the_retention_size():
+    copies = [segment(0, 9), segment(10, 19), segment(10, 19, id=b"again"), segment(20, 29)]
+    config = LogConfig(retention_ms=-1, retention_bytes=20)
+    for log_start, retained in ((0, 10), (10, 10), (20, 20)):
+        assert (
+            run_to_completion(retained_start(partition_of(*copies), ONE_EPOCH, config, log_start, LocalPart(30, 0), 0))
+            == retained
+        )
+
+
+def test_a_segment_below_the_start_does_not_hold_retention_back():
+    partition = partition_of(segment(0, 9), segment(10, 19, max_timestamp_ms=0), segment(20, 29, max_timestamp_ms=900))
+    config = LogConfig(retention_ms=995)
+    assert run_to_completion(retained_start(partition, ONE_EPOCH, config, 10, LocalPart(30, 0), 1000)) == 20

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from unittest.mock import patch
+
 import pytest
 
 from broker.coordinator.groups.classic.classic_group import GroupState
 from broker.coordinator.groups.classic.rebalances import RECORD_RETRY_MS
+from broker.coordinator.groups.offsets import OffsetKey
 from broker.coordinator.runtime.sweep import REMOVALS_PER_SLICE
 from protocol.coordinator.group import GroupMetadataKey, GroupMetadataValue
 from protocol.errors import ErrorCode
@@ -216,3 +219,37 @@ async def test_group_stays_until_its_last_offset_is_gone_from_the_log() -> None:
     assert bench.shard.classic.groups == {}
     assert bench.coordinator.counters.expired_offsets == count
     bench.assert_log_says_the_same()
+
+
+async def test_the_retention_time_of_an_old_client_replaces_the_brokers() -> None:
+    bench = await started()
+    bench.commit({T0: 1}, retention_ms=3 * CHECK_MS, version=4)
+    bench.time.pass_ms(2 * CHECK_MS)
+    assert bench.offsets() == {T0: 1}
+    bench.time.pass_ms(2 * CHECK_MS)
+    assert bench.offsets() == {}
+
+
+async def test_an_offset_is_checked_again_when_its_tombstone_is_written() -> None:
+    """A sweep finds its candidates in one time slice, and may remove them in a later one."""
+    bench = await started()
+    place, late_ms = OffsetKey(GROUP, *T0), bench.time.wall_ms() + 2 * WEEK_MS
+    tombstones = bench.shard._expiry._tombstones_if_expired
+    assert not tombstones(place, late_ms), "it has been deleted"
+    bench.commit({T0: 1})
+    assert tombstones(place, late_ms)
+    assert not tombstones(place, bench.time.wall_ms()), "it has been committed again"
+    bench.stable(protocols=consumer("t"))
+    assert not tombstones(place, late_ms), "a member has subscribed"
+
+
+async def test_a_group_with_members_stays_although_it_has_no_offsets() -> None:
+    bench = await started()
+    tombstones = bench.shard._expiry._tombstones_if_over
+    assert not bench.shard._expiry._is_over(GROUP)
+    (member_id,), _ = bench.stable(protocols=consumer("t"))
+    assert not tombstones(GROUP)
+    now(bench.leave((member_id, None)))
+    assert tombstones(GROUP)
+    with patch.object(type(bench.shard.groups.get(GROUP)), "may_expire", False):
+        assert not tombstones(GROUP), "an empty share group has state that no offset shows"

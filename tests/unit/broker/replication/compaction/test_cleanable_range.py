@@ -98,3 +98,10 @@ def test_a_checkpoint_that_cannot_be_right_is_not_believed(first_dirty_offset: i
 
 def test_a_log_with_one_segment_has_nothing_to_compact() -> None:
     assert found(log(segments=[SegmentSummary(0, 400)])) == (0, 0, 0, 0, False)
+
+
+def test_timestamps_from_the_future_or_missing_ones_do_not_decide_without_a_lag() -> None:
+    future = [SegmentSummary(base, 100, 2 * NOW, 2 * NOW) for base in (0, 10, 20, 30)]
+    assert cleanable(log(segments=future), NOW).end_offset == 30
+    missing = [SegmentSummary(base, 100, -1, -1) for base in (0, 10, 20, 30)]
+    assert not cleanable(log(segments=missing, first_dirty_offset=20, max_compaction_lag_ms=10), NOW).is_worthwhile
