@@ -30,12 +30,19 @@ Entry = DescribeConfigsResponse.DescribeConfigsResourceResult
 
 
 def describe_configs(
-    client: Client, resources: Sequence[Resource], *, keys: Sequence[str] | None = None, synonyms: bool = False
+    client: Client,
+    resources: Sequence[Resource],
+    *,
+    keys: Sequence[str] | None = None,
+    synonyms: bool = False,
+    to: int = ANYONE,
 ) -> dict[Resource, list[Entry]]:
-    """Returns all or some settings of each resource. Brokers must be described one at a time."""
+    """Returns all or some settings of each resource. Brokers must be described one at a time.
+
+    A topic inherits the defaults of the broker `to`."""
     if not resources:
         return {}
-    owner = _owner(resources[0], ANYONE)
+    owner = _owner(resources[0], to)
     wanted = [
         DescribeConfigsRequest.DescribeConfigsResource(
             resource_type=each.type, resource_name=each.name, configuration_keys=None if keys is None else list(keys)

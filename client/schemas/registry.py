@@ -180,6 +180,11 @@ class Registry:
     def version(self, subject: str, version: int | str = LATEST, *, deleted: bool = False) -> Version:
         return self._ask(Version, "GET", f"{_of(subject)}/versions/{_part(version)}", deleted=deleted)
 
+    def annotations(self, subject: str, version: int) -> list[str]:
+        """Returns which of `metadata` and `ruleSet` a version has."""
+        found = self._ask(dict[str, Any], "GET", f"{_of(subject)}/versions/{version}", deleted=True)
+        return [key for key in ("metadata", "ruleSet") if found.get(key)]
+
     def referrers(self, subject: str, version: int | str) -> list[int]:
         """Returns the ids of the schemas that refer to a version."""
         return self._ask(list[int], "GET", f"{_of(subject)}/versions/{_part(version)}/referencedby")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import re
 import shlex
@@ -33,7 +34,7 @@ SECTIONS: Final = ("cluster", "topics", "groups", "users", "acls", "quotas")
 SCHEMA_KEYS: Final = {"key-schema": "-key", "value-schema": "-value"}
 """With the suffix of the subject."""
 TOPIC_KEYS: Final = ("partitions", "replicas", "config", *SCHEMA_KEYS)
-DEFINITION_KEYS: Final = ("file", "text", "type", "compatibility", "references")
+DEFINITION_KEYS: Final = ("file", "text", "type", "compatibility", "references", "version")
 USER_KEYS: Final = ("password-env", "password-file", "mechanisms")
 ACL_KEYS: Final = ("allow", "deny", "from")
 STATE_KEYS: Final = frozenset(
@@ -66,6 +67,8 @@ class Subject(NamedTuple):
     definition: Definition
     level: Level | None
     references: dict[str, Subject]
+    rank: float
+    """Orders the schemas of one subject: a reference's `version`, or 0 without one. A topic's own schema is last."""
 
 
 class User(NamedTuple):
@@ -198,6 +201,8 @@ def _subject(name: str, value: Value, folder: Path, *, is_reference: bool = Fals
     keys = {"file": value} if isinstance(value.content, str) else value.entries("a schema", known)
     if ("file" in keys) == ("text" in keys):
         raise value.error("a schema needs either `file` or `text`")
+    if "version" in keys and not is_reference:
+        raise keys["version"].error("only a reference has a version; a topic's own schema is registered last")
     language = _choice(keys["type"], "type", (AVRO, JSON, PROTOBUF)) if "type" in keys else None
     if "file" in keys:
         with _at(keys["file"]):
@@ -213,6 +218,7 @@ def _subject(name: str, value: Value, folder: Path, *, is_reference: bool = Fals
         definition,
         level,
         {key: _subject(key, each, folder, is_reference=True) for key, each in references.items()},
+        (_count(keys, "version", 2**31 - 1) or 0) if is_reference else math.inf,
     )
 
 

@@ -22,6 +22,7 @@ from client.acls import Pattern
 from client.client import Client
 from client.configs import BROKER, GROUP, TOPIC, Entry, Resource, config_resources, describe_configs
 from client.errors import ClientError, UnsupportedApiError
+from client.listing import some_of
 from client.quotas import describe_quotas
 from client.schemas.registry import DEPTH_MAX, LATEST, Registry
 from client.topics import all_topics
@@ -38,6 +39,9 @@ from protocol.sasl.scram import MECHANISMS
 class Exporter:
     def __init__(self, client: Client, registry: Registry | None, warn: Callable[[str], None]) -> None:
         self._client, self._registry, self._warn = client, registry, warn
+        self._versions: dict[str, set[int]] = {}
+        """The versions of each subject that are exported."""
+        self._references: list[tuple[str, int, dict[str, object]]] = []
 
     def export(self) -> str:
         """Raises ClientError."""
@@ -53,7 +57,21 @@ class Exporter:
             "acls": list(self._acls()),
             "quotas": dict(sorted(self._quotas())),
         }
+        self._number_references()
+        self._warn_of_other_settings()
         return yaml.dump(_filled(content), Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=2**30)
+
+    def _warn_of_other_settings(self) -> None:
+        for node in sorted(self._client.retry(self._client.view).nodes):
+            broker = Resource(BROKER, str(node))
+            entries = describe_configs(self._client, [broker])[broker]
+            if names := sorted(each.name for each in entries if SOURCES.get(each.config_source) == "broker"):
+                self._warn(f"left out: the settings of broker {node}: {some_of(names)}")
+        with suppress(UnsupportedApiError):
+            if names := config_resources(self._client):
+                self._warn(f"left out: the client metrics subscriptions {some_of(names)}")
+        if self._registry is not None and (level := self._registry.level()) not in (None, "BACKWARD"):
+            self._warn(f"left out: the compatibility level {level} of the whole registry")
 
     def _config(self, kind: str, owner: str, entries: Iterable[Entry]) -> dict[str, object]:
         found: dict[str, object] = {}
@@ -96,14 +114,24 @@ class Exporter:
         if depth > DEPTH_MAX:
             raise ClientError(f"The references of {subject} form a cycle, or a chain of more than {DEPTH_MAX}")
         found = self._registry.version(subject, version, deleted=version != LATEST)
-        references = {
-            each.name: {"subject": each.subject, **self._schema(each.subject, each.version, depth + 1)}
-            for each in found.references or ()
-        }
+        if found.version not in (seen := self._versions.setdefault(subject, set())):
+            seen.add(found.version)
+            if keys := self._registry.annotations(subject, found.version):
+                self._warn(f"left out: the {' and '.join(keys)} of {subject}, version {found.version}")
+        references: dict[str, dict[str, object]] = {}
+        for each in found.references or ():
+            references[each.name] = {"subject": each.subject, **self._schema(each.subject, each.version, depth + 1)}
+            self._references.append((each.subject, each.version, references[each.name]))
         level = self._registry.level(subject)
         return _filled(
             {"type": found.schema_type, "compatibility": level, "text": found.schema, "references": references}
         )
+
+    def _number_references(self) -> None:
+        """Only a subject with several versions in the file needs an order. A reference may say -1 for the latest."""
+        for subject, version, content in self._references:
+            if len(versions := self._versions[subject]) > 1:
+                content["version"] = version if version > 0 else max(versions)
 
     def _groups(self) -> Iterator[tuple[str, object]]:
         try:

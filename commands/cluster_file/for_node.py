@@ -58,7 +58,7 @@ def _attempt(request: ApplyRequest, connected: socket.socket) -> ApplyReport:
                 if (first := access.plan()).changes and not first.problems:
                     access.apply(first)
                     changes = first.changes
-            applier = Applier(client, registry, wanted, withholds=True)
+            applier = Applier(client, registry, wanted, withholds=True, reaches_all_brokers=False)
             plan = applier.plan()
             if plan.problems:
                 return ApplyReport(

@@ -1,8 +1,12 @@
-"""Plans the schemas of a cluster file. A schema that is any version of its subject is unchanged."""
+"""Plans the schemas of a cluster file. A schema that is any version of its subject is unchanged.
+
+References can name several versions of one subject. The last one to be registered becomes the latest, which producers
+use, so they are registered from the oldest to the newest.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Hashable, Iterable, Sequence
 from functools import partial
 from typing import NamedTuple
 
@@ -25,20 +29,63 @@ class _Planned(NamedTuple):
 class SubjectPlanner:
     def __init__(self, registry: Registry, plan: Plan) -> None:
         self._registry, self._plan = registry, plan
-        self._planned: dict[tuple[str, Definition], _Planned] = {}
+        self._planned: dict[Hashable, _Planned] = {}
+        self._declared: dict[str, dict[Hashable, Subject]] = {}
+        """The distinct schemas of each subject, each with its highest rank."""
+        self._started: set[Hashable] = set()
         self._levels: dict[str, levels.Level] = {}
         self._new: dict[str, list[Schema]] = {}
         """The schemas that the plan adds to each subject."""
 
     def plan(self, subjects: Sequence[Subject]) -> None:
+        self._collect(subjects)
         for subject in subjects:
             with self._plan.checking(subject.place, f"subject {subject.name}"):
                 self._resolve(subject)
+        for name, declared in self._declared.items():
+            latest = max(declared.values(), key=lambda each: each.rank)
+            with self._plan.checking(latest.place, f"subject {name}"):
+                self._check_stays_latest(latest)
+
+    def _collect(self, subjects: Iterable[Subject]) -> None:
+        for subject in subjects:
+            declared, key = self._declared.setdefault(subject.name, {}), _identity(subject)
+            if key not in declared or declared[key].rank < subject.rank:
+                declared[key] = subject
+            self._collect(subject.references.values())
+
+    def _older(self, subject: Subject) -> list[Subject]:
+        declared = self._declared[subject.name]
+        rank = declared[_identity(subject)].rank
+        return sorted((each for each in declared.values() if each.rank < rank), key=lambda each: each.rank)
+
+    def _check_stays_latest(self, latest: Subject) -> None:
+        planned = self._planned.get(_identity(latest))
+        if planned is None or planned.version is None:
+            return
+        for each in self._older(latest):
+            if _identity(each) in self._planned and self._look_up(each) is None:
+                raise ClientError(
+                    f"the older schema at {each.place} is not registered, and would become the latest version of "
+                    f"{latest.name}; refer to a version that the subject has"
+                )
+
+    def _look_up(self, subject: Subject) -> int | None:
+        """Asks again for what the plan found missing, because another run may have registered it since."""
+        if (version := self._planned[_identity(subject)].version) is not None:
+            return version
+        definition = _with_references(subject, {name: self._look_up(each) for name, each in subject.references.items()})
+        found = None if definition is None else self._registry.look_up(subject.name, definition)
+        return None if found is None else found.version
 
     def _resolve(self, subject: Subject) -> _Planned:
-        """Plans the subject after those that it refers to."""
+        """Plans the subject after those that it refers to, and after its older versions."""
         is_new_level = self._change_level(subject)
-        key = subject.name, subject.definition
+        key = _identity(subject)
+        if key not in self._started:
+            self._started.add(key)
+            for older in self._older(subject):
+                self._resolve(older)
         if key in self._planned:
             return self._planned[key]
         references = {name: self._resolve(each) for name, each in subject.references.items()}
@@ -84,14 +131,18 @@ class SubjectPlanner:
         return [] if conflict is None else conflict.sentences()
 
     def _register(self, subject: Subject) -> None:
-        versions = {
-            name: self._planned[each.name, each.definition].version for name, each in subject.references.items()
-        }
-        definition, key = _with_references(subject, versions), (subject.name, subject.definition)
+        versions = {name: self._planned[_identity(each)].version for name, each in subject.references.items()}
+        definition, key = _with_references(subject, versions), _identity(subject)
         assert definition is not None
         register(self._registry, subject.name, definition, subject.place)
         found = self._registry.look_up(subject.name, definition) or self._registry.version(subject.name)
         self._planned[key] = self._planned[key]._replace(version=found.version)
+
+
+def _identity(subject: Subject) -> Hashable:
+    """The same text with other references is another version."""
+    references = frozenset((name, _identity(each)) for name, each in subject.references.items())
+    return subject.name, subject.definition, references
 
 
 def _with_references(subject: Subject, versions: dict[str, int | None]) -> Definition | None:

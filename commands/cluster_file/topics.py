@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Iterable, Mapping, Sequence
-from functools import partial
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import cached_property, partial
 from typing import Final
 
 from admin.settings import SOURCES, config_error_hints, key_table, without_listener
-from client.client import Client
+from client.client import ANYONE, Client
 from client.configs import BROKER, GROUP, TOPIC, Entry, Resource, alter_configs, describe_configs
 from client.errors import ClientError, RefusedError
 from client.listing import some_of
@@ -72,11 +72,13 @@ def replica_counts(client: Client, topics: Iterable[Topic]) -> dict[str, set[int
 class TopicPlanner:
     """The number of its requests depends on the number of changes, and not on the number of topics."""
 
-    def __init__(self, client: Client, wanted: Declarations, plan: Plan) -> None:
+    def __init__(self, client: Client, wanted: Declarations, plan: Plan, *, reaches_all_brokers: bool) -> None:
         self._client, self._wanted, self._plan = client, wanted, plan
-        self._existing = {each.name: each for each in all_topics(client) if each.name not in INTERNAL_TOPICS}
+        self._reaches_all_brokers = reaches_all_brokers
+        self._existing = {each.name: each for each in all_topics(client)}
         self._own_values: dict[str, Mapping[str, str]] = {}
         """The settings that the plan gives to existing topics."""
+        self._configs: dict[str, Config] = {}
 
     def plan(self) -> None:
         wanted = self._wanted
@@ -84,14 +86,17 @@ class TopicPlanner:
         declared = {name: topic for name, topic in wanted.topics.items() if name in self._existing}
         keys = {*_RISKY_KEYS, *(key for topic in declared.values() for key in topic.config)}
         names = self._existing if affects_all else [name for name, topic in declared.items() if topic.config]
-        configs = self._describe(TOPIC, names, sorted(keys))
+        self._configs = self._describe(TOPIC, names, sorted(keys))
         # Topics come before the cluster, so that a topic's own retention protects it from a shorter default.
         for name, topic in declared.items():
             if topic.config:
-                self._own_values[name] = self._change_topic(name, Settings(topic.place, topic.config), configs[name])
+                settings, risk = Settings(topic.place, topic.config), partial(self._topic_risk, name)
+                resource, config = Resource(TOPIC, name), self._configs[name]
+                self._own_values[name] = self._change_settings("topic", resource, settings, config, risk)
         if wanted.cluster.values:
-            risks = {key: self._cluster_risk(key, configs) for key in wanted.cluster.values}
-            self._change_settings("cluster", CLUSTER, wanted.cluster, self._describe(BROKER, [""])[""], risks)
+            self._change_settings(
+                "cluster", CLUSTER, wanted.cluster, self._describe(BROKER, [""])[""], self._cluster_risk
+            )
         self._create_topics([name for name in wanted.topics if name not in declared])
         replicas = replica_counts(self._client, self._existing.values()) if declared else {}
         for name, topic in declared.items():
@@ -101,31 +106,44 @@ class TopicPlanner:
             with config_error_hints("group", {}):
                 configs = self._describe(GROUP, [name for name, each in wanted.groups.items() if each.values])
             for name, config in configs.items():
-                self._change_settings("group", Resource(GROUP, name), wanted.groups[name], config, {})
+                self._change_settings("group", Resource(GROUP, name), wanted.groups[name], config, lambda _: None)
 
-    def _describe(self, kind: int, names: Iterable[str], keys: Sequence[str] | None = None) -> dict[str, Config]:
-        found = describe_configs(self._client, [Resource(kind, name) for name in names], keys=keys)
+    def _describe(
+        self, kind: int, names: Iterable[str], keys: Sequence[str] | None = None, to: int = ANYONE
+    ) -> dict[str, Config]:
+        found = describe_configs(self._client, [Resource(kind, name) for name in names], keys=keys, to=to)
         return {resource.name: {each.name: each for each in entries} for resource, entries in found.items()}
 
-    def _change_topic(self, name: str, settings: Settings, config: Config) -> dict[str, str]:
-        policy = settings.values.get(POLICY, "")
-        risky = [key for key, new in settings.values.items() if deletes_records(key, new, config, policy)]
-        risks = dict.fromkeys(risky, "deletes records")
-        return self._change_settings("topic", Resource(TOPIC, name), settings, config, risks)
+    @cached_property
+    def _configs_of_brokers(self) -> list[dict[str, Config]]:
+        """Each broker has its own defaults, so a topic can keep its records longer on one than on another."""
+        if not self._reaches_all_brokers or len(brokers := self._client.retry(self._client.view).nodes) == 1:
+            return [self._configs]
+        return [self._describe(TOPIC, self._configs, _RISKY_KEYS, each) for each in brokers]
 
-    def _cluster_risk(self, cluster_key: str, configs: Mapping[str, Config]) -> str | None:
+    def _deletes_records(self, name: str, key: str, new: str, new_policy: str) -> bool:
+        return key in _RISKY_KEYS and any(
+            deletes_records(key, new, configs[name], new_policy) for configs in self._configs_of_brokers
+        )
+
+    def _topic_risk(self, name: str, key: str) -> str | None:
+        values = self._wanted.topics[name].config
+        return "deletes records" if self._deletes_records(name, key, values[key], values.get(POLICY, "")) else None
+
+    def _cluster_risk(self, cluster_key: str) -> str | None:
         values, key = self._wanted.cluster.values, _TOPIC_KEY_OF.get(cluster_key, "")
         affected = [
             name
-            for name, config in configs.items()
-            if key not in (own := self._own_values.get(name, {}))
+            for name, config in self._configs.items()
+            if (name not in INTERNAL_TOPICS or key == "retention.bytes")  # Their own settings do not override this one.
+            and key not in (own := self._own_values.get(name, {}))
             and not (key in config and SOURCES.get(config[key].config_source) == "topic")
-            and deletes_records(key, values[cluster_key], config, own.get(POLICY, values.get(f"log.{POLICY}", "")))
+            and self._deletes_records(name, key, values[cluster_key], own.get(POLICY, values.get(f"log.{POLICY}", "")))
         ]
         return f"deletes records of {some_of(affected)}" if affected else None
 
     def _change_settings(
-        self, kind: str, resource: Resource, settings: Settings, config: Config, risks: Mapping[str, str | None]
+        self, kind: str, resource: Resource, settings: Settings, config: Config, risk: Callable[[str], str | None]
     ) -> dict[str, str]:
         """Returns the values that it is going to set."""
         values = {}
@@ -135,7 +153,7 @@ class TopicPlanner:
             is_own = entry is not None and SOURCES.get(entry.config_source) == kind
             if not (is_own and old is not None and _is_same_value(kind, key, old, new)):
                 shown = old if is_own or old is None else f"{old} (inherited)"
-                if self._plan.add(Change(kind, resource.name, key, shown, new, risks.get(key))):
+                if self._plan.add(Change(kind, resource.name, key, shown, new, risk(key))):
                     values[key] = new
         if values:
             subject = f"{kind} {resource.name}".rstrip()

@@ -1,0 +1,178 @@
+"""Subjects with several versions in one file, brokers that differ, and what `export` leaves out."""
+
+import json
+
+import pytest
+from msgspec.structs import replace
+
+from barnabas.testing import Broker
+from client.configs import BROKER, Resource, alter_configs
+from client.schemas.registry import Definition, Reference, Registry
+from client.topics import NewTopic, create_topics
+from commands.cluster_file.declarations import read_declarations
+from commands.cluster_file.plan import Applier
+from commands.clusters.config import CLIENT_METRICS
+from tests.apply.support import Target
+
+
+def record(name, **fields):
+    return json.dumps({"type": "record", "name": name, "fields": [{"name": k, "type": v} for k, v in fields.items()]})
+
+
+def version(number):
+    """Each version can read the earlier ones, but not the later ones."""
+    return Definition(record("Customer", id=("int", "long", "double")[number - 1]))
+
+
+def referring_to(subject, number):
+    return Definition(record("Order", customer="Customer"), references=(Reference("Customer", subject, number),))
+
+
+@pytest.fixture(scope="module")
+def broker():
+    with Broker() as broker:
+        yield broker
+
+
+@pytest.fixture
+def target(broker, tmp_path):
+    broker.reset()
+    return Target(broker.bootstrap_servers, tmp_path, broker.schema_registry_url)
+
+
+@pytest.fixture
+def registry(broker, target):
+    with Registry(broker.schema_registry_url) as registry:
+        yield registry
+
+
+def create(target, *names):
+    with target.client() as client:
+        assert not create_topics(client, [NewTopic(name, 1) for name in names])
+
+
+def history(registry, subject):
+    return [json.loads(registry.version(subject, each).schema) for each in registry.versions(subject)]
+
+
+@pytest.mark.parametrize("subject", ["a-value", "common"])
+def test_an_export_keeps_the_order_of_the_versions_that_are_referred_to(subject, target, registry, broker):
+    create(target, "a", "b", "c")
+    for number in (1, 2, 3):
+        registry.register(subject, version(number))
+    registry.register("b-value", referring_to(subject, 2))
+    registry.register("c-value", referring_to(subject, 1))
+    expected, file = history(registry, subject), target.export()
+    broker.reset()
+    done = target.apply(file)
+    assert done.code == 0, done.errors
+    assert history(registry, subject) == (expected if subject == "a-value" else expected[:2])
+    assert target.export() == file
+
+
+def test_versions_that_differ_only_in_their_references_stay_apart(target, registry, broker):
+    create(target, "a", "b")
+    for number in (1, 2):
+        registry.register("common", version(number))
+        registry.register("a-value", referring_to("common", number))
+    registry.register("b-value", Definition(record("B", order="Order"), references=(Reference("Order", "a-value", 1),)))
+    file = target.export()
+    broker.reset()
+    assert target.apply(file).code == 0
+    assert target.export() == file
+
+
+OLD_REFERENCE = json.dumps(
+    {
+        "topics": {
+            "a": {"value-schema": {"text": version(2).schema, "compatibility": "NONE"}},
+            "b": {
+                "value-schema": {
+                    "text": referring_to("a-value", 1).schema,
+                    "references": {"Customer": {"subject": "a-value", "text": version(1).schema}},
+                }
+            },
+        }
+    }
+)
+
+
+def test_a_reference_does_not_replace_the_latest_schema_of_a_topic(target, registry):
+    registry.register("a-value", version(2))
+    done = target.apply(OLD_REFERENCE)
+    assert done.code == 1
+    assert "would become the latest version of a-value" in done.errors
+    assert registry.versions("a-value") == [1]
+
+
+def test_versions_that_another_run_registers_meanwhile_are_no_conflict(target, registry, monkeypatch):
+    def look_up_and_fall_behind(subject, definition):
+        monkeypatch.undo()
+        found = registry.look_up(subject, definition)
+        assert target.apply(OLD_REFERENCE).code == 0
+        return found
+
+    (file := target.folder / "slow.yaml").write_text(OLD_REFERENCE)
+    monkeypatch.setattr(registry, "look_up", look_up_and_fall_behind)
+    with target.client() as client:
+        applier = Applier(client, registry, read_declarations(str(file)))
+        plan = applier.plan()
+        assert plan.problems == []
+        applier.apply(plan)
+    assert history(registry, "a-value") == [json.loads(version(number).schema) for number in (1, 2)]
+
+
+def test_export_warns_of_what_the_file_cannot_hold(target, registry):
+    create(target, "a")
+    registry.register("a-value", version(1))
+    assert target.commands.run(f"export{target.registry}").errors == ""
+    registry.set_level("FULL")
+    body = {"schema": version(1).schema, "metadata": {"properties": {"owner": "shop"}}}
+    registry._transport.ask("POST", "/subjects/a-value/versions", body)
+    with target.client() as client:
+        (node,) = client.view().nodes
+        alter_configs(client, Resource(BROKER, str(node)), {"log.retention.ms": "-1"})
+        alter_configs(client, Resource(CLIENT_METRICS, "apps"), {"interval.ms": "5000"})
+    errors = target.commands.run(f"export{target.registry}").errors
+    for part in (f"broker {node}: log.retention.ms", "subscriptions apps", "level FULL", "metadata of a-value"):
+        assert part in errors
+
+
+def test_the_default_of_any_broker_makes_a_lower_retention_a_risk(target, monkeypatch):
+    """Broker 9 is the same node, whose responses get a longer retention."""
+    create(target, "orders")
+    with target.client() as client:
+        view, ask = client.view(), client.ask
+        (node,) = view.nodes.values()
+
+        def ask_two_brokers(request, response_type, to=None, **options):
+            response = ask(request, response_type, **options)
+            for result in response.results if to == 9 else ():
+                result.configs[:] = [
+                    replace(each, value="-1") if each.name == "retention.ms" else each for each in result.configs
+                ]
+            return response
+
+        def risks(text):
+            (file := target.folder / "cluster.yaml").write_text(text)
+            return [each.risk for each in Applier(client, None, read_declarations(str(file))).plan().changes]
+
+        own = "topics: {orders: {config: {retention.ms: 999999999}}}"
+        default = "cluster: {config: {log.retention.ms: 999999999}}"
+        assert risks(own) == risks(default) == [None]
+        monkeypatch.setattr(client, "view", lambda: view._replace(nodes={**view.nodes, 9: node}))
+        monkeypatch.setattr(client, "ask", ask_two_brokers)
+        assert risks(own) == ["deletes records"]
+        assert risks(default) == ["deletes records of orders"]
+
+
+def test_a_default_that_deletes_the_state_of_queues_needs_a_confirmation(target, broker):
+    with target.client() as client:
+        assert not create_topics(client, [NewTopic("jobs", 1, configs={"retention.bytes": "-1"})])
+    assert target.commands.run("group seek workers --share -t jobs --to start -y").code == 0
+    file = "cluster: {config: {log.retention.bytes: 1000}}"
+    done = target.apply(file)
+    assert done.code != 0
+    assert "deletes records of __share_group_state" in done.out
+    broker.reset()
+    assert target.apply(file).code == 0
