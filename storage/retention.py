@@ -78,6 +78,8 @@ def _below_log_start(log_start_offset: int, includes_active: bool) -> Rule:
 def _older_than(retention_ms: int, now_ms: int, is_copied: bool) -> Rule:
     def is_old(segment: Segment, following: Segment | None) -> bool:
         timestamp = segment.largest_timestamp()
+        if now_ms - timestamp > retention_ms:
+            timestamp = segment.checked_largest_timestamp()
         if is_copied and timestamp > now_ms:
             timestamp = segment.modified_ms()  # Its records stay in remote storage (KAFKA-20609).
         _warn_of_future(segment, timestamp, now_ms)

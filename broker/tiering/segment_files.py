@@ -52,6 +52,7 @@ def collect_files(
     segment, end_offset = segments[-2], segments[-1].base_offset
     producers = _producers_at_end(log, segments, known)
     epochs = lineage.epochs_between(min(lineage.epochs[0][1], segment.base_offset), end_offset)
+    largest_timestamp = segment.checked_largest_timestamp()  # It may rebuild the indexes.
     indexes = SegmentIndexes(
         offset=segment.offset_index.encode(),
         timestamp=segment.time_index.encode(),
@@ -60,7 +61,7 @@ def collect_files(
         transaction=transaction_index.encode(segment.aborted) or None,
     )
     if segment.size:
-        return SegmentFiles(segment.file(), segment.size, indexes, segment.largest_timestamp())
+        return SegmentFiles(segment.file(), segment.size, indexes, largest_timestamp)
     # Compaction has emptied it, and Apache Kafka cannot read past an empty object. Its own cleaner leaves such a batch.
     last_offset = end_offset - 1
     batch = build_batch(

@@ -7,8 +7,10 @@ def _of(module, *names):
 
 GUARDS = [
     (
-        ["storage/test_retention.py"],
+        ["storage/test_retention.py", "storage/test_lost_segments.py"],
         [
+            *_of("storage.lost_segments", "find_lost_segments"),
+            *_of("storage.segment", "Segment.checked_largest_timestamp"),
             *_of("storage.retention", "count_deletable", "_count_prefix", "_below_log_start", "_older_than"),
             *_of("storage.log", "Log._count_deletable", "Log._count_below", "Log._has_local_retention"),
             *_of("storage.log", "Log.advance_log_start_offset"),
@@ -111,6 +113,10 @@ _SHORTCUT = "It only saves work: the result is the same."
 _CHECKED_AGAIN = "The function that it calls checks the same."
 
 UNOBSERVABLE = {
+    "_older_than: now_ms - timestamp > retention_ms -> True": _SHORTCUT,
+    "Segment.checked_largest_timestamp: self._is_time_index_unchecked -> True": _SHORTCUT,
+    "Segment.checked_largest_timestamp: not self.is_active -> True": "It avoids a race with the thread that appends.",
+    "Segment.checked_largest_timestamp: positions -> False": _SHORTCUT,
     "_culprits: key.is_cluster_default -> True": "It adds a key paired with itself, which is already a candidate.",
     "_predecessor: is_epoch_known -> True": "It would match by the log's first epoch, as the next rule does.",
     "_predecessor: min(offset, segment.end_offset) -> offset": "Beyond its end, a segment reports its last epoch.",

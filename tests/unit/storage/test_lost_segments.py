@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from storage.failures import CorruptLogError
+from storage.lost_segments import find_lost_segments
 from tests.support.files_check import damage_in
 from tests.support.memory_files import MemoryFiles
 from tests.unit.storage.logs import DIRECTORY, NOW, append, new_log, offsets, open_log
@@ -50,3 +51,20 @@ def test_a_lost_segment_below_the_log_start_is_no_damage(files):
 def test_a_deletion_that_apache_kafka_began_is_finished(files):
     files.rename(segment(0), segment(0) + ".deleted")
     assert offsets(open_log(files)) == [(1, 1), (2, 2)]
+
+
+@pytest.mark.parametrize("case", ["swap", "no index", "padded index"])
+def test_a_missing_or_empty_segment_is_not_lost_without_evidence(files, case):
+    index = segment(1).replace(".log", ".timeindex")
+    files.tamper(segment(1), b"")
+    if case == "swap":
+        files.write_bytes(segment(0) + ".swap", b"x")
+    else:
+        files.tamper(index, None if case == "no index" else bytes(24))
+    assert find_lost_segments(files, DIRECTORY, files.list_dir(DIRECTORY), 0) == []
+
+
+def test_a_stray_file_after_the_active_segment_does_not_make_it_a_sealed_one(files):
+    files.write_bytes(segment(3).replace(".log", ".timeindex"), b"x" * 12)
+    files.write_bytes(segment(9).replace(".log", ".index"), b"")
+    assert find_lost_segments(files, DIRECTORY, files.list_dir(DIRECTORY), 0) == []

@@ -9,7 +9,8 @@ from storage.leader_epochs import LeaderEpochs
 from storage.log_config import LogConfig
 from storage.log_setup import confirmed_start_offset
 from storage.retention import _count_prefix, _older_than
-from tests.unit.storage.logs import NOW, append, batch, new_log
+from tests.support.memory_files import MemoryFiles
+from tests.unit.storage.logs import NOW, append, batch, new_log, open_log
 
 LATER = NOW + 1000
 KEEP = {"retention_ms": -1, "local_retention_ms": -1}
@@ -128,5 +129,34 @@ def test_the_time_of_the_file_counts_only_for_a_copied_segment_from_the_future(
     is_copied, timestamp, is_old, monkeypatch
 ):
     monkeypatch.setattr("storage.retention._warn_of_future", lambda *_: None)
-    segment = SimpleNamespace(largest_timestamp=lambda: timestamp, modified_ms=lambda: 0)
+    segment = SimpleNamespace(
+        largest_timestamp=lambda: timestamp, checked_largest_timestamp=lambda: timestamp, modified_ms=lambda: 0
+    )
     assert _older_than(10, LATER, is_copied)(segment, None) == is_old
+
+
+@pytest.mark.parametrize(("timestamps", "named"), [((NOW, NOW, LATER), 0), ((NOW, LATER, NOW), 1)])
+@pytest.mark.parametrize("interval", [0, 4096])
+def test_a_damaged_time_index_expires_nothing_early(timestamps, named, interval):
+    files, config = MemoryFiles(), LogConfig(retention_ms=500, index_interval_bytes=interval)
+    log = new_log(config, files)
+    for timestamp in timestamps:
+        append(log, batch(timestamp=timestamp))
+    log.roll(NOW)
+    path = log.segments[0].path(".timeindex")
+    log.close(NOW)
+    files.tamper(path, NOW.to_bytes(8) + named.to_bytes(4))
+    log = open_log(files, config, clean_shutdown=True)
+    log.advance_high_watermark(3)
+    assert log.delete_old_segments(LATER) == 0
+    assert log.delete_old_segments(LATER + 501) == 1
+
+
+def test_a_healthy_time_index_is_not_rebuilt(caplog):
+    files, config = MemoryFiles(), LogConfig(retention_ms=0)
+    log = new_log(config, files)
+    append(log)
+    log.roll(NOW)
+    log.close(NOW)
+    assert open_log(files, config, clean_shutdown=True).segments[0].checked_largest_timestamp() == NOW
+    assert "rebuilding" not in caplog.text
