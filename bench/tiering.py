@@ -41,7 +41,6 @@ from tests.support.node import BarnabasNode
 from tests.support.s3_server import S3Server
 from tests.support.tiering import (
     EARLIEST_LOCAL,
-    KAFKA_VERSION,
     LATEST,
     LATEST_TIERED,
     QUICK_TIERING,
@@ -230,7 +229,7 @@ def measure(name: str, directory: Path, options: argparse.Namespace) -> dict[str
     server: BarnabasNode | ApacheKafka
     if name == "kafka":
         settings = {**aiven_settings(directory / "objects"), **extra}
-        server = ApacheKafka(directory, properties=settings, heap="1g", jvm=MEASURED, version=KAFKA_VERSION)
+        server = ApacheKafka(directory, properties=settings, heap="1g", jvm=MEASURED)
         server.format()
     elif name == "barnabas":
         server = BarnabasNode(directory, {**aiven_settings(directory / "objects"), **extra})

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import subprocess
 from contextlib import suppress
 from pathlib import Path
 
@@ -9,13 +10,11 @@ import psutil
 
 from config.tiered_storage import AIVEN_PLUGIN
 from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
-from tests.support.kafka_peer import EARLIER
 from tests.support.maven import libraries
+from tests.support.node import ROOT
 from tests.support.waiting import wait_until
 from tests.support.wire import ask
 
-KAFKA_VERSION = EARLIER
-"""The plug-in does not start on 4.4.0, which has moved a class that it uses."""
 PLUGIN_VERSION = "1.0.0"
 LATEST, EARLIEST, EARLIEST_LOCAL, LATEST_TIERED = -1, -2, -4, -5
 
@@ -36,11 +35,15 @@ def aiven_settings(folder: Path) -> dict[str, str]:
     artifacts = [
         f"io.aiven:tiered-storage-for-apache-kafka-{name}:{PLUGIN_VERSION}" for name in ("core", "storage-filesystem")
     ]
+    libs = libraries(f"aiven-{PLUGIN_VERSION}", artifacts)
+    moved = libs.with_name("moved-classes")
+    if not any(moved.rglob("*.class")):
+        subprocess.run(["javac", "-d", moved, ROOT / "tests/tiering/ByteBufferInputStream.java"], check=True)
     return {
         **QUICK_TIERING,
         "remote.log.storage.system.enable": "true",
         "remote.log.storage.manager.class.name": AIVEN_PLUGIN,
-        "remote.log.storage.manager.class.path": f"{libraries(f'aiven-{PLUGIN_VERSION}', artifacts)}/*",
+        "remote.log.storage.manager.class.path": f"{libs}/*:{moved}/",
         "remote.log.metadata.manager.listener.name": "PLAINTEXT",
         "rsm.config.storage.backend.class": "io.aiven.kafka.tieredstorage.storage.filesystem.FileSystemStorage",
         "rsm.config.storage.root": str(folder),

@@ -13,7 +13,6 @@ from tests.support.lines import run_line
 from tests.support.node import BarnabasNode
 from tests.support.tiering import (
     EARLIEST,
-    KAFKA_VERSION,
     LATEST,
     TIERED_TOPIC,
     aiven_settings,
@@ -102,7 +101,7 @@ def shape(value):
 )
 def test_they_take_turns_on_one_directory_and_store(tmp_path, compresses, encrypts):
     settings, history = settings_of(tmp_path, compresses, encrypts), History()
-    kafka = ApacheKafka(tmp_path / "kafka", properties=settings, version=KAFKA_VERSION)
+    kafka = ApacheKafka(tmp_path / "kafka", properties=settings)
     kafka.format()
     listeners = f"PLAINTEXT://{kafka.bootstrap},CONTROLLER://127.0.0.1:{kafka.controller_port}"
     ours = BarnabasNode(tmp_path / "barnabas", {**settings, "log.dirs": str(kafka.data), "listeners": listeners})
@@ -134,7 +133,7 @@ def test_they_take_turns_on_one_directory_and_store(tmp_path, compresses, encryp
 def test_they_run_in_one_cluster(tmp_path):
     """Each in turn starts from the other's remote segments as a follower, and then leads."""
     settings, history = settings_of(tmp_path, compresses=True, encrypts=True), History()
-    kafka = ApacheKafka(tmp_path / "kafka", properties=settings, version=KAFKA_VERSION)
+    kafka = ApacheKafka(tmp_path / "kafka", properties=settings)
     kafka.format()
     ours = BarnabasNode(tmp_path / "barnabas", settings)
     ours.properties |= {
