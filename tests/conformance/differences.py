@@ -231,6 +231,20 @@ DIFFERENCES: tuple[Difference, ...] = (
         "Apache Kafka responds when the last transaction completes, and so never if there is none.",
     ),
     Difference(
+        "ConsumerGroupHeartbeat",
+        "a_static_consumer_joins_twice",
+        "",
+        "A static member may repeat its join under the same member id.",
+        "Apache Kafka returns UNRELEASED_INSTANCE_ID, which is fatal for a consumer whose response was lost.",
+    ),
+    Difference(
+        "InitProducerId",
+        "a_replaced_producer_during_a_transaction",
+        r"error_code$",
+        "A producer that was replaced gets PRODUCER_FENCED, also while its successor has an open transaction.",
+        "Apache Kafka aborts that transaction, and so fences the successor too.",
+    ),
+    Difference(
         "EndTxn",
         "replaced_by_an_older_client",
         r"(error_code|producer_id|producer_epoch)$",

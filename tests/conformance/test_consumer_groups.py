@@ -78,6 +78,13 @@ def two_members_share(b: Client, v: int) -> None:
     described(b, v, "g")
 
 
+@cases("ConsumerGroupHeartbeat", [1])
+def a_static_consumer_joins_twice(b: Client, v: int) -> None:
+    topic, _ = topic_to_read(b)
+    for _ in range(2):
+        joins(b, v, "a", topic, instance_id="i")
+
+
 @cases("ConsumerGroupHeartbeat", ENDS)
 def static_members(b: Client, v: int) -> None:
     topic, _ = topic_to_read(b, partitions=2)

@@ -186,6 +186,14 @@ def replaced_by_an_older_client(b: Client, v: int) -> None:
     end(b, v, who)
 
 
+@cases("InitProducerId", [4])
+def a_replaced_producer_during_a_transaction(b: Client, v: int) -> None:
+    name, (topic, _) = b.name("x"), b.create()
+    replaced = producer(b, name)
+    transaction(b, 4, name, (topic, 0))
+    b.ask("InitProducerId", v, transaction_timeout_ms=60_000, **replaced)
+
+
 # ---- looking
 
 

@@ -305,4 +305,5 @@ class GroupShard:
                 records += [*tombstones, *deletion]
                 logger.info("group %s is deleted, with %d offsets", group_id, len(tombstones))
             results.append(DeleteGroupsResponse.DeletableGroupResult(group_id=group_id, error_code=error))
-        return CoordinatorResult(results, records, saw=tuple(group_ids))
+        # The tombstones may exceed the largest batch. A group's own come last, so a retry completes a partial deletion.
+        return CoordinatorResult(results, records, saw=tuple(group_ids), is_atomic=False)

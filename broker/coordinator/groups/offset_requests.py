@@ -219,7 +219,7 @@ class OffsetRequests:
                     records.append(offset_tombstone(group_id, topic.name, index))
             topics.append(OffsetDeleteResponse.OffsetDeleteResponseTopic(name=topic.name, partitions=partitions))
         self._counters.offset_deletions += len(records)
-        return CoordinatorResult(OffsetDeleteResponse(topics=topics), records, saw=(group_id,))
+        return CoordinatorResult(OffsetDeleteResponse(topics=topics), records, saw=(group_id,), is_atomic=False)
 
     def _has_any(self, group_id: str, topic: str, partition: int) -> bool:
         has_committed = self._store.committed.get(group_id, topic, partition) is not None

@@ -61,6 +61,8 @@ def init_producer_id(
     if transaction.state.is_prepared:
         return ErrorCode.CONCURRENT_TRANSACTIONS
     if transaction.state is TransactionState.ONGOING:
+        if expected is not None and _problem(transaction, expected):
+            return ErrorCode.PRODUCER_FENCED  # Kafka lets a replaced producer abort the transaction of its successor.
         return abort_without_client(transaction, server_version, take_producer_id, now_ms)
     if transaction.is_epoch_exhausted and (expected is None or expected.epoch == transaction.epoch):
         producer_id = take_producer_id()

@@ -143,6 +143,8 @@ class ConsumerHeartbeats:
             logger.info("group %s: static member %s joins as %s", group.group_id, request.instance_id, member_id)
             return group.members.get(member_id) or ConsumerMember(member_id=member_id), group.members.get(member_id)
         if present.classic is None and present.epoch != STATIC_LEAVING_EPOCH:
+            if present.member_id == member_id:
+                return present, present  # The response to its join was lost, or it was fenced.
             raise ApiError(
                 ErrorCode.UNRELEASED_INSTANCE_ID,
                 f"Member {present.member_id} still has the instance id {request.instance_id}.",

@@ -253,3 +253,14 @@ async def test_a_group_with_members_stays_although_it_has_no_offsets() -> None:
     assert tombstones(GROUP)
     with patch.object(type(bench.shard.groups.get(GROUP)), "may_expire", False):
         assert not tombstones(GROUP), "an empty share group has state that no offset shows"
+
+
+async def test_a_group_whose_tombstones_exceed_one_batch_can_be_deleted() -> None:
+    bench = await started()
+    bench.create_topic("wide", 200)
+    for partition in range(200):
+        bench.commit({("wide", partition): 1})
+    bench.log.size_max = 1000
+    assert bench.delete(GROUP) == {GROUP: ErrorCode.NONE}
+    await bench.fail_over()
+    assert bench.offsets() == {}

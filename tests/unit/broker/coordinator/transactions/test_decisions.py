@@ -128,6 +128,13 @@ def test_a_producer_that_begins_aborts_what_is_ongoing(version: int) -> None:
     assert aborted.last_epoch == (5 if version == 2 else -1)
     assert (aborted.partitions, aborted.start_ms, aborted.timeout_ms) == (AB, BEFORE, 60_000)
     assert begin(transaction(ONGOING), (OTHER_ID, 5), version=version) == FENCED
+    assert changed(begin(transaction(ONGOING, last_epoch=4), (ID, 5), version=version)) == aborted
+
+
+@pytest.mark.parametrize("version", [0, 2])
+@pytest.mark.parametrize("epoch", [3, 4, 6])
+def test_a_replaced_producer_does_not_abort_the_transaction_of_its_successor(epoch: int, version: int) -> None:
+    assert begin(transaction(ONGOING, last_epoch=4), (ID, epoch), version=version) == FENCED
 
 
 def test_a_used_up_producer_id_is_replaced() -> None:

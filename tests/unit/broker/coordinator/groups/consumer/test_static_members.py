@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from protocol.errors import ErrorCode
 from tests.unit.broker.coordinator.groups.bench import Bench, started
 from tests.unit.broker.coordinator.groups.consumer.member import Member, described, settle
@@ -53,3 +55,15 @@ async def test_an_instance_id_has_one_member() -> None:
     assert nobody.heartbeat() == ErrorCode.UNKNOWN_MEMBER_ID
     assert first.leave() == ErrorCode.NONE
     assert other.heartbeat() == ErrorCode.NONE
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+async def test_a_static_member_may_repeat_its_join(restarts) -> None:
+    bench, first, second = await two_members()
+    if restarts:
+        await bench.fail_over()
+    again = Member(bench, "a", "t", instance_id="i")
+    assert again.heartbeat() == ErrorCode.NONE
+    settle(bench, [again, second])
+    assert again.owned == first.owned
+    bench.assert_log_says_the_same()
