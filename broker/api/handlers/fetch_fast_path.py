@@ -125,7 +125,7 @@ def _read_partitions(request: Fetch, context: RequestContext) -> _FetchResult | 
     fetched: list[Fetched] = []
     for topic, partition, leader_epoch, offset, _, partition_max in requested:
         replica = hosted.get((topic, partition))
-        if replica is None:
+        if replica is None or partition_max < 0:
             return None
         state, log = replica.state, replica.log
         if not state.is_leader or (leader_epoch != state.leader_epoch and leader_epoch != NO_EPOCH):
@@ -227,7 +227,7 @@ def _wait(
         end_offset = log.last_stable_offset if is_committed else log.high_watermark
         if offset == end_offset:
             return 0
-        recent = log.locate_recent(offset, partition_max, end_offset) if min_bytes > 1 else None
+        recent = log.locate_recent(offset, max(partition_max, 0), end_offset) if min_bytes > 1 else None
         return min_bytes if recent is None else recent[2]
 
     requested: dict[Replica, Any] = found.idle

@@ -104,7 +104,7 @@ class Requests:
         request = FetchRequest(
             max_wait_ms=draw.choice((0, 0, WAIT_MS)),
             min_bytes=draw.choice((0, 1, 1, 1, 3000)),
-            max_bytes=draw.choice((1, 2000, 50_000, 50_000_000)),
+            max_bytes=-1 if self.seldom(0.02) else draw.choice((1, 2000, 50_000, 50_000_000)),
             isolation_level=draw.choice((0, 1)),
             session_epoch=0 if draw.random() < 0.3 else -1,
         )
@@ -118,7 +118,7 @@ class Requests:
                     partition=index,
                     current_leader_epoch=draw.choice((-1, 0, 1)) if self.seldom(0.1, 0.1) else 0,
                     fetch_offset=self._offset(name, index),
-                    partition_max_bytes=draw.choice((0, 1, 1000, 20_000, 1_000_000)),
+                    partition_max_bytes=-1 if self.seldom(0.02) else draw.choice((0, 1, 1000, 20_000, 1_000_000)),
                 )
                 for index in partitions
             ]
