@@ -3,9 +3,11 @@
 import importlib
 import json
 import shutil
+import socket
 import subprocess
 import sys
 import tomllib
+from http.client import HTTPConnection
 
 import pytest
 import yaml
@@ -81,6 +83,30 @@ def test_the_value_apply_becomes_the_cluster_file_of_the_nodes(script, tmp_path)
     }
     found = script("properties").node_properties("kafka-0", json.loads(data["settings.json"]), "", "10.0.0.1")
     assert str(found["barnabas.apply.file"]) == "/etc/barnabas/chart/cluster.yaml"
+
+
+def test_pods_prefer_different_hosts_without_zone_labels():
+    pods = render("brokers.affinity.nodeAffinity.x=y")["StatefulSet", "kafka"]["spec"]
+    affinity = pods["template"]["spec"]["affinity"]
+    (preference,) = affinity["podAntiAffinity"]["preferredDuringSchedulingIgnoredDuringExecution"]
+    assert preference["podAffinityTerm"] == {"topologyKey": "kubernetes.io/hostname", "labelSelector": pods["selector"]}
+    assert affinity["nodeAffinity"] == {"x": "y"}
+
+
+@pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
+def test_a_pod_with_an_empty_volume_responds_in_both_address_families(host, script, monkeypatch):
+    if host == "::1":
+        try:
+            socket.create_server((host, 0), family=socket.AF_INET6).close()
+        except OSError:
+            pytest.skip("this machine has no IPv6")
+    start = script("start")
+    monkeypatch.setattr(start, "METRICS_PORT", 0)
+    with start._serving_status("kafka-1") as server:
+        connection = HTTPConnection(host, server.server_address[1])
+        connection.request("GET", "/healthz")
+        assert connection.getresponse().status == 200
+        connection.close()
 
 
 def test_more_brokers_restart_no_pod():

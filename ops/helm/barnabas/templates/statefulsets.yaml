@@ -42,7 +42,11 @@ spec:
       terminationGracePeriodSeconds: {{ add $waitSeconds .Values.restart.shutdownSeconds }}
       nodeSelector: {{ toJson $pool.values.nodeSelector }}
       tolerations: {{ toJson $pool.values.tolerations }}
-      affinity: {{ toJson $pool.values.affinity }}
+      {{- /* The scheduler ignores all soft spread constraints on hosts without a zone label, but not this. */}}
+      {{- $pods := dict "matchLabels" (include "barnabas.selector" . | fromYaml | merge (dict "app.kubernetes.io/component" $role)) }}
+      {{- $apart := dict "weight" 100 "podAffinityTerm" (dict "topologyKey" "kubernetes.io/hostname" "labelSelector" $pods) }}
+      {{- $spread := dict "podAntiAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" (list $apart)) }}
+      affinity: {{ mergeOverwrite $spread (deepCopy ($pool.values.affinity | default dict)) | toJson }}
       topologySpreadConstraints:
         {{- range $key, $policy := dict "topology.kubernetes.io/zone" .Values.spread.zones "kubernetes.io/hostname" .Values.spread.hosts }}
         - topologyKey: {{ $key }}
