@@ -127,6 +127,11 @@ class Client:
         """The value for the timeout field of requests."""
         return round(self._settings.request_timeout_s * 1000)
 
+    @property
+    def is_throttled(self) -> bool:
+        """Whether a request may have to wait, because an earlier one has exceeded a quota."""
+        return any(each.throttled_s() for each in self._connections.values())
+
     @contextmanager
     def timeout(self, seconds: float) -> Iterator[None]:
         """Lowers the timeouts of calls and requests for the duration of a `with` statement."""

@@ -1,6 +1,6 @@
 """Starts the node's console, schema registry and REST proxy on demand (socket activation).
 
-The node holds the listening sockets but never accepts on them. The first connection starts the gateway process
+The node holds the listening sockets but does not serve them. The first connection starts the gateway process
 (`gateway/for_node.py`), which accepts connections itself. That process exits when idle, and the node watches the
 sockets again.
 """
@@ -46,6 +46,9 @@ BACKLOG: Final = 1024
 BIND_TRIES: Final = 20
 BIND_PAUSE_S: Final = 0.1
 """The gateway of a killed node holds the ports for a moment longer."""
+RESTART_PAUSE_S: Final = 1.0
+RESTART_PAUSE_MAX_S: Final = 30.0
+"""After a failure, such as a key store that is missing during its renewal. The pause doubles with each one."""
 LEAVE_S: Final = 3.0
 """The time for the registry and the REST proxy's consumers to leave their groups."""
 
@@ -61,6 +64,8 @@ class GatewayLauncher:
         self._changing: asyncio.Task[None] | None = None
         """The task that starts the process or waits for its exit."""
         self._launch_message = b""
+        self._pause: asyncio.TimerHandle | None = None
+        self._pause_s = RESTART_PAUSE_S
         self.urls: dict[str, str] = {}
         """By service name."""
 
@@ -143,10 +148,23 @@ class GatewayLauncher:
         self._bound.clear()
 
     def _watch(self) -> None:
+        self._unwatch()
         for bound in self._bound:
             asyncio.get_running_loop().add_reader(bound.fileno(), self._wake)
 
+    def _refuse_for_a_while(self, reason: str) -> None:
+        """The process would probably fail again at once, so clients are refused instead of being left waiting."""
+        logger.warning("%s; it is tried again in %g s", reason, self._pause_s)
+        loop = asyncio.get_running_loop()
+        for bound in self._bound:
+            bound.setblocking(False)
+            loop.add_reader(bound.fileno(), _refuse, bound)
+        self._pause = loop.call_later(self._pause_s, self._watch)
+        self._pause_s = min(2 * self._pause_s, RESTART_PAUSE_MAX_S)
+
     def _unwatch(self) -> None:
+        if self._pause is not None:
+            self._pause.cancel()
         for bound in self._bound:
             asyncio.get_running_loop().remove_reader(bound.fileno())
 
@@ -166,8 +184,7 @@ class GatewayLauncher:
                 )
             except OSError as error:
                 ours.close()
-                logger.warning("the gateway cannot be started: %s", error)
-                self._release()
+                self._refuse_for_a_while(f"the gateway cannot be started: {error}")
                 return
         self._channel = ours
         ours.setblocking(False)
@@ -188,11 +205,15 @@ class GatewayLauncher:
         code = await self._environment.executor.run(process.wait)
         self._process = None
         if code > 0:
-            # It would fail again, so refuse clients instead of leaving them waiting.
-            logger.warning("the gateway exited with code %d; see its standard error output", code)
-            self._release()
+            self._refuse_for_a_while(f"the gateway exited with code {code}; see its standard error output")
         else:
+            self._pause_s = RESTART_PAUSE_S
             self._watch()
+
+
+def _refuse(bound: socket.socket) -> None:
+    with suppress(OSError):
+        bound.accept()[0].close()
 
 
 async def _listen(binding: ServiceBinding) -> socket.socket:

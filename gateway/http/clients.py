@@ -43,9 +43,11 @@ class ClientPool:
             self._free.release()
 
     @contextmanager
-    def lend_without_limit(self) -> Iterator[Client]:
-        """For a caller that limits its concurrent requests itself."""
-        since, client = self._take()
+    def lend_without_limit(self, *, is_for_writing: bool = False) -> Iterator[Client]:
+        """For a caller that limits its concurrent requests itself.
+
+        A throttled client goes only to writes, and first, so that they keep to the quota and delay nothing else."""
+        since, client = self._take(is_for_writing)
         is_usable = False
         try:
             yield client
@@ -70,12 +72,16 @@ class ClientPool:
         for _, client in idle:
             client.close()
 
-    def _take(self) -> tuple[float, Client]:
+    def _take(self, is_for_writing: bool) -> tuple[float, Client]:
         now = self._clock()
         with self._lock:
             old = [each for each in self._idle if now - each[0] >= AGE_S]
             self._idle = [each for each in self._idle if now - each[0] < AGE_S]
-            found = self._idle.pop() if self._idle else None
+            found = next((each for each in reversed(self._idle) if each[1].is_throttled == is_for_writing), None)
+            if found is None and is_for_writing and self._idle:
+                found = self._idle[-1]
+            if found is not None:
+                self._idle.remove(found)
         for _, client in old:
             client.close()
         if found is None:

@@ -81,9 +81,9 @@ class Caller:
         return await executor.run(key, work, self.owner)
 
     @contextmanager
-    def client(self) -> Iterator[Client]:
+    def client(self, *, is_for_writing: bool = False) -> Iterator[Client]:
         """Lends a client with the caller's login, to work that an executor has admitted."""
-        with self.user.clients.lend_without_limit() as client:
+        with self.user.clients.lend_without_limit(is_for_writing=is_for_writing) as client:
             try:
                 yield client
                 return
@@ -101,7 +101,7 @@ class Caller:
         """A small write that succeeds soon stays on the event loop, because a thread would double its CPU time."""
         producers, on_thread = self._kept.producers, self._executors.cluster.on_thread
         producer = producers.pop() if producers else Producer(self._settings.compression)
-        with self.client() as client:
+        with self.client(is_for_writing=True) as client:
             pending = producer.begin(client, topic, records)
             if pending is None:
                 outcomes = await on_thread(lambda: producer.write(client, topic, records))

@@ -39,3 +39,19 @@ def test_after_a_refusal_it_is_used_again_and_after_a_fault_it_is_not() -> None:
         raise ValueError
     with clients.lend() as third:
         assert third is not first
+
+
+def test_a_throttled_client_goes_only_to_writes() -> None:
+    class Throttled(Client):
+        is_throttled = False
+
+    clients = ClientPool(lambda: Throttled([Address("127.0.0.1", 1)]))
+    with clients.lend_without_limit(is_for_writing=True) as writer:
+        writer.is_throttled = True
+    with clients.lend() as reader:
+        assert reader is not writer
+    with (
+        clients.lend_without_limit(is_for_writing=True) as first,
+        clients.lend_without_limit(is_for_writing=True) as second,
+    ):
+        assert (first, second) == (writer, reader)
