@@ -52,7 +52,7 @@ class TieringStatus:
             is_open = log.last_stable_offset < log.high_watermark
             return "a transaction is still open" if is_open else "its records are not replicated yet"
         failures = self._copier.failures.get(replica)
-        return "" if failures is None else failures.error
+        return self.store_error if failures is None else failures.error
 
     async def verify(self, replica: Replica, offset: int) -> VerifiedPart:
         return await verify_part(self._metadata, self._storage, replica, offset)

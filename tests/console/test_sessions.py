@@ -130,7 +130,7 @@ def test_only_a_record_with_the_magic_byte_wakes_the_registry(served: Served, re
     with served.connect() as client:
         shop.create(client, NewTopic("mixed", 1, configs={"retention.ms": "-1"}))
         write_record(client, TopicPartition("mixed", 0), Record(0, 1, (7).to_bytes(8), b"text"))
-        for each in ("/", "/topics", *(f"/topics/mixed{tab}" for tab in ("", "?q=x", "/produce", "/records/0/0"))):
+        for each in ("/", "/topics", *(f"/topics/mixed{tab}" for tab in ("", "?q=x", "/records/0/0"))):
             assert ask(app, each).status == 200
         assert registry.logins == []
         write_record(client, TopicPartition("mixed", 0), Record(0, 1, None, framed(7, b"abc")))

@@ -69,7 +69,7 @@ def tiered(request):
             b"", b"", encode_snapshot(producers), encode_leader_epochs([EpochEntry(EPOCH, 0)]), None
         )
         options = SegmentFormat(chunk_bytes=50, compresses=request.param)
-        CopySegment(segment_name(segment), len(data), indexes, {}, options).run(store, [files.open("/segment")])
+        CopySegment(segment_name(segment), len(data), indexes, {}, options, 2**62).run(store, [files.open("/segment")])
         backup.append(
             METADATA, [encode_event(segment), encode_event(update_of(segment, SegmentState.COPY_FINISHED, 1, 0))]
         )
