@@ -88,9 +88,11 @@ class LogLoader:
     def load(self) -> LoadedLog:
         names = [] if self._is_new else self._tidy()
         segments = self._load_segments(names)
+        log_end_offset = self._clean_end(segments) if self._clean_shutdown else None
+        if log_end_offset is not None and names:
+            self._check_end(log_end_offset, has_segments=bool(segments))
         if self._producer_state.snapshots.offsets:
             self._producer_state.remove_stray_snapshots({segment.base_offset for segment in segments})
-        log_end_offset = self._clean_end(segments) if self._clean_shutdown else None
         if log_end_offset is None:
             log_end_offset = self._recover(segments)
             recovery_point = min(self._recovery_point, log_end_offset)
@@ -122,7 +124,8 @@ class LogLoader:
 
     def _tidy(self) -> list[str]:
         names = self._files.list_dir(self._directory)
-        if lost := find_lost_segments(self._files, self._directory, names, self._log_start_offset):
+        start_offset, is_clean = self._log_start_offset, self._clean_shutdown
+        if lost := find_lost_segments(self._files, self._directory, names, start_offset, is_clean=is_clean):
             problem = f"{file_name(lost[0], LOG)} is missing or empty, though its time index has entries"
             raise CorruptLogError(self._directory, f"{problem}. {repair_advice(self._directory)}")
         return tidy(self._files, self._directory, names)
@@ -229,6 +232,17 @@ class LogLoader:
             return next_offset
         logger.error("%r ends within a batch after a clean stop, recovering the log", last)
         return None
+
+    def _check_end(self, log_end_offset: int, *, has_segments: bool) -> None:
+        """Raises CorruptLogError if the last segments were deleted with their indexes since the clean shutdown.
+
+        The checkpoint has no checksum, so it needs confirmation: the producer snapshot that the shutdown wrote at the
+        same offset, or the lack of any segment."""
+        expected = self._recovery_point
+        is_confirmed = not has_segments or expected in self._producer_state.snapshots.offsets
+        if is_confirmed and max(log_end_offset, self._log_start_offset) < expected:
+            problem = f"it ended at offset {expected} when the node stopped, but its last records are missing"
+            raise CorruptLogError(self._directory, f"{problem}. {repair_advice(self._directory)}")
 
     def _indexed_position(self, segment: Segment) -> int:
         """Returns where the batch of the index's last entry begins if that entry makes sense, else 0."""

@@ -1,8 +1,8 @@
 """Finds segments whose `.log` file was deleted or emptied from outside.
 
 Their offsets would look like a gap that compaction has left, so consumers would skip them. A leader that has lost its
-first segment would even make its followers delete their copies. The evidence is the time index: it gets its entries
-after the batches are on disk, and is deleted before them.
+first or last segment would even make its followers delete their copies.
+The evidence is the time index: it gets its entries after the batches are on disk, and is deleted before them.
 """
 
 from __future__ import annotations
@@ -15,7 +15,9 @@ from storage.leftovers import segment_files
 from storage.segment import DELETED, LOG, SWAP, TIME_INDEX, file_name
 
 
-def find_lost_segments(files: ReadableFiles, directory: str, names: Sequence[str], log_start_offset: int) -> list[int]:
+def find_lost_segments(
+    files: ReadableFiles, directory: str, names: Sequence[str], log_start_offset: int, *, is_clean: bool
+) -> list[int]:
     """Returns their base offsets. `names` is the directory's content before any cleanup."""
     if any(name.endswith(SWAP) for name in names):
         return []  # An interrupted swap leaves any subset of the old files.
@@ -28,4 +30,7 @@ def find_lost_segments(files: ReadableFiles, directory: str, names: Sequence[str
         return not is_explained and index in present and any(files.read_bytes(f"{directory}/{index}"))
 
     base_offsets = sorted({offset for offset, suffix in segment_files(names) if suffix in (LOG, TIME_INDEX)})
-    return [first for first, following in pairwise(base_offsets) if following > log_start_offset and is_lost(first)]
+    candidates = [first for first, following in pairwise(base_offsets) if following > log_start_offset]
+    if is_clean:
+        candidates += base_offsets[-1:]  # A power failure can leave the last segment without its batches.
+    return list(filter(is_lost, candidates))

@@ -175,7 +175,7 @@ class LogCheck:
         found = find_segments(files, directory, names, findings)
         self._segments = [segment for segment in found if segment.is_whole]
         self._orphans = [segment for segment in found if not segment.is_whole]
-        self._lost = find_lost_segments(files, directory, names, state.log_start_offset)
+        self._lost = find_lost_segments(files, directory, names, state.log_start_offset, is_clean=state.is_clean)
         foreign = foreign_among(names)
         if foreign:
             problem = f"Apache Kafka does not start with files of such names: {', '.join(foreign[:_NAMED_MAX])}"

@@ -21,7 +21,7 @@ COMBINED: Final = {
 
 
 def _lost_segments_overlooked() -> AbstractContextManager[Any]:
-    return patch.object(log_loader, "find_lost_segments", lambda *_: [])
+    return patch.object(log_loader, "find_lost_segments", lambda *_, **__: [])
 
 
 def _trims_too_far() -> AbstractContextManager[Any]:

@@ -61,10 +61,47 @@ def test_a_missing_or_empty_segment_is_not_lost_without_evidence(files, case):
         files.write_bytes(segment(0) + ".swap", b"x")
     else:
         files.tamper(index, None if case == "no index" else bytes(24))
-    assert find_lost_segments(files, DIRECTORY, files.list_dir(DIRECTORY), 0) == []
+    assert find_lost_segments(files, DIRECTORY, files.list_dir(DIRECTORY), 0, is_clean=True) == []
 
 
 def test_a_stray_file_after_the_active_segment_does_not_make_it_a_sealed_one(files):
     files.write_bytes(segment(3).replace(".log", ".timeindex"), b"x" * 12)
     files.write_bytes(segment(9).replace(".log", ".index"), b"")
-    assert find_lost_segments(files, DIRECTORY, files.list_dir(DIRECTORY), 0) == []
+    assert find_lost_segments(files, DIRECTORY, files.list_dir(DIRECTORY), 0, is_clean=True) == []
+
+
+@pytest.mark.parametrize("content", [None, b""])
+@pytest.mark.parametrize("rolls", [0, 1])
+def test_a_log_that_lost_its_last_segment_after_a_clean_shutdown_is_not_opened(content, rolls):
+    files = closed_log(rolls)
+    files.tamper(segment(rolls), content)
+    names = files.list_dir(DIRECTORY)
+    with pytest.raises(CorruptLogError, match=rf"{rolls:020d}.log is missing or empty"):
+        open_log(files, clean_shutdown=True)
+    assert files.list_dir(DIRECTORY) == names
+
+
+@pytest.mark.parametrize(("rolls", "prefix"), [(0, "0"), (1, f"{1:020d}")])
+def test_a_log_that_lost_its_last_segment_with_the_indexes_is_not_opened(rolls, prefix):
+    files = closed_log(rolls)
+    for name in files.list_dir(DIRECTORY):
+        if name.startswith(prefix):
+            files.tamper(f"{DIRECTORY}/{name}", None)
+    for _ in range(2):
+        with pytest.raises(CorruptLogError, match=f"ended at offset {rolls + 1} .*fsck --repair"):
+            open_log(files, clean_shutdown=True, recovery_point=rolls + 1)
+
+
+def test_a_wrong_recovery_point_alone_does_not_keep_a_log_closed():
+    assert open_log(closed_log(1), clean_shutdown=True, recovery_point=9).log_end_offset == 2
+
+
+def closed_log(rolls):
+    files = MemoryFiles()
+    log = new_log(files=files)
+    for _ in range(rolls):
+        append(log)
+        log.roll(NOW)
+    append(log)
+    log.close(NOW)
+    return files
