@@ -49,6 +49,8 @@ INTERNAL_TOPICS: Final = {
 
 COORDINATOR_TOPICS: Final = frozenset({GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC, SHARE_STATE_TOPIC})
 """Kafka's protocol marks only these as internal: lists omit them, and clients cannot write to them."""
+FIXED_SIZE_TOPICS: Final = COORDINATOR_TOPICS | {REMOTE_LOG_METADATA_TOPIC}
+"""A record's partition is a hash modulo the number of partitions. Apache Kafka lets that number grow nevertheless."""
 
 
 def is_hidden_from(pattern: str, topic: str) -> bool:

@@ -30,6 +30,7 @@ from broker.metadata.partitions import PartitionRegistration
 from broker.security.quotas.client_quotas import NO_CHARGE, Charge
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import ZERO_UUID, Uuid
+from protocol.internal_topics import FIXED_SIZE_TOPICS, INTERNAL_TOPICS
 from protocol.messages.create_partitions import CreatePartitionsRequest, CreatePartitionsResponse
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
@@ -406,6 +407,12 @@ def _create_partitions(
         raise ApiError(
             ErrorCode.INVALID_PARTITIONS,
             f"The topic {topic.name} has {present} partition(s), and {request.count} would not be an increase.",
+        )
+    if topic.name in FIXED_SIZE_TOPICS:
+        raise ApiError(
+            ErrorCode.INVALID_PARTITIONS,
+            f"The internal topic {topic.name} must keep its {present} partition(s): that number decides which "
+            f"partition has each record, so {INTERNAL_TOPICS[topic.name].users} would no longer find theirs.",
         )
     if request.assignments is not None and len(request.assignments) != added:
         raise ApiError(

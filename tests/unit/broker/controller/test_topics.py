@@ -305,6 +305,14 @@ def test_partitions_are_added_at_the_end_with_the_topics_replication_factor() ->
     assert codes == [0] and records == []
 
 
+@pytest.mark.parametrize(
+    "name", ["__consumer_offsets", "__transaction_state", "__share_group_state", "__remote_log_metadata"]
+)
+def test_an_internal_topic_gets_no_partitions_that_would_hide_its_records(name: str) -> None:
+    view = view_of(*cluster(1), *topic_records(name, 1, [partition_record([1])]))
+    assert add(view, Addition(name=name, count=3, assignments=None)) == ([], [ErrorCode.INVALID_PARTITIONS])
+
+
 def test_added_partitions_can_be_assigned() -> None:
     view = view_of(*cluster(1, 2), broker_record(3, fenced=True), *topic_records("t", 1, [partition_record([1, 2])]))
     assignments = [AdditionAssignment(broker_ids=[2, 1]), AdditionAssignment(broker_ids=[3, 2])]
