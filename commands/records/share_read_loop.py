@@ -13,10 +13,11 @@ from admin.columns import FetchedRecords, Records
 from admin.offsets import OffsetSpec, resolve_offsets
 from client.any_group import find_group, positions_of, set_positions
 from client.client import Client
+from client.configs import DEFAULT, GROUP, Resource, describe_configs
 from client.errors import ClientError, RefusedError
 from client.fetched import Fetched, batches_of
 from client.groups import SHARE
-from client.offsets import EARLIEST, EARLIEST_LOCAL, offsets_at
+from client.offsets import EARLIEST, EARLIEST_LOCAL, LATEST, offsets_at
 from client.reader import waiting_text
 from client.share_consumer import Acknowledgement, AcquiredRecords, ShareConsumer
 from commands.kafka.librdkafka import warn
@@ -142,13 +143,37 @@ class ShareReadLoop(ReadLoop):
 
 
 def ensure_share_group(client: Client, group: str, partitions: Collection[TopicPartition], where: OffsetSpec) -> None:
-    """Creates a missing share group at the given offsets. Its first member would otherwise start at the end."""
+    """Creates a missing share group at the given offsets, and gives an existing one those that it lacks, as for a topic
+    that was created again. A member would otherwise start at the end."""
     found = find_group(client, group)
     if found is not None and found.type != SHARE:
         raise ClientError(f"Group {group} is a {found.type} group: a queue needs a share group, under another name")
-    if found is None:
-        try:
-            set_positions(client, group, SHARE, resolve_offsets(client, partitions, where))
-        except RefusedError as error:
-            if error.code != ErrorCode.NON_EMPTY_GROUP:  # Another worker was faster.
-                raise
+    known = {} if found is None else positions_of(client, group, SHARE)
+    missing = [each for each in partitions if each not in known]
+    if found is not None and (not missing or _has_own_start(client, group)):
+        return
+    offsets = resolve_offsets(client, missing, where)
+    try:
+        set_positions(client, group, SHARE, offsets)
+    except RefusedError as error:
+        if error.code != ErrorCode.NON_EMPTY_GROUP:
+            raise
+        # Another worker may have been faster.
+        known, ends = positions_of(client, group, SHARE), offsets_at(client, missing, LATEST)
+        for topic in sorted({each.topic for each in missing if each not in known and offsets[each] < ends[each]}):
+            warn(
+                f"group {group} has other workers and no offsets in {topic}, so it skips the records that are there "
+                "now. To get them, stop its workers and use `barnabas group seek`"
+            )
+
+
+def _has_own_start(client: Client, group: str) -> bool:
+    """Whether the group's settings say where it starts in a new partition."""
+    resource = Resource(GROUP, group)
+    try:
+        entries = describe_configs(client, [resource], keys=["share.auto.offset.reset"])[resource]
+    except RefusedError as error:
+        if error.code != ErrorCode.GROUP_AUTHORIZATION_FAILED:
+            raise
+        return False  # A worker needs no DescribeConfigs.
+    return any(each.config_source != DEFAULT for each in entries)

@@ -100,6 +100,15 @@ def test_start_offsets_are_set_exported_imported_and_deleted(broker: Broker, run
     assert [each["group"] for each in run.rows("group list")] == ["readers"]
 
 
+def test_an_existing_queue_does_not_skip_the_jobs_of_a_new_topic(broker: Broker, run: Commands) -> None:
+    run.text("consume jobs -q workers -n 1")
+    for job in ("first", "created again"):
+        broker.create_topic("mail")
+        broker.produce("mail", job)
+        assert run.text("consume mail -q workers -e -n 1 -f %v") == job
+        run.text("topic delete mail -y")
+
+
 def test_a_reset_leaves_nothing_of_queues_and_streams(broker: Broker, run: Commands, client: Client) -> None:
     broker.configure_group("workers", {"share.auto.offset.reset": "earliest"})
     holding(client, "workers", "jobs", 5).acknowledge(JOBS, {0: Acknowledgement.ACCEPT})
