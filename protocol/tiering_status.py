@@ -34,6 +34,8 @@ class TieredPartition(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     """Why copying does not advance, if that is known."""
     is_refused: bool = False
     """Whether the store has refused the latest copy, so that waiting does not help."""
+    read_error: str = ""
+    """Why a remote read has failed within the last minute."""
 
 
 class UnreadableRange(msgspec.Struct, frozen=True):

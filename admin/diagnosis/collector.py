@@ -16,6 +16,7 @@ import msgspec
 from admin.backup_status import STATUS_KEYS
 from admin.balance.observe import largest_sizes
 from admin.dead_letters.topics import check_topic, topics_of_groups
+from admin.diagnosis.findings.tiering import is_store_missing_everywhere
 from admin.diagnosis.local_processes import descriptors_by_port
 from admin.diagnosis.node_pages import NodePage, is_local_host, node_page, own_page
 from admin.diagnosis.open_transactions import collect_open_transactions
@@ -49,7 +50,7 @@ from client.tiered_storage import tiered_partitions_of
 from client.topics import describe_topics
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
-from protocol.internal_topics import COORDINATOR_TOPICS, INTERNAL_TOPICS
+from protocol.internal_topics import COORDINATOR_TOPICS, INTERNAL_TOPICS, REMOTE_LOG_METADATA_TOPIC
 from protocol.messages.describe_quorum import DescribeQuorumResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.safeguards import SAFEGUARDS_KEY, Safeguard
@@ -218,7 +219,16 @@ class SnapshotCollector:
     def _ask_tiering(self, client: Client) -> None:
         for broker in reachable(self.snapshot):
             if STORE_ERROR_KEY in broker.configs:
-                broker.tiered_with_lag = [each for each in tiered_partitions_of(client, broker.id) if each.lag_bytes]
+                partitions = tiered_partitions_of(client, broker.id)
+                broker.tiered_with_lag = [each for each in partitions if each.lag_bytes]
+                broker.tiered_with_read_errors = [each for each in partitions if each.read_error]
+        topics = {each.name: each for each in self.snapshot.topics}
+        if REMOTE_LOG_METADATA_TOPIC in topics and is_store_missing_everywhere(self.snapshot):
+            resources = [Resource(TOPIC, name) for name in topics]
+            for start in range(0, len(resources), TOPICS_LOOKED_UP_MAX):
+                portion = resources[start : start + TOPICS_LOOKED_UP_MAX]
+                for resource, entries in describe_configs(client, portion, keys=["remote.storage.enable"]).items():
+                    topics[resource.name].is_tiered = any(each.value == "true" for each in entries)
 
     def _ask_quorum(self, client: Client) -> None:
         def attempt() -> None:

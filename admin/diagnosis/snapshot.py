@@ -104,6 +104,7 @@ class Broker(Struct):
     log_dirs: list[LogDir] = []
     tiered_with_lag: list[TieredPartition] = []
     """The tiered partitions that it leads and that have segments to copy."""
+    tiered_with_read_errors: list[TieredPartition] = []
     safeguards: list[Safeguard] = []
 
 
@@ -123,6 +124,8 @@ class Topic(Struct):
     partitions: list[Partition]
     min_isr: int | None = None
     """min.insync.replicas, where it was looked up: for internal topics, and for those that lack replicas."""
+    is_tiered: bool = False
+    """remote.storage.enable, which is looked up only if no broker has a store."""
 
 
 class Voter(Struct):

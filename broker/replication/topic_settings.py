@@ -53,6 +53,9 @@ def effective_overrides(topic: str, overrides: Mapping[str, str]) -> Mapping[str
     if topic == REMOTE_LOG_METADATA_TOPIC:
         # A local segment is deleted once the record of its copy is committed, so no power failure may lose that record.
         required = {"flush.messages": "1", "remote.storage.enable": "false"}
+        # Its records have no keys, so a compacted log would refuse them, and nothing would be copied.
+        policies = (each.strip() for each in overrides.get("cleanup.policy", "delete").split(","))
+        required["cleanup.policy"] = ",".join(each for each in policies if each != "compact")
         return {"retention.bytes": "-1", "retention.ms": "-1", **overrides, **required}
     if topic in COORDINATOR_TOPICS and "remote.storage.enable" in overrides:
         return {**overrides, "remote.storage.enable": "false"}

@@ -47,11 +47,11 @@ class RemoteLogManager:
         self.storage = storage
         self.metadata = MetadataTopic(context, self._on_remote_change)
         self.copier = SegmentCopier(context, self.metadata, storage)
-        self.status = TieringStatus(context, self.metadata, self.copier, storage)
         self._parts = RemoteParts(context, self.metadata)
         self._local_retention = LocalRetention(context, self.metadata, storage)
         self.deleter = SegmentDeleter(context, self.metadata, storage, self._parts)
         self.reader = RemoteLogReader(context, self.metadata, storage)
+        self.status = TieringStatus(context, self.metadata, self.copier, self.reader, storage)
         self.fetches = PendingFetches(context, self.reader, storage.block_cache)
         self._follower_starts = FollowerStarts(context, self.metadata, storage)
         self._is_round_due = asyncio.Event()

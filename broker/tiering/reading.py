@@ -13,7 +13,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from operator import attrgetter
-from typing import Final
+from typing import Final, NamedTuple
 
 from broker.environment.file_range import FileRange
 from broker.replication.remote_tier import RemoteRecords
@@ -24,7 +24,7 @@ from broker.tiering.quota import ByteQuota
 from broker.tiering.segment_reader import RemoteSlice
 from broker.tiering.storage_manager import RemoteStorageManager
 from protocol.errors import ApiError, ErrorCode, StorageError
-from protocol.ids import Uuid
+from protocol.ids import TopicPartition, Uuid
 from raft.log_throttle import LogThrottle
 from storage import transaction_index
 from storage.log import Log, TimestampAndOffset
@@ -41,6 +41,14 @@ ERROR_DELAY_S: Final = 0.2
 PREFETCHES_MAX: Final = 4
 PREFETCH_BYTES: Final = 4 << 20
 """A read this close to the end of its segment starts the download of the next one."""
+FAILURE_REPORTED_S: Final = 60.0
+
+
+class _Failure(NamedTuple):
+    at_s: float
+    offset: int | None
+    """None for a search by time."""
+    error: str
 
 
 class RemoteLogReader:
@@ -59,6 +67,18 @@ class RemoteLogReader:
         )
         self._error_throttle = LogThrottle(ERROR_INTERVAL_S)
         self._prefetches: set[asyncio.Task[None]] = set()
+        self._failures: dict[TopicPartition, _Failure] = {}
+        """The latest one of each partition, oldest first."""
+
+    def recent_error(self, name: TopicPartition) -> str:
+        """Returns why a read has failed lately, unless the same read has succeeded since."""
+        self._expire_failures()
+        return self._failures[name].error if name in self._failures else ""
+
+    def _expire_failures(self) -> None:
+        failures, oldest_s = self._failures, self._context.clock.monotonic() - FAILURE_REPORTED_S
+        while failures and failures[name := next(iter(failures))].at_s < oldest_s:
+            del failures[name]
 
     async def close(self) -> None:
         for task in self._prefetches:
@@ -66,7 +86,7 @@ class RemoteLogReader:
         await asyncio.gather(*self._prefetches, return_exceptions=True)
 
     @contextmanager
-    def _reporting_errors(self, replica: Replica) -> Iterator[None]:
+    def _reporting_errors(self, replica: Replica, offset: int | None = None) -> Iterator[None]:
         name = replica.topic_partition
         try:
             yield
@@ -77,9 +97,14 @@ class RemoteLogReader:
             code = error.code if isinstance(error, ApiError) else ErrorCode.KAFKA_STORAGE_ERROR
             if code in (ErrorCode.KAFKA_STORAGE_ERROR, ErrorCode.CORRUPT_MESSAGE):
                 self._context.counters[name.topic].fetch_errors += 1
+                self._expire_failures()
+                self._failures.pop(name, None)
+                self._failures[name] = _Failure(self._context.clock.monotonic(), offset, str(error))
                 if self._error_throttle.is_due(name.topic, self._context.clock.monotonic()):
                     logger.error("Error occurred while reading the remote data for %s: %s", name, error)
             raise ApiError(code, str(error)) from error
+        if name in self._failures and self._failures[name].offset == offset:
+            del self._failures[name]
 
     # Records.
 
@@ -92,7 +117,7 @@ class RemoteLogReader:
         truncations = log.truncations
         counters.fetch_requests += 1
         try:
-            with self._reporting_errors(replica):
+            with self._reporting_errors(replica, offset):
                 records = await self._read(replica, offset, max_bytes, is_read_committed)
         except ApiError:
             await asyncio.sleep(ERROR_DELAY_S)

@@ -6,6 +6,7 @@ from broker.replication.replica import Replica
 from broker.tiering.context import TieringContext
 from broker.tiering.copying import SegmentCopier, uncopied_segments
 from broker.tiering.metadata_topic import MetadataTopic, key_of
+from broker.tiering.reading import RemoteLogReader
 from broker.tiering.storage_manager import RemoteStorageManager
 from broker.tiering.verification import verify_part
 from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
@@ -14,11 +15,17 @@ from protocol.tiering_status import TieredPartition, VerifiedPart
 
 class TieringStatus:
     def __init__(
-        self, context: TieringContext, metadata: MetadataTopic, copier: SegmentCopier, storage: RemoteStorageManager
+        self,
+        context: TieringContext,
+        metadata: MetadataTopic,
+        copier: SegmentCopier,
+        reader: RemoteLogReader,
+        storage: RemoteStorageManager,
     ) -> None:
         self._context = context
         self._metadata = metadata
         self._copier = copier
+        self._reader = reader
         self._storage = storage
 
     @property
@@ -40,6 +47,7 @@ class TieringStatus:
             stalled_ms=int(stalled_s * 1000),
             cause=self._cause(replica) if stalled_s else "",
             is_refused=failures is not None and failures.is_refused,
+            read_error=self._reader.recent_error(replica.topic_partition),
         )
 
     def _cause(self, replica: Replica) -> str:

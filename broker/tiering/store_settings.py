@@ -20,6 +20,7 @@ _BLOCK_BYTES_MAX: Final = 1 << 20
 """A consumer's usual limit for a partition. A cold read waits for one block, and each partition keeps one."""
 _BLOCKS_MIN: Final = 16
 """A small cache has smaller blocks, so that it holds at least this many."""
+_CACHE_BYTES_MIN: Final = 8192
 _CACHE_FILES_MIN: Final = 256
 _INDEX_CACHE_ENTRIES: Final = 4096
 
@@ -65,7 +66,7 @@ def store_settings(config: NodeConfig) -> StoreSettings:
         upload_bytes_per_second=plugin["upload.rate.limit.bytes.per.second"],
         custom_metadata_fields=frozenset(plugin["custom.metadata.fields.include"]),
         cache_path=cache_path and os.path.abspath(cache_path),
-        block_bytes=max(min(_BLOCK_BYTES_MAX, cache_bytes // _BLOCKS_MIN), 64),
+        block_bytes=_block_bytes(cache_bytes),
         read_ahead_bytes=plugin["fetch.chunk.cache.prefetch.max.size"],
         block_cache=CacheLimits(
             cache_bytes, _max_cache_files(cache_bytes), _seconds(plugin["fetch.chunk.cache.retention.ms"])
@@ -76,6 +77,11 @@ def store_settings(config: NodeConfig) -> StoreSettings:
             _seconds(plugin["fetch.indexes.cache.retention.ms"]),
         ),
     )
+
+
+def _block_bytes(cache_bytes: int) -> int:
+    """Each block is a request to the store. So a size that means "no cache" gets whole blocks, and keeps one."""
+    return _BLOCK_BYTES_MAX if cache_bytes < _CACHE_BYTES_MIN else min(_BLOCK_BYTES_MAX, cache_bytes // _BLOCKS_MIN)
 
 
 def _unlimited_if_negative(size: int) -> int:

@@ -146,6 +146,17 @@ def test_fsck_recreates_a_topic_as_tiered_after_the_loss_of_its_metadata(tmp_pat
         assert [each.value for each in read_all(node.bootstrap, TOPIC)] == [b"remote"], done
 
 
+@pytest.mark.extended
+def test_doctor_finds_a_tiered_topic_on_a_node_without_its_store(tmp_path):
+    with running_node(tmp_path / "node", settings_for(tmp_path / "store")) as node:
+        create_topic(node.bootstrap, TOPIC, config=TIERED_TOPIC)
+        wait_until(lambda: offset_at(node.bootstrap, "__remote_log_metadata", EARLIEST) == 0)
+        node.stop()
+        del node.properties["barnabas.tiered.url"]
+        node.start()
+        assert "tiered-storage-on-no-broker" in run_line("doctor", node.bootstrap).out
+
+
 def unfinished_copies(folder):
     names = {path.name.lstrip(".").partition(".")[0] for path in objects_in(folder)}
     return names - {path.stem for path in objects_in(folder) if path.suffix == ".rsm-manifest"}

@@ -17,7 +17,15 @@ STALLED_MS: Final = 10 * 60 * 1000
 def find(snapshot: Snapshot) -> Iterator[Finding]:
     yield from _unusable_stores(snapshot)
     yield from _brokers_without_tiering(snapshot)
+    yield from _topics_without_store(snapshot)
     yield from _stalled_copies(snapshot)
+    yield from _failing_reads(snapshot)
+
+
+def is_store_missing_everywhere(snapshot: Snapshot) -> bool:
+    """Whether all brokers whose settings are known are Barnabas nodes without tiered storage."""
+    known = [each.configs for each in snapshot.brokers if each.configs]
+    return bool(known) and all("metrics.port" in each and STORE_ERROR_KEY not in each for each in known)
 
 
 def _unusable_stores(snapshot: Snapshot) -> Iterator[Finding]:
@@ -48,6 +56,32 @@ def _brokers_without_tiering(snapshot: Snapshot) -> Iterator[Finding]:
             f"broker {some(without)} lacks the tiered storage that other brokers have: as the leader of a tiered "
             "partition it neither copies segments nor serves remote records",
             "give every broker the same barnabas.tiered.url, and restart those that lack it",
+        )
+
+
+def _topics_without_store(snapshot: Snapshot) -> Iterator[Finding]:
+    names = [each.name for each in snapshot.topics if each.is_tiered]
+    if names and is_store_missing_everywhere(snapshot):
+        yield Finding(
+            "tiered-storage-on-no-broker",
+            Severity.CRITICAL,
+            f"no broker has tiered storage, so readers miss the remote records of {pluralize(len(names), 'topic')}, "
+            f"and the disks fill up: {some(names)}",
+            "give every broker the barnabas.tiered.url that it had, and restart it",
+        )
+
+
+def _failing_reads(snapshot: Snapshot) -> Iterator[Finding]:
+    usable = (broker for broker in snapshot.brokers if not broker.configs.get(STORE_ERROR_KEY))
+    if failing := [each for broker in usable for each in broker.tiered_with_read_errors]:
+        names = [f"{each.topic}-{each.partition}" for each in failing]
+        yield Finding(
+            "tiered-reads-fail",
+            Severity.CRITICAL,
+            f"reads from tiered storage have failed within the last minute in {some(names)}. "
+            f"{names[0]}: {failing[0].read_error}",
+            "restore the object or the private key, or correct the permissions; `barnabas topic verify` finds all "
+            "missing objects of a topic",
         )
 
 

@@ -165,6 +165,11 @@ def group(**fields: object) -> Break:
     return lambda snapshot: snapshot.groups.append(Group(id="readers", **fields))  # type: ignore[arg-type]
 
 
+def tiered_topic_without_store(snapshot: Snapshot) -> None:
+    tiering({})(snapshot)
+    snapshot.topics[0].is_tiered = True
+
+
 def tiering(errors: dict[int, str], stalled_ms: int = 0) -> Break:
     def change(snapshot: Snapshot) -> None:
         for each in snapshot.brokers:
@@ -218,6 +223,10 @@ BROKEN: Final[dict[str, Break]] = {
     ),
     "tiered-store-unusable": tiering({1: "the bucket b does not exist", 2: "", 3: ""}, stalled_ms=DAY),
     "tiered-storage-on-some-brokers": tiering({1: "", 2: ""}),
+    "tiered-storage-on-no-broker": tiered_topic_without_store,
+    "tiered-reads-fail": lambda snapshot: at(snapshot, 1).tiered_with_read_errors.append(
+        TieredPartition(topic="orders", partition=0, local_start_offset=9, read_error="an object does not exist")
+    ),
     "tiered-copy-stalled": tiering({1: "", 2: "", 3: ""}, stalled_ms=DAY),
     "setting-unusable": safeguard("setting-unusable", "broker 2 cordoned.log.dirs"),
     "log-folder-taken": safeguard("log-folder-taken", "orders-0"),

@@ -380,3 +380,34 @@ async def test_one_check_covers_a_batch_of_copies_and_at_least_one_local_segment
     replica = SimpleNamespace(log=SimpleNamespace(local_start_offset=0, log_start_offset=0, segments=segments))
     retention = SimpleNamespace(_check_copy=AsyncMock(side_effect=lambda _, offset: offset + 1))
     assert await LocalRetention._check_copies(retention, replica, 1000) == (checked_end, None)
+
+
+@on_cluster()
+async def test_a_failed_read_is_reported_until_it_succeeds_or_a_minute_has_passed(cluster):
+    def read_error():
+        return cluster.tiering.status.describe(cluster.replica()).read_error
+
+    await cluster.create()
+    await cluster.write_remote(4)
+    (first,), (last,) = cluster.objects_of(0, ".log"), cluster.objects_of(9, ".log")
+    data = cluster.store.objects.pop(first)
+    del cluster.store.objects[last]
+    assert (await cluster.fetch(0)).error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    assert (await cluster.fetch(3)).records
+    assert first.rpartition("/")[2] in read_error()
+    cluster.store.objects[first] = data
+    assert (await cluster.fetch(0)).records
+    assert read_error() == ""
+    assert (await cluster.fetch(9)).error_code == ErrorCode.KAFKA_STORAGE_ERROR
+    assert read_error()
+    await asyncio.sleep(61)
+    assert read_error() == ""
+
+
+@on_cluster()
+async def test_copying_continues_if_the_list_of_segments_is_set_to_compact(cluster):
+    await cluster.create()
+    await cluster.write_remote(1)
+    assert await cluster.configure({"cleanup.policy": "compact"}, name=REMOTE_LOG_METADATA_TOPIC) == ErrorCode.NONE
+    await cluster.write_remote(1)
+    assert cluster.stored_offsets() == [0, 3]

@@ -444,3 +444,13 @@ async def test_a_consumer_of_more_partitions_than_concurrent_reads_starves_nobod
     assert sum(offsets) < 5 * count
     await cluster.until(wide.done)
     assert offsets == [10] * count
+
+
+@on_cluster(settings={"rsm.config.fetch.chunk.cache.size": "0"})
+async def test_without_a_cache_a_segment_takes_few_requests(cluster):
+    await cluster.create()
+    await cluster.write_remote(2)
+    cluster.store.faults = StoreFaults(latency_s=1.0)
+    started_s = cluster.loop.now
+    assert await cluster.read() == values(0, 7)
+    assert cluster.loop.now - started_s < 10
