@@ -67,7 +67,7 @@ def test_a_missing_or_empty_segment_is_not_lost_without_evidence(files, case):
 def test_a_stray_file_after_the_active_segment_does_not_make_it_a_sealed_one(files):
     files.write_bytes(segment(3).replace(".log", ".timeindex"), b"x" * 12)
     files.write_bytes(segment(9).replace(".log", ".index"), b"")
-    assert find_lost_segments(files, DIRECTORY, files.list_dir(DIRECTORY), 0, is_clean=True) == []
+    assert find_lost_segments(files, DIRECTORY, files.list_dir(DIRECTORY), 0, is_clean=False) == []
 
 
 @pytest.mark.parametrize("content", [None, b""])
