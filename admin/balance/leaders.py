@@ -89,7 +89,7 @@ class _Search:
             for partition, leader in chain:
                 old, *followers = self._replicas[partition]
                 for follower in followers:
-                    self._shared[old][follower].pop(partition, None)
+                    self._shared[old].get(follower, {}).pop(partition, None)
                 change_leader(partition, leader)
                 self._index(partition)
                 has_changed = True

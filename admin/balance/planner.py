@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Final
 
-from admin.balance.layout import Layout, Move, Moves, PlanError, cordon
+from admin.balance.layout import Broker, Layout, Move, Moves, PlanError, cordon
 from admin.balance.leaders import balance_leaders
 from admin.balance.replicas import ReplicaBalancer
 from admin.quantities import pluralize, size_text
@@ -70,6 +70,13 @@ def is_in(layout: Layout, broker: int, paths: Mapping[int, str], directory: str 
     if directory is None or paths.get(broker) == directory:
         return True
     return broker not in paths and layout.brokers[broker].directories[directory].is_offline
+
+
+def _why_unusable(broker: Broker) -> str:
+    if not broker.is_alive:
+        return "is down"
+    is_cordoned = any(each.is_cordoned for each in broker.directories.values())
+    return "is cordoned (cordoned.log.dirs)" if is_cordoned else "has no usable log directory"
 
 
 class _Planner:
@@ -238,9 +245,15 @@ class _Planner:
                     "broker can take it. Free or add disks, or add a broker"
                 )
             left = len(old.replicas) - len(sources) + len(others)
+            unusable = "".join(
+                f"Broker {broker} {_why_unusable(each)}. "
+                for broker, each in sorted(self._layout.brokers.items())
+                if broker not in self._free and broker not in old.replicas
+            )
             raise PlanError(
                 f"{name} has {pluralize(len(old.replicas), 'replica')}, and only {pluralize(left, 'broker')} would "
-                f"remain for {'them' if len(old.replicas) > 1 else 'it'}. Add a broker, or lower the replication factor"
+                f"remain for {'them' if len(old.replicas) > 1 else 'it'}. {unusable}Add a broker, or lower the "
+                "replication factor"
             )
         used = Counter(self._racks.get(each) for each in old.replicas if each not in sources)
         available = used.keys() | {self._racks[each] for each in others}

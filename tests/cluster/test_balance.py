@@ -19,7 +19,7 @@ from client.reassignments import reassignments
 from client.topics import all_topics
 from protocol.throttled_replicas import DIRECTORY_RATE, LEADER_RATE, LEADER_REPLICAS, RATES, REPLICAS
 from tests.cluster.test_administration import rows_of
-from tests.support.cluster import BROKER, COMBINED, Cluster, running_cluster
+from tests.support.cluster import BROKER, COMBINED, CONTROLLER, Cluster, running_cluster
 from tests.support.lines import run_line
 from tests.support.node import ROOT
 from tests.support.waiting import wait_until
@@ -225,6 +225,17 @@ def test_a_controller_that_joins_automatically_loses_its_vote_once_it_has_stoppe
         await_brokers(bootstrap, {1, 2})
         assert "has no replicas and no vote" in succeed(bootstrap, "decommission 3").errors
         assert voters(bootstrap) == {1, 2}
+
+
+def test_no_vote_goes_while_another_voter_has_just_stopped_or_if_it_comes_back(tmp_path):
+    cluster = Cluster(tmp_path, [COMBINED, CONTROLLER, CONTROLLER], {"controller.quorum.auto.join.enable": "true"})
+    with running_cluster(cluster):
+        bootstrap = cluster.nodes[1].bootstrap
+        done = succeed(bootstrap, "decommission 3")
+        assert "would take its vote back" in done.errors and '"can_stop": false' in done.out
+        cluster.nodes[2].stop()
+        assert "start controller 2 first" in refusal(bootstrap, "decommission 3")
+        assert voters(bootstrap) == {1, 2, 3}
 
 
 def test_a_directory_is_emptied_after_a_killed_run_and_despite_a_long_name(tmp_path):

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Collection
 from contextlib import suppress
+from typing import Final
 
 from admin.quantities import pluralize
 from client.advice import command
@@ -12,10 +14,13 @@ from client.cluster import describe_quorum
 from client.errors import ClientError, RefusedError, UnsupportedApiError
 from client.listing import some_of
 from client.voters import remove_voter
-from commands.clusters.cluster.monitor import retry, say
-from commands.clusters.cluster.votes import VoterStatus, as_votes, joins_automatically
+from commands.clusters.cluster.monitor import POLL_S, retry, say
+from commands.clusters.cluster.votes import VoterStatus, as_votes, joins_automatically, with_liveness
 from protocol.errors import ErrorCode
 from protocol.ids import ZERO_UUID
+
+REJOIN_S: Final = 8.0
+"""A controller with auto-join asks for its vote within a fetch timeout, which is 2 seconds by default."""
 
 
 class VoteRemoval:
@@ -25,6 +30,8 @@ class VoteRemoval:
         status = VoterStatus({}, frozenset(), frozenset(), frozenset(), {})
         with suppress(UnsupportedApiError):  # A cluster with ZooKeeper has no quorum.
             status = self._status()
+        if not keeps_votes and status.voters.keys() & nodes:
+            status = with_liveness(client, status)
         self._voter_count = len(status.voters)
         self.known_nodes = status.voters.keys() | {each.id for each in status.observers}
         self.running_nodes = self.known_nodes - status.silent
@@ -60,12 +67,22 @@ class VoteRemoval:
         for node in self._order:
             if node in self.removed:
                 retry(self._client, lambda node=node: self._remove(node))  # type: ignore[misc]
+        self._watch_for_rejoining()
+
+    def _watch_for_rejoining(self) -> None:
+        """The settings of a dedicated controller cannot be read through a broker."""
+        watched = self.removed & self.running_nodes - self._client.retry(self._client.view).nodes.keys()
+        deadline_s = time.monotonic() + REJOIN_S
+        while watched - self.rejoining and time.monotonic() < deadline_s:
+            time.sleep(POLL_S)
+            self.rejoining |= watched & self._status().voters.keys()
+        self.removed -= self.rejoining
 
     def _remove(self, node: int) -> None:
         """Checks the majority again, because moving the replicas may have taken hours."""
         status = self._status()
         if node in status.voters:
-            status.check_majority(without=node)
+            with_liveness(self._client, status).check_majority(without=node)
             try:
                 remove_voter(self._client, *status.voters[node])
             except RefusedError as error:

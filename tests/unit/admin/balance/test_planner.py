@@ -293,3 +293,23 @@ def test_watching_does_not_chase_a_load_that_follows_it():
         copies.update(moves.keys())
         layout = apply_moves(layout, moves)
     assert max(copies.values()) == 1
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_a_broker_is_emptied_while_another_is_down(seed):
+    layout = random_layout(Random(seed), brokers=5, partitions=12, topics=1, factors=(3,))
+    layout.brokers[2] = layout.brokers[2]._replace(is_alive=False, directories={})
+    for name, each in layout.partitions.items():
+        layout.partitions[name] = each._replace(
+            directories={key: path for key, path in each.directories.items() if key != 2}
+        )
+    after = apply_moves(layout, plan_decommission(layout, [5]))
+    assert not any(5 in each.replicas for each in after.partitions.values())
+
+
+def test_a_refusal_names_the_brokers_that_do_not_count():
+    layout = random_layout(Random(0), brokers=5, partitions=3, topics=1, empty=2, factors=(3,))
+    first, second = (each for each in layout.brokers if each not in next(iter(layout.partitions.values())).replicas)
+    layout.brokers[first] = layout.brokers[first]._replace(is_alive=False, directories={})
+    with pytest.raises(PlanError, match=rf"Broker {first} is down. Broker {second} is cordoned"):
+        plan_decommission(cordon(layout, [second]), [next(iter(layout.partitions.values())).replicas[0]])
