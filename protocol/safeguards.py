@@ -25,6 +25,7 @@ class Reason(StrEnum):
     LOG_MISSING = "log-missing"
     STRAY_LOG = "stray-log"
     RETENTION_PAUSED = "retention-paused"
+    BACKUP_EXPIRY_STOPPED = "backup-expiry-stopped"
     CLOCK_STEPPED = "clock-stepped"
     SEGMENT_DAMAGED = "segment-damaged"
     REMOTE_COPY_UNREADABLE = "remote-copy-unreadable"

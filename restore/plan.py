@@ -48,6 +48,7 @@ class RestorePlan(msgspec.Struct, frozen=True, kw_only=True):
     point_time_ms: int
     at_ms: int | None = None
     """The time by which the operator chose the point."""
+    at_text: str = ""
     time_ms: int
     brokers: tuple[int, ...]
     leader_epoch: int

@@ -38,7 +38,7 @@ from restore.source import BackupPoint, MapFunction
 from restore.transactions import prepared_commits
 from storage.backup.chain import Chain
 from storage.backup.encoding import BackupFormatError
-from storage.backup.points import PointHeader
+from storage.backup.points import FIRST_NUMBER, PointHeader
 from storage.backup.state import BackupState, full_point
 from storage.remote.errors import ObjectExistsError, ObjectNotFoundError
 from storage.remote.object_store import ObjectStore
@@ -49,6 +49,8 @@ _EPOCH_MAX: Final = 2**31 - 1
 class RestoreOptions(NamedTuple):
     mode: Mode = Mode.REPLACE
     at_ms: int | None = None
+    at_text: str = ""
+    """The time as it was typed. An age means a later time in each run."""
     point: int | None = None
     """The number of a point. Only this selects an incomplete one."""
     brokers: Sequence[int] | None = None
@@ -76,8 +78,7 @@ class Planner:
         if latest is None:
             raise RestoreError("there is no backup point at this URL")
         self._latest = latest
-        first = self._chain.point(latest.generation_start).header
-        self._current_plan = decode_plan(first.restore) if first.restore else None
+        self._current_plan = current_plan(self._chain, latest)
 
     def _open_point(self, number: int) -> BackupPoint:
         return BackupPoint(self._store, number, self._map)
@@ -121,6 +122,8 @@ class Planner:
             return False
         if any(each.is_broker and each.node_id not in plan.brokers for each in self._configs):
             return False
+        if options.at_text and options.at_text == plan.at_text:
+            return True
         if options.at_ms is not None:
             # A time after the original's last point selects the point that began the restore, or a later one.
             return plan.at_ms == options.at_ms or plan.point == self._chain.number_at(self._latest, options.at_ms)
@@ -146,6 +149,7 @@ class Planner:
             point=header.number,
             point_time_ms=header.time_ms,
             at_ms=options.at_ms,
+            at_text=options.at_text,
             time_ms=max(now_ms, self._latest.time_ms),
             brokers=brokers,
             leader_epoch=highest.highest_leader_epoch + EPOCH_GAP,
@@ -273,6 +277,14 @@ class Planner:
             return self._store.get(_completion_key(plan, node_id))
         except ObjectNotFoundError:
             return None
+
+
+def current_plan(chain: Chain, latest: PointHeader) -> RestorePlan | None:
+    """Returns the plan of the restore that began the latest generation. Raises BackupFormatError."""
+    if latest.generation_start == FIRST_NUMBER:
+        return None  # No restore writes the first point, which may have expired and need not be readable.
+    first = chain.point(latest.generation_start).header
+    return decode_plan(first.restore) if first.restore else None
 
 
 def find_point(chain: Chain, latest: PointHeader, number: int | None, at_ms: int | None) -> int:

@@ -13,6 +13,7 @@ from typing import NamedTuple
 from protocol.errors import DecodeError
 from protocol.records.batch import iter_batches
 from restore.layout import Read, plan_reads
+from restore.planning import current_plan
 from restore.restoring import ShowProgress, no_progress
 from restore.source import MapFunction, read_image, read_ranges
 from storage.backup.chain import Chain
@@ -55,6 +56,11 @@ def verify(
         count = 0 if number is None else number + 1 - run[0].header.number
         if 0 < count <= len(run) and (state := _replayed(run[:count], problems)) is not None:
             ranges.update(each for partition in state.partitions.values() for each in partition.ranges)
+    try:
+        current_plan(chain, latest)
+    except BackupFormatError as error:
+        if latest.generation_start not in numbers:
+            problems[f"{error}; every restore needs it"] = None
     for header in headers.values():
         try:
             read_image(chain, header)

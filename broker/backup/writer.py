@@ -21,6 +21,7 @@ from broker.backup.ownership import check_ownership, generation_of
 from broker.backup.status import BackupError, RetryError, UnsupportedError
 from broker.metadata.image import MetadataImage
 from protocol.ids import ZERO_UUID
+from protocol.safeguards import Reason
 from storage.backup.encoding import decode_point, encode_point
 from storage.backup.points import (
     FIRST_NUMBER,
@@ -32,7 +33,7 @@ from storage.backup.points import (
     point_key,
 )
 from storage.backup.state import BackupState, full_point, incremental_point, replay
-from storage.remote.errors import ObjectExistsError, StoreError
+from storage.remote.errors import CorruptObjectError, ObjectExistsError, StoreError
 from storage.remote.jobs import PutObject
 
 POINTS_PER_FULL: Final = 120
@@ -206,8 +207,13 @@ class PointWriter:
             return False
         header = self.latest.header
         since_ms = self._context.replicas.retention_clock.wall_ms() - self._context.config.barnabas_backup_window_ms
-        oldest = await self._store.run(FindOldest(header, since_ms))
-        self._next_oldest = oldest if oldest.number > header.oldest else None
+        problem, self._next_oldest = None, None
+        try:
+            oldest = await self._store.run(FindOldest(header, since_ms))
+            self._next_oldest = oldest if oldest.number > header.oldest else None
+        except CorruptObjectError as error:
+            problem = f"no points expire, because an old one cannot be read: {error}"
+        self._context.replicas.safeguards.update(Reason.BACKUP_EXPIRY_STOPPED, "the backup", problem)
         return self._next_oldest is not None or not header.is_full
 
     async def _delete_expired(self, header: PointHeader) -> None:
@@ -219,6 +225,7 @@ class PointWriter:
             logger.info("Deleted %d expired objects of the backup; its oldest point is %d", count, header.oldest)
 
     def close(self) -> None:
+        self._context.replicas.safeguards.update(Reason.BACKUP_EXPIRY_STOPPED, "the backup", None)
         if self._deletion is not None:
             self._deletion.cancel()
 

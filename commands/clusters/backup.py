@@ -190,7 +190,7 @@ def _verify(options: argparse.Namespace) -> int:
     from restore.verification import verify
 
     with _opened(options) as (store, chain, latest):
-        number = None if options.all else find_point(chain, latest, options.point, options.at)
+        number = None if options.all else find_point(chain, latest, options.point, options.at.ms)
         result = verify(store, latest, number, map_function=concurrent_map, show_progress=byte_progress)
     row = {
         "intact": not result.problems,

@@ -8,7 +8,7 @@ import shlex
 import sys
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from client.exits import FAILED, OK, unusable
 from commands.node import Commands
@@ -74,11 +74,17 @@ def add(commands: Commands) -> None:
     parser.set_defaults(run=run)
 
 
+class TypedTime(NamedTuple):
+    text: str
+    ms: int | None
+
+
 def add_point_options(parser: argparse.ArgumentParser) -> argparse._MutuallyExclusiveGroup:
     group = parser.add_mutually_exclusive_group()
     group.add_argument(
         "--at",
-        type=parse_time,
+        type=lambda text: TypedTime(text, parse_time(text)),
+        default=TypedTime("", None),
         metavar="TIME",
         help="the last point at or before a time such as 2025-06-01T12:00Z, or an age such as 15m; default: the newest",
     )
@@ -127,7 +133,8 @@ def run(options: argparse.Namespace) -> int:
         return unusable("the configuration cannot be used", error)
     restore_options = RestoreOptions(
         mode=Mode.FORK if fork is not None else Mode.READ_ONLY if options.read_only else Mode.REPLACE,
-        at_ms=options.at,
+        at_ms=options.at.ms,
+        at_text=options.at.text,
         point=options.point,
         brokers=options.brokers,
         force=options.force,

@@ -68,6 +68,10 @@ def _correct_clock(case: Case) -> str:
     )
 
 
+def _verify_backup(case: Case) -> str:
+    return "see which points can still be restored: barnabas backup verify URL --all"
+
+
 def _repair_segment(case: Case) -> str:
     return f"stop broker {case.broker}, and follow the advice of: barnabas fsck --repair LOG_DIR..."
 
@@ -108,6 +112,7 @@ _REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
     Reason.LOG_MISSING: (Severity.CRITICAL, _return_log_directory),
     Reason.STRAY_LOG: (Severity.NOTE, _move_stray_log),
     Reason.RETENTION_PAUSED: (Severity.WARNING, _resume_retention),
+    Reason.BACKUP_EXPIRY_STOPPED: (Severity.WARNING, _verify_backup),
     Reason.CLOCK_STEPPED: (Severity.WARNING, _correct_clock),
     Reason.SEGMENT_DAMAGED: (Severity.CRITICAL, _repair_segment),
     Reason.REMOTE_COPY_UNREADABLE: (Severity.WARNING, _repair_copy),

@@ -160,6 +160,13 @@ def test_an_interrupted_download_continues_and_no_node_starts_meanwhile(monkeypa
     assert values(machine.disk) == [b"a", b"b", b"c"]
 
 
+def test_a_repeated_restore_with_an_age_continues_with_its_point(monkeypatch):
+    backup, files = orders(), MemoryFiles()
+    first, second = (Chain(backup.store).point(number).header.time_ms for number in (2, 3))
+    interrupted_at(backup, "data/000000000002", monkeypatch, files, force=True, at_ms=first, at_text="15m")
+    assert restore_node(backup.store, files, force=True, at_ms=second, at_text="15m")[1].point == 2
+
+
 def test_an_interrupted_restore_can_be_replaced_by_one_of_another_point(monkeypatch):
     backup, files = orders(), MemoryFiles()
     interrupted_at(backup, "data/000000000003", monkeypatch, files, force=True)

@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+from contextlib import nullcontext
+
 import pytest
+from msgspec.structs import replace
 
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
+from restore.errors import RestoreError
 from restore.store_access import CONCURRENT_REQUESTS, RetryingStore, concurrent_map
 from restore.verification import verify
 from storage.backup.chain import Chain
+from storage.backup.points import point_key
+from storage.backup.state import full_point
 from storage.remote.errors import StoreAccessError, StoreUnavailableError
-from tests.unit.restore.backups import START_MS, BackupBuilder, contents
+from tests.unit.restore.backups import START_MS, BackupBuilder, contents, restore_node
 
 
 def three_points():
@@ -83,3 +89,19 @@ def test_only_transient_errors_are_retried(error, attempts):
     with pytest.raises(error):
         RetryingStore(Failing(), lambda _: None).get("key")
     assert len(calls) == attempts
+
+
+@pytest.mark.parametrize("was_restored", [False, True])
+def test_verify_and_restore_agree_about_a_damaged_point_that_has_expired(was_restored):
+    backup = three_points()
+    if was_restored:
+        restore_node(backup.store, force=True)
+    chain = Chain(backup.store)
+    state = chain.state(chain.latest().number)
+    number = state.header.number + 1
+    header = replace(state.header, number=number, base=number, oldest=number, restore=b"")
+    chain.append(full_point(replace(state, header=header)))
+    backup.store.delete([point_key(header.generation_start)])
+    assert bool(problems(backup.store, number)) == was_restored
+    with pytest.raises(RestoreError, match="is missing") if was_restored else nullcontext():
+        restore_node(backup.store, force=True)

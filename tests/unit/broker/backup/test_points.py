@@ -256,3 +256,23 @@ async def test_a_store_that_hangs_is_reported_and_delays_a_stop_only_by_its_time
     await cluster.stop(*cluster.machines)
     assert cluster.loop.now - begun_s < 22
     assert not cluster.chain.latest().is_clean_stop
+
+
+@run(barnabas_backup_window_ms=60_000)
+async def test_a_damaged_old_point_stops_no_new_points(cluster):
+    async def write_for(seconds):
+        for _ in range(seconds):
+            await cluster.produce("orders", b"x")
+            await asyncio.sleep(1)
+
+    await cluster.create("orders")
+    await write_for(10)
+    old = [key for key in cluster.store.objects if "points/" in key]
+    await write_for(25)
+    cluster.store.objects.update(dict.fromkeys(old, b"damaged"))
+    await write_for(20)
+    await cluster.until_backed_up()
+    assert len(cluster.values("orders")) == 55
+    assert [each.reason for each in cluster.machines[0].node.broker.replicas.safeguards.listed()] == [
+        "backup-expiry-stopped"
+    ]
