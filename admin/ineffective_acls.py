@@ -16,7 +16,7 @@ from client.client import Client
 from client.errors import ClientError
 from client.features import describe_features
 from protocol.acls import WILDCARD, PatternType, ResourceType
-from protocol.java_address import java_address
+from protocol.java_address import java_address, parse_network
 from protocol.topic_names import topic_name_problem
 
 CIDR_METADATA_VERSION: Final = 32
@@ -61,6 +61,10 @@ def _problem_with_host(client: Client, host: str) -> str | None:
     if host == WILDCARD:
         return None
     if "/" in host:
+        try:
+            parse_network(host)
+        except ValueError:
+            return f"{host} is not a network: give one such as 10.1.0.0/16 or 2001:db8::/32"
         version = describe_features(client).get("metadata.version")
         if version is not None and version.level >= CIDR_METADATA_VERSION:
             return None

@@ -17,6 +17,8 @@ class ApplyRequest(msgspec.Struct, frozen=True):
     reads_environment: bool
     """Whether variables may name another registry."""
     is_new_cluster: bool
+    expects_brokers: bool
+    """Whether more brokers may join."""
 
 
 class ApplyReport(msgspec.Struct, frozen=True, kw_only=True):

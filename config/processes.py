@@ -57,6 +57,8 @@ def process_settings(config: NodeConfig, number: int, count: int, host_name: str
     if number:
         # One gateway serves the whole cluster.
         settings |= {key: NO_PORT for key in GATEWAY_PORTS if key in config.original}
+        if config.barnabas_apply_file:
+            settings["barnabas.apply.file"] = ""  # Its schemas need the first node's registry.
     return settings
 
 

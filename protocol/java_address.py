@@ -1,9 +1,10 @@
-"""Formats addresses as Java does, for group responses, group records and ACLs."""
+"""Formats addresses and parses networks as Java does, for group responses, group records and ACLs."""
 
 from __future__ import annotations
 
+import re
 from functools import lru_cache
-from ipaddress import IPv6Address, ip_address
+from ipaddress import IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
 
 
 @lru_cache(maxsize=1000)
@@ -18,3 +19,14 @@ def java_address(host: str) -> str:
             return str(address.ipv4_mapped)
         return ":".join(f"{int(part, 16):x}" for part in address.exploded.split(":"))
     return str(address)
+
+
+@lru_cache(maxsize=1000)
+def parse_network(host: str) -> IPv4Network | IPv6Network:
+    """Raises ValueError. Leading zeros are ignored, as in Java."""
+    address, _, length = host.partition("/")
+    if not re.fullmatch(r"[0-9]{1,3}", length):
+        raise ValueError(f"{length!r} is not a valid prefix length")
+    if ":" not in address:
+        address = re.sub(r"\b0+(?=[0-9])", "", address)
+    return ip_network(f"{address}/{length}", strict=False)

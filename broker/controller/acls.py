@@ -15,11 +15,11 @@ from broker.environment.environment import Random
 from broker.metadata.image import Acl
 from broker.metadata.image_records import VersionedRecord
 from broker.security.acl_filter import AclFilter, FilteredAcls
-from broker.security.networks import parse_network
 from protocol.acls import ANY, CLUSTER_NAME, Operation, PatternType, Permission, ResourceType
 from protocol.errors import ApiError, ErrorCode
 from protocol.features import MetadataVersion
 from protocol.ids import Uuid
+from protocol.java_address import parse_network
 from protocol.messages.create_acls import CreateAclsRequest, CreateAclsResponse
 from protocol.messages.delete_acls import DeleteAclsRequest, DeleteAclsResponse
 from protocol.metadata.security import AccessControlEntryRecord, RemoveAccessControlEntryRecord

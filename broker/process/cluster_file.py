@@ -67,10 +67,12 @@ class ClusterFile:
             with theirs:
                 self._process = await self._environment.executor.run(start_child_process, COMMAND, theirs, (), marks)
 
-    async def start(self, registry_url: str | None, *, keeps_process: bool = False) -> None:
+    async def start(
+        self, registry_url: str | None, *, keeps_process: bool = False, expects_brokers: bool = True
+    ) -> None:
         """Returns once the started node may report ready. Raises StartupError if a new cluster cannot have its file."""
         is_new = _NO_RECORDS.issuperset(self._node.quorum.cache.image.topics.by_name)
-        self._request = ApplyRequest(self._file, registry_url, self._reads_environment, is_new)
+        self._request = ApplyRequest(self._file, registry_url, self._reads_environment, is_new, expects_brokers)
         if self._node.pending_startup:
             # An empty broker that joins a cluster with topics waits for one attempt only.
             report = await self._apply_until(lambda report: not (is_new and report.is_temporary), RETRY_NEW_MAX_S)

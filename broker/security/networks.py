@@ -5,21 +5,10 @@ Counterpart: CidrUtils.
 
 from __future__ import annotations
 
-import re
 from collections import Counter
-from functools import lru_cache
-from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
+from ipaddress import ip_address
 
-
-@lru_cache(maxsize=1000)
-def parse_network(host: str) -> IPv4Network | IPv6Network:
-    """Raises ValueError. Leading zeros are ignored, as in Java."""
-    address, _, length = host.partition("/")
-    if not re.fullmatch(r"[0-9]{1,3}", length):
-        raise ValueError(f"{length!r} is not a valid prefix length")
-    if ":" not in address:
-        address = re.sub(r"\b0+(?=[0-9])", "", address)
-    return ip_network(f"{address}/{length}", strict=False)
+from protocol.java_address import parse_network
 
 
 class Networks:

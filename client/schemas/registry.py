@@ -93,6 +93,10 @@ class _Config(msgspec.Struct, rename="camel"):
     compatibility_level: str | None = None
 
 
+class _Mode(msgspec.Struct):
+    mode: str | None = None
+
+
 class Registry:
     def __init__(self, url: str, access: Access = Access(), timeout_s: float = TIMEOUT_S) -> None:  # noqa: B008
         """`url` may be a comma-separated list. Raises ClientError for an invalid URL."""
@@ -223,6 +227,15 @@ class Registry:
             if error.status == 404 and subject is not None:
                 return None
             raise
+
+    def mode(self, subject: str) -> str | None:
+        """Returns the mode that holds for the subject; None if the registry has no modes, or does not tell."""
+        try:
+            return self._ask(_Mode, "GET", f"/mode/{_part(subject)}", defaultToGlobal=True).mode
+        except RegistryRefusedError as error:
+            if error.status >= 500:
+                raise
+            return None
 
     def set_level(self, level: str, subject: str | None = None) -> None:
         self._transport.ask("PUT", _config(subject), {"compatibility": level})

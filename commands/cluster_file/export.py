@@ -33,7 +33,7 @@ from commands.cluster_file.document import FileError, Value
 from commands.cluster_file.topics import CLUSTER, replica_counts
 from protocol.acls import WILDCARD, ResourceType
 from protocol.internal_topics import INTERNAL_TOPICS
-from protocol.sasl.scram import MECHANISMS
+from protocol.sasl.scram import MECHANISMS, MIN_ITERATIONS
 
 
 class Exporter:
@@ -151,6 +151,8 @@ class Exporter:
             while variable in taken:
                 variable = f"{stem}_{(number := number + 1)}"
             taken.add(variable)
+            if (iterations := max(present.values(), default=0)) > MIN_ITERATIONS + 1:  # See HALF_CREATED.
+                self._warn(f"left out: the {iterations} SCRAM iterations of user {name}")
             has_all = present.keys() == MECHANISMS.keys() or present == HALF_CREATED
             yield name, _filled({"password-env": variable, "mechanisms": None if has_all else sorted(present)})
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import socket
 from contextlib import ExitStack
+from pathlib import Path
 from typing import TypeVar
 
 import msgspec
@@ -22,6 +23,7 @@ from client.schemas.registry import Registry
 from client.settings import REGISTRY_URL
 from commands.cluster_file.changes import is_temporary
 from commands.cluster_file.declarations import Declarations, read_declarations
+from commands.cluster_file.document import STANDARD_INPUT
 from commands.cluster_file.plan import Applier, UnsettledError
 from commands.clusters.arguments import COMMAND_CONFIG
 from commands.kafka.connection import read_properties
@@ -47,6 +49,8 @@ def main() -> int:
 
 
 def _attempt(request: ApplyRequest, connected: socket.socket) -> ApplyReport:
+    if request.file in (STANDARD_INPUT, "/dev/stdin") or request.file.startswith("/dev/fd/") or _is_pipe(request.file):
+        return ApplyReport(problems=["a node reads its file at each attempt, so it cannot be a pipe or standard input"])
     try:
         wanted = read_declarations(request.file)
         with ExitStack() as stack:
@@ -61,9 +65,8 @@ def _attempt(request: ApplyRequest, connected: socket.socket) -> ApplyReport:
             applier = Applier(client, registry, wanted, withholds=True, reaches_all_brokers=False)
             plan = applier.plan()
             if plan.problems:
-                return ApplyReport(
-                    changes=[*map(str, changes)], problems=plan.problems, is_temporary=plan.lacks_brokers
-                )
+                may_pass = plan.lacks_brokers and request.expects_brokers
+                return ApplyReport(changes=[*map(str, changes)], problems=plan.problems, is_temporary=may_pass)
             if plan.changes:
                 applier.apply(plan)
     except ClientError as error:
@@ -74,6 +77,10 @@ def _attempt(request: ApplyRequest, connected: socket.socket) -> ApplyReport:
         f"{each}: not made, because it {each.risk}; `barnabas apply` asks and makes it" for each in plan.withheld
     ]
     return ApplyReport(changes=[*map(str, changes + plan.changes)], warnings=plan.warnings + withheld)
+
+
+def _is_pipe(file: str) -> bool:
+    return os.path.exists(file) and Path(file).is_fifo()  # Only the first ignores a missing permission.
 
 
 def _registry(request: ApplyRequest) -> Registry:

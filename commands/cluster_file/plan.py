@@ -59,9 +59,11 @@ class Applier(NamedTuple):
         try:
             now = self.plan()
         except RefusedError as error:
-            if error.missing_permission is None or not any(each.kind == "acl" for each in applied.changes):
+            if error.missing_permission is None:
                 raise
-            applied.warnings.append(f"the result is not verified, because of the new ACLs: {error}")
+            # Creating a topic with settings takes fewer permissions than reading them.
+            cause = ", because of the new ACLs" if any(each.kind == "acl" for each in applied.changes) else ""
+            applied.warnings.append(f"the result is not verified{cause}: {error}")
             return []
         return [*map(str, now.changes), *now.problems]
 

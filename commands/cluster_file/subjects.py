@@ -97,6 +97,7 @@ class SubjectPlanner:
         except InvalidSchemaError as error:
             raise ClientError(f"the schema at {subject.place} is invalid: {error}") from None
         if found is None:
+            self._check_mode(subject.name, "READONLY", "IMPORT")
             versions = live_versions(self._registry, subject.name)
             self._plan.add(Change("schema", subject.name, "add a version" if versions else "create"))
             # The registry can only check against what it has already.
@@ -107,12 +108,17 @@ class SubjectPlanner:
             self._plan.steps.append(partial(self._register, subject))
         return self._planned.setdefault(key, _Planned(schema, None if found is None else found.version))
 
+    def _check_mode(self, name: str, *refusing: str) -> None:
+        if (mode := self._registry.mode(name) or "").startswith(refusing):
+            raise ClientError(f"{name} cannot be changed, because the registry has the mode {mode} for it")
+
     def _change_level(self, subject: Subject) -> bool:
         if subject.level is None:
             return subject.name in self._levels
         if self._levels.get(subject.name, subject.level) != subject.level:
             raise ClientError(f"the file gives {subject.name} two compatibility levels")
         if subject.name not in self._levels and (old := self._registry.level(subject.name)) != subject.level:
+            self._check_mode(subject.name, "READONLY")
             self._levels[subject.name] = subject.level
             self._plan.add(Change("schema", subject.name, "compatibility", old, subject.level.value))
             self._plan.steps.append(partial(self._registry.set_level, subject.level.value, subject.name))

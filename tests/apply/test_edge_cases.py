@@ -1,18 +1,28 @@
-"""Subjects with several versions in one file, brokers that differ, and what `export` leaves out."""
+"""Subjects with several versions in one file, brokers that differ, what `export` leaves out, and unusual starts."""
 
 import json
+import os
+import subprocess
+import sys
+import urllib.request
 
 import pytest
 from msgspec.structs import replace
 
-from barnabas.testing import Broker
+from barnabas.testing import Broker, BrokerError
+from broker.environment.child_process import ENTRY
 from client.configs import BROKER, Resource, alter_configs
 from client.schemas.registry import Definition, Reference, Registry
 from client.topics import NewTopic, create_topics
+from client.users import NewPassword, alter_passwords
 from commands.cluster_file.declarations import read_declarations
 from commands.cluster_file.plan import Applier
 from commands.clusters.config import CLIENT_METRICS
-from tests.apply.support import Target
+from protocol.sasl.scram import MECHANISMS
+from tests.apply.support import WITH_ACLS, Target
+from tests.support.node import BarnabasNode, NodeFailed
+from tests.support.ports import free_ports
+from tests.support.waiting import wait_until
 
 
 def record(name, **fields):
@@ -176,3 +186,75 @@ def test_a_default_that_deletes_the_state_of_queues_needs_a_confirmation(target,
     assert "deletes records of __share_group_state" in done.out
     broker.reset()
     assert target.apply(file).code == 0
+
+
+@pytest.mark.parametrize(("path", "mode"), [("/mode/a-value", "READONLY"), ("/mode", "READONLY"), ("/mode", "IMPORT")])
+def test_a_subject_that_takes_no_schemas_is_reported_before_any_change(target, broker, path, mode):
+    body, headers = json.dumps({"mode": mode}).encode(), {"Content-Type": "application/json"}
+    urllib.request.urlopen(
+        urllib.request.Request(broker.schema_registry_url + path, body, headers, method="PUT")
+    ).close()
+    done = target.apply("""topics: {a: {value-schema: {text: '"int"'}}}""")
+    assert f"the mode {mode}" in done.errors
+    assert "Nothing was changed" in done.errors
+
+
+def test_export_warns_of_a_higher_iteration_count(target):
+    with target.client() as client:
+        alter_passwords(client, "shop", {MECHANISMS["SCRAM-SHA-512"]: NewPassword("secret", 8192)})
+    assert "left out: the 8192 SCRAM iterations of user shop" in target.commands.run("export --no-schemas").errors
+
+
+def test_an_invalid_network_is_reported_before_any_change(tmp_path):
+    with Broker(WITH_ACLS) as broker:
+        target = Target(broker.bootstrap_servers, tmp_path)
+        done = target.apply("topics: {a: }\nacls: [{allow: User:a read topic a, from: 10.0.0.0/99}]")
+        assert "10.0.0.0/99 is not a network" in done.errors
+        assert target.commands.rows("topic list") == []
+
+
+def test_a_user_who_may_only_create_topics_is_not_told_that_it_failed(tmp_path):
+    (file := tmp_path / "start.yaml").write_text("acls: [{allow: 'User:ANONYMOUS create,describe topic a'}]")
+    with Broker(
+        {**WITH_ACLS, "super.users": "User:admin", "allow.everyone.if.no.acl.found": "true"}, apply=file
+    ) as broker:
+        done = Target(broker.bootstrap_servers, tmp_path).apply("topics: {a: {config: {retention.ms: 5000000}}}")
+    assert done.code == 0, done.errors
+    assert "the result is not verified: No right to describe-configs topic a" in done.errors
+
+
+def test_a_single_test_broker_does_not_wait_for_more_brokers(tmp_path):
+    (file := tmp_path / "start.yaml").write_text("topics: {a: {replicas: 3}}")
+    with pytest.raises(BrokerError, match=r"cannot be applied: .*replication factor 3"), Broker(apply=file):
+        pass
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("is_named", [False, True])
+def test_a_node_refuses_a_pipe_as_its_file_and_does_not_hang(tmp_path, is_named):
+    os.mkfifo(pipe := tmp_path / "pipe")
+    node = BarnabasNode(tmp_path)
+    try:
+        with pytest.raises(NodeFailed, match="cannot be a pipe or standard input"):
+            node.start({"KAFKA_BARNABAS_APPLY_FILE": str(pipe) if is_named else "-"})
+    finally:
+        node.kill()
+
+
+@pytest.mark.extended
+def test_several_processes_start_with_a_file_that_has_schemas(tmp_path):
+    (file := tmp_path / "start.yaml").write_text("""topics: {a: {replicas: 2, value-schema: {text: '"int"'}}}""")
+    listeners = f"listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{free_ports(1)[0]}"
+    settings = [listeners, "gateway.registry.port=0", "metrics.port=-1"]
+    command = [sys.executable, "-P", ENTRY, "serve", "--no-environment", "--processes=2", f"--apply={file}"]
+    command += [f"--data={tmp_path / 'data'}", *(f"--override={each}" for each in settings)]
+    log = tmp_path / "log"
+    with log.open("w") as output, subprocess.Popen(command, stdout=output, stderr=output) as nodes:
+        try:
+            wait_until(lambda: nodes.poll() or log.read_text().count("Server started") == 2, "both are ready", 60)
+            assert nodes.poll() is None, log.read_text()
+        finally:
+            nodes.terminate()
+    first = next(line for line in log.read_text().splitlines() if "Server started" in line)
+    assert first.startswith("node 1 ")
+    assert "applied: schema a-value: create" in log.read_text()
