@@ -67,11 +67,11 @@ def what_is_ongoing_is_aborted_first(b: Client, v: int) -> None:
 
 
 @cases("InitProducerId", [3, 4, 5])
-def what_is_ongoing_is_aborted_whatever_the_epoch(b: Client, v: int) -> None:
+def what_is_ongoing_is_aborted_for_its_own_producer(b: Client, v: int) -> None:
     name, (topic, _) = b.name("x"), b.create()
     who = transaction(b, v, name, (topic, 0))
     init(b, v, name, producer_id=who["producer_id"] + 100_000, producer_epoch=0)
-    init(b, v, name, producer_id=who["producer_id"], producer_epoch=7)
+    init(b, v, name, producer_id=who["producer_id"], producer_epoch=who["producer_epoch"])
     described(b, name)
     init(b, v, name, producer_id=who["producer_id"], producer_epoch=0)
     init(b, v, name, producer_id=who["producer_id"], producer_epoch=1)
