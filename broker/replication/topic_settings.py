@@ -15,6 +15,7 @@ from config.dynamic import ConfigLayers
 from config.node_config import NodeConfig
 from config.stored_settings import KEEPING_VALUES
 from config.tiered_topics import copy_lag, is_tiered_and_compacted, local_retention
+from protocol.coordinator.partitioning import SHARE_STATE_TOPIC
 from protocol.internal_topics import COORDINATOR_TOPICS, REMOTE_LOG_METADATA_TOPIC
 from protocol.records.compression import CompressionType
 from storage.log_config import LogConfig
@@ -57,6 +58,9 @@ def effective_overrides(topic: str, overrides: Mapping[str, str]) -> Mapping[str
         policies = (each.strip() for each in overrides.get("cleanup.policy", "delete").split(","))
         required["cleanup.policy"] = ",".join(each for each in policies if each != "compact")
         return {"retention.bytes": "-1", "retention.ms": "-1", **overrides, **required}
+    if topic == SHARE_STATE_TOPIC:
+        # Its coordinator trims it. The cluster's default limits would delete the only position of an idle group.
+        overrides = {"retention.bytes": "-1", "retention.ms": "-1", **overrides}
     if topic in COORDINATOR_TOPICS and "remote.storage.enable" in overrides:
         return {**overrides, "remote.storage.enable": "false"}
     return overrides
