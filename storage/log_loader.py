@@ -21,7 +21,7 @@ from storage.leader_epochs import LeaderEpochs
 from storage.leftovers import segment_files, tidy
 from storage.log_config import LogConfig
 from storage.log_setup import RandRange, draw_jitter_ms
-from storage.lost_segments import find_lost_segments
+from storage.lost_segments import find_lost_segments, find_shortened_segments
 from storage.offset_index import ENTRY_BYTES, CorruptIndexError
 from storage.open_segments import OpenSegments
 from storage.producer_state import ProducerState
@@ -127,6 +127,9 @@ class LogLoader:
         start_offset, is_clean = self._log_start_offset, self._clean_shutdown
         if lost := find_lost_segments(self._files, self._directory, names, start_offset, is_clean=is_clean):
             problem = f"{file_name(lost[0], LOG)} is missing or empty, though its time index has entries"
+            raise CorruptLogError(self._directory, f"{problem}. {repair_advice(self._directory)}")
+        if is_clean and (short := find_shortened_segments(self._files, self._directory, names, start_offset)):
+            problem = f"{file_name(short[0], LOG)} ends before the last batch that its index names"
             raise CorruptLogError(self._directory, f"{problem}. {repair_advice(self._directory)}")
         return tidy(self._files, self._directory, names)
 

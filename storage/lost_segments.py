@@ -1,4 +1,4 @@
-"""Finds segments whose `.log` file was deleted or emptied from outside.
+"""Finds segments whose `.log` file was deleted, emptied or shortened from outside.
 
 Their offsets would look like a gap that compaction has left, so consumers would skip them. A leader that has lost its
 first or last segment would even make its followers delete their copies.
@@ -9,10 +9,15 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import pairwise
+from struct import Struct
+from typing import Final
 
+from storage.batch_search import end_of_batches
 from storage.files import ReadableFiles
-from storage.leftovers import segment_files
-from storage.segment import DELETED, LOG, SWAP, TIME_INDEX, file_name
+from storage.leftovers import base_offsets_of, segment_files
+from storage.segment import DELETED, INDEX, LOG, SWAP, TIME_INDEX, file_name
+
+_INDEX_ENTRY: Final = Struct(">ii")
 
 
 def find_lost_segments(
@@ -34,3 +39,35 @@ def find_lost_segments(
     if is_clean:
         candidates += base_offsets[-1:]  # A power failure can leave the last segment without its batches.
     return list(filter(is_lost, candidates))
+
+
+def find_shortened_segments(
+    files: ReadableFiles, directory: str, names: Sequence[str], log_start_offset: int
+) -> list[int]:
+    """Returns the base offsets of the closed segments that have lost their last batches.
+
+    Call it only after a clean shutdown: a power failure can leave the index from before a truncation."""
+    if any(name.endswith(SWAP) for name in names):
+        return []
+    present = set(names)
+    return [
+        base_offset
+        for base_offset, following in pairwise(base_offsets_of(names))
+        if following > log_start_offset
+        and file_name(base_offset, INDEX) in present
+        and _is_shortened(files, directory, base_offset, following)
+    ]
+
+
+def _is_shortened(files: ReadableFiles, directory: str, base_offset: int, following: int) -> bool:
+    """The index has no checksum, so both the position and the offset of its last entry must be beyond the batches."""
+    log_path, index_path = (f"{directory}/{file_name(base_offset, suffix)}" for suffix in (LOG, INDEX))
+    size, index_size = files.file_size(log_path), files.file_size(index_path)
+    if not size or not index_size or index_size % _INDEX_ENTRY.size:
+        return False
+    entry = files.open(index_path).pread(_INDEX_ENTRY.size, index_size - _INDEX_ENTRY.size)
+    relative_offset, position = _INDEX_ENTRY.unpack(entry)
+    if position < size:
+        return False
+    end_offset, _ = end_of_batches(files.open(log_path), 0, size, base_offset)
+    return end_offset <= base_offset + int(relative_offset) < following

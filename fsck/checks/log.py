@@ -29,7 +29,7 @@ from storage.checkpoints import PARTITION_METADATA, decode_partition_metadata, i
 from storage.failures import explain
 from storage.files import ReadableFiles
 from storage.leftovers import foreign_among
-from storage.lost_segments import find_lost_segments
+from storage.lost_segments import find_lost_segments, find_shortened_segments
 from storage.offset_index import CorruptIndexError
 from storage.producer_snapshot import SUFFIX, snapshot_offsets
 from storage.segment import LOG, TIME_INDEX, TRANSACTION_INDEX, file_name
@@ -176,6 +176,13 @@ class LogCheck:
         self._segments = [segment for segment in found if segment.is_whole]
         self._orphans = [segment for segment in found if not segment.is_whole]
         self._lost = find_lost_segments(files, directory, names, state.log_start_offset, is_clean=state.is_clean)
+        if state.is_clean:
+            for base_offset in find_shortened_segments(files, directory, names, state.log_start_offset):
+                path, problem = (
+                    f"{directory}/{base_offset:020d}{LOG}",
+                    "it ends before the last batch that its index names",
+                )
+                findings.add(FindingKind.DAMAGE, path, problem, COPY_ANEW, offset=base_offset)
         foreign = foreign_among(names)
         if foreign:
             problem = f"Apache Kafka does not start with files of such names: {', '.join(foreign[:_NAMED_MAX])}"

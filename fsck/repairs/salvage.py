@@ -28,6 +28,7 @@ from protocol.records.batch import (
 from protocol.records.crc import crc32c
 from storage.files import File, ReadableFiles
 from storage.leftovers import finished_among, leftovers_among
+from storage.lost_segments import find_shortened_segments
 from storage.segment import LOG, SWAP, file_name
 
 WHOLE_BATCH_BYTES_MAX: Final = 128 << 20
@@ -130,6 +131,8 @@ class _Salvage:
         self._end_offset = end_offset
         self._exact_end = end_offset if is_end_exact else None
         self._sources = _find_sources(files, directory)
+        names = files.list_dir(directory) if self._sources else []
+        self._shortened = find_shortened_segments(files, directory, names, start_offset) if is_end_exact else []
         self._next_offset = self._sources[0].first_offset if self._sources else min(start_offset, end_offset or 0)
         """The offset after everything that is kept or known to be lost."""
         self._kept_up_to = self._next_offset
@@ -185,6 +188,8 @@ class _Salvage:
             self._settle(number, file, found.base_offset)
             self._keep(number, found)
         self._settle(number, file, self._known_end(following))
+        if source.first_offset in self._shortened:
+            self._lose(self._next_offset, following)
         if self._first_offset is None:
             return None
         base_offset = min(starts_at, self._first_offset)

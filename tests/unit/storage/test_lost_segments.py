@@ -1,11 +1,17 @@
-"""A segment that was deleted or emptied from outside must not pass for a gap that compaction has left."""
+"""A segment that was deleted, emptied or shortened from outside must not pass for a gap that compaction has left."""
 
 from __future__ import annotations
 
+import struct
+
 import pytest
 
+from fsck.checks.findings import FindingKind, Findings
+from fsck.checks.log import LogCheck, LogState
+from fsck.repairs.salvage import plan_salvage
 from storage.failures import CorruptLogError
-from storage.lost_segments import find_lost_segments
+from storage.log_config import LogConfig
+from storage.lost_segments import find_lost_segments, find_shortened_segments
 from tests.support.files_check import damage_in
 from tests.support.memory_files import MemoryFiles
 from tests.unit.storage.logs import DIRECTORY, NOW, append, new_log, offsets, open_log
@@ -105,3 +111,47 @@ def closed_log(rolls):
     append(log)
     log.close(NOW)
     return files
+
+
+@pytest.fixture
+def indexed():
+    """A closed log with an index entry for each batch: segment 0 has the offsets 0 to 3, and segment 4 follows."""
+    files = MemoryFiles()
+    log = new_log(LogConfig(index_interval_bytes=0), files)
+    for _ in range(4):
+        append(log)
+    log.roll(NOW)
+    append(log)
+    log.close(NOW)
+    return files
+
+
+def keep_two_batches(files):
+    data = files.read_bytes(segment(0))
+    files.tamper(segment(0), data[: len(data) // 2])
+
+
+def test_a_log_with_a_shortened_segment_is_not_opened(indexed):
+    keep_two_batches(indexed)
+    for _ in range(2):
+        with pytest.raises(CorruptLogError, match=rf"{0:020d}.log ends before the last batch.*fsck --repair"):
+            open_log(indexed, clean_shutdown=True)
+    assert plan_salvage(indexed, DIRECTORY, 5, is_end_exact=True).lost == [(2, 3)]
+
+
+def test_fsck_finds_a_shortened_segment(indexed):
+    keep_two_batches(indexed)
+    findings = Findings((found := []).append)
+    LogCheck(indexed, DIRECTORY, LogState(is_clean=True, recovery_point=5, log_start_offset=0), findings).run()
+    assert [each.path for each in found if each.kind is FindingKind.DAMAGE] == [segment(0)]
+
+
+def test_a_shortened_segment_below_the_log_start_is_no_damage(indexed):
+    keep_two_batches(indexed)
+    assert find_shortened_segments(indexed, DIRECTORY, indexed.list_dir(DIRECTORY), 4) == []
+
+
+@pytest.mark.parametrize("entry", [(3, 1 << 20), (1 << 20, 1 << 20), (1 << 20, 0), (0, 0)])
+def test_a_damaged_index_does_not_make_a_segment_shortened(indexed, entry):
+    indexed.tamper(segment(0).replace(".log", ".index"), struct.pack(">ii", *entry))
+    assert open_log(indexed, clean_shutdown=True).log_end_offset == 5
