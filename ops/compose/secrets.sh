@@ -31,5 +31,10 @@ ssl.truststore.location=ca.pem
 END
         mv "$clients/.new" "$clients/$user.properties"
     fi
-    sed -n 's/.* password="\(.*\)";$/\1/p' "$clients/$user.properties" > "$secrets/$user.password"
+    sed -n 's/.* password="\(.*\)";$/\1/p' "$clients/$user.properties" > "$secrets/.new"
+    if [ ! -s "$secrets/.new" ]; then
+        echo "secrets.sh: $clients/$user.properties has no line that ends with password=\"...\";" >&2
+        exit 1
+    fi
+    mv "$secrets/.new" "$secrets/$user.password" # A node may be reading it.
 done
