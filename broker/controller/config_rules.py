@@ -40,9 +40,16 @@ class NodeConfigRules:
         self._effective: dict[tuple[tuple[str, str], ...], list[EffectiveConfig]] = {}
         """Cached results by topic overrides. They are valid for the most recent cluster and broker settings."""
 
-    def validate(self, resource: ConfigResource, config: Mapping[str, str], old_config: Mapping[str, str]) -> None:
+    def validate(
+        self,
+        resource: ConfigResource,
+        config: Mapping[str, str],
+        old_config: Mapping[str, str],
+        broker: Mapping[str, str],
+        cluster: Mapping[str, str],
+    ) -> None:
         try:
-            self._validate(resource, config, old_config)
+            _validate(self._layers_with(cluster, broker), resource, config, old_config)
         except ConfigError as error:
             raise ApiError(ErrorCode.INVALID_CONFIG, str(error)) from error
 
@@ -121,22 +128,25 @@ class NodeConfigRules:
             self._layers = self._layers.with_dynamic(_of_topics(cluster), _of_topics(broker))
         return self._layers
 
-    def _validate(self, resource: ConfigResource, config: Mapping[str, str], old_config: Mapping[str, str]) -> None:
-        match resource.type:
-            case ResourceType.TOPIC:
-                self._layers.check_topic(config, old_config)
-            case ResourceType.BROKER:
-                if resource.name and not resource.name.isdecimal():
-                    raise ApiError(ErrorCode.INVALID_REQUEST, f"'{resource.name}' is not a node id.")
-                _check_broker(config, old_config, is_cluster_default=not resource.name)
-            case ResourceType.GROUP:
-                if not resource.name:
-                    raise ApiError(ErrorCode.INVALID_REQUEST, "The group has no name.")
-                self._layers.check_group(config)
-            case ResourceType.CLIENT_METRICS:
-                _check_client_metrics(resource.name, config)
-            case _:
-                raise ApiError(ErrorCode.INVALID_REQUEST, f"Configuration of resource type {resource.type} is unknown.")
+
+def _validate(
+    layers: ConfigLayers, resource: ConfigResource, config: Mapping[str, str], old_config: Mapping[str, str]
+) -> None:
+    match resource.type:
+        case ResourceType.TOPIC:
+            layers.check_topic(config, old_config)
+        case ResourceType.BROKER:
+            if resource.name and not resource.name.isdecimal():
+                raise ApiError(ErrorCode.INVALID_REQUEST, f"'{resource.name}' is not a node id.")
+            _check_broker(config, old_config, is_cluster_default=not resource.name)
+        case ResourceType.GROUP:
+            if not resource.name:
+                raise ApiError(ErrorCode.INVALID_REQUEST, "The group has no name.")
+            layers.check_group(config)
+        case ResourceType.CLIENT_METRICS:
+            _check_client_metrics(resource.name, config)
+        case _:
+            raise ApiError(ErrorCode.INVALID_REQUEST, f"Configuration of resource type {resource.type} is unknown.")
 
 
 def _of_topics(settings: Mapping[str, str]) -> dict[str, str]:

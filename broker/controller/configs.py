@@ -204,8 +204,9 @@ def _validate(
     for key, value in new_values.items():
         _check_value(view, resource, key, value)
     config = {key: value for key, value in {**current, **new_values}.items() if value is not None}
+    configs = view.image.configs
     try:
-        view.rules.validate(resource, config, current)
+        view.rules.validate(resource, config, current, configs.of_broker(view.settings.node_id), configs.of_cluster())
     except ApiError as error:
         if resource.type == ResourceType.BROKER and error.code == ErrorCode.INVALID_CONFIG:
             # Kafka's brokers answer this for keys of their own, and clients rely on it (KAFKA-13609).

@@ -55,8 +55,16 @@ class ListRules(Protocol):
 class ConfigRules(ListRules, Protocol):
     """The controller's rules for configuration keys."""
 
-    def validate(self, resource: ConfigResource, config: Mapping[str, str], old_config: Mapping[str, str]) -> None:
-        """Raises ApiError if the resource's name, a key or a value of its whole new configuration is not valid."""
+    def validate(
+        self,
+        resource: ConfigResource,
+        config: Mapping[str, str],
+        old_config: Mapping[str, str],
+        broker: Mapping[str, str],
+        cluster: Mapping[str, str],
+    ) -> None:
+        """Raises ApiError if the resource's name, a key or a value of its whole new configuration is not valid. A topic
+        inherits the settings of the broker and the cluster."""
         ...
 
     def topic_value(

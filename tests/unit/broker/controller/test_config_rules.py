@@ -28,7 +28,7 @@ def rules() -> NodeConfigRules:
     ],
 )
 def test_what_is_valid_passes(rules: NodeConfigRules, resource: ConfigResource, config: dict[str, str]) -> None:
-    rules.validate(resource, config, {})
+    rules.validate(resource, config, {}, {}, {})
 
 
 @pytest.mark.parametrize(
@@ -50,7 +50,7 @@ def test_what_is_not_valid_has_an_error_code(
     rules: NodeConfigRules, resource: ConfigResource, config: dict[str, str], code: ErrorCode
 ) -> None:
     with pytest.raises(ApiError) as caught:
-        rules.validate(resource, config, {})
+        rules.validate(resource, config, {}, {}, {})
     assert caught.value.code == code
 
 
