@@ -223,7 +223,14 @@ def _subject(name: str, value: Value, folder: Path, *, is_reference: bool = Fals
 
 
 def _user(name: str, value: Value, folder: Path) -> User:
-    keys = value.entries(f"user {name}", (*USER_KEYS, "password"))
+    # After a missing space or a stray comma, the name or a key can be a password.
+    if ":" in name and value.is_null:
+        raise value.error("a user needs either password-env or password-file; the file holds no passwords")
+    keys = value.entries(f"user {name}")
+    for key, each in keys.items():
+        if key not in (*USER_KEYS, "password"):
+            hint = did_you_mean(key.lower(), USER_KEYS) or f"; the keys are {', '.join(USER_KEYS)}"
+            raise each.error(f"user {name} has an unknown key{hint}")
     if "password" in keys or ("password-env" in keys) == ("password-file" in keys):
         raise value.error(f"user {name} needs either password-env or password-file; the file holds no passwords")
     variable = keys["password-env"].text("password-env") if "password-env" in keys else None

@@ -20,7 +20,7 @@ from admin.settings import SOURCES
 from client.acls import Entry as AclEntry
 from client.acls import Pattern
 from client.client import Client
-from client.configs import BROKER, GROUP, TOPIC, Entry, Resource, config_resources, describe_configs
+from client.configs import BROKER, GROUP, STATIC, TOPIC, Entry, Resource, config_resources, describe_configs
 from client.errors import ClientError, UnsupportedApiError
 from client.listing import some_of
 from client.quotas import describe_quotas
@@ -47,7 +47,7 @@ class Exporter:
         """Raises ClientError."""
         client = self._client
         cluster = self._config("cluster", "the cluster", describe_configs(client, [CLUSTER])[CLUSTER])
-        if cluster.get("min.insync.replicas") == 1:
+        if cluster.get("min.insync.replicas") == 1 and not self._has_higher_static_minimum():
             del cluster["min.insync.replicas"]  # A controller stores this default by itself.
         content = {
             "cluster": cluster and {"config": cluster},
@@ -60,6 +60,15 @@ class Exporter:
         self._number_references()
         self._warn_of_other_settings()
         return yaml.dump(_filled(content), Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=2**30)
+
+    def _has_higher_static_minimum(self) -> bool:
+        """Whether a broker's own file sets min.insync.replicas above 1, so that the cluster's 1 is deliberate."""
+        for node in self._client.retry(self._client.view).nodes:
+            broker = Resource(BROKER, str(node))
+            entries = describe_configs(self._client, [broker], keys=["min.insync.replicas"], synonyms=True)[broker]
+            if any(each.source == STATIC and each.value != "1" for entry in entries for each in entry.synonyms):
+                return True
+        return False
 
     def _warn_of_other_settings(self) -> None:
         for node in sorted(self._client.retry(self._client.view).nodes):

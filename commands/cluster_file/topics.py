@@ -15,7 +15,7 @@ from client.listing import some_of
 from client.reassignments import reassignments_if_available
 from client.topics import CLUSTER_DEFAULT, NewTopic, Topic, add_partitions, all_topics, create_topics
 from commands.cluster_file.changes import Change, Plan
-from commands.cluster_file.declarations import Declarations, Settings
+from commands.cluster_file.declarations import Declarations
 from config.definition import ConfigError, parse_type
 from config.dynamic import TOPIC_SYNONYMS
 from protocol.errors import ErrorCode
@@ -35,8 +35,14 @@ _SWITCHES: Final = {"remote.storage.enable": "false", "unclean.leader.election.e
 """Settings that delete records if they are changed to this value."""
 _RISKY_KEYS: Final = (POLICY, *_LIMITS, *_SWITCHES)
 _TOPIC_KEY_OF: Final = {each.name: key for key in _RISKY_KEYS for each in TOPIC_SYNONYMS.get(key, ())[:1]}
+_RELATED_KEYS: Final = (
+    *(POLICY, "min.compaction.lag.ms", "max.compaction.lag.ms"),
+    *(f"{stem}.{unit}" for stem in ("retention", "local.retention", "remote.copy.lag") for unit in ("ms", "bytes")),
+)
+"""Settings of a topic that the cluster validates against each other, whether they are its own or inherited."""
 
 Config = dict[str, Entry]
+Steps = list[Callable[[], object]]
 
 
 def deletes_records(key: str, new: str, config: Config, new_policy: str) -> bool:
@@ -84,20 +90,20 @@ class TopicPlanner:
         wanted = self._wanted
         affects_all = any(key in _TOPIC_KEY_OF for key in wanted.cluster.values)
         declared = {name: topic for name, topic in wanted.topics.items() if name in self._existing}
-        keys = {*_RISKY_KEYS, *(key for topic in declared.values() for key in topic.config)}
+        keys = {*_RISKY_KEYS, *_RELATED_KEYS, *(key for topic in declared.values() for key in topic.config)}
         names = self._existing if affects_all else [name for name, topic in declared.items() if topic.config]
         self._configs = self._describe(TOPIC, names, sorted(keys))
-        # Topics come before the cluster, so that a topic's own retention protects it from a shorter default.
         for name, topic in declared.items():
             if topic.config:
-                settings, risk = Settings(topic.place, topic.config), partial(self._topic_risk, name)
-                resource, config = Resource(TOPIC, name), self._configs[name]
-                self._own_values[name] = self._change_settings("topic", resource, settings, config, risk)
-        if wanted.cluster.values:
-            self._change_settings(
-                "cluster", CLUSTER, wanted.cluster, self._describe(BROKER, [""])[""], self._cluster_risk
-            )
-        self._create_topics([name for name in wanted.topics if name not in declared])
+                risk = partial(self._topic_risk, name)
+                self._own_values[name] = self._compare("topic", name, topic.config, self._configs[name], risk)
+        present = self._describe(BROKER, [""])[""] if wanted.cluster.values else {}
+        cluster = self._compare("cluster", CLUSTER.name, wanted.cluster.values, present, self._cluster_risk)
+        defaults = {key: cluster[each] for key in _RELATED_KEYS if (each := TOPIC_SYNONYMS[key][0].name) in cluster}
+        # Topics come before the cluster, so that a topic's own retention protects it from a shorter default.
+        later = [step for name in self._own_values for step in self._change_topic(name, defaults)]
+        later += self._create_topics([name for name in wanted.topics if name not in declared], defaults)
+        self._plan.steps += self._alter("cluster", CLUSTER, wanted.cluster.place, cluster) + later
         replicas = replica_counts(self._client, self._existing.values()) if declared else {}
         for name, topic in declared.items():
             with self._plan.checking(topic.place, f"topic {name}"):
@@ -106,7 +112,8 @@ class TopicPlanner:
             with config_error_hints("group", {}):
                 configs = self._describe(GROUP, [name for name, each in wanted.groups.items() if each.values])
             for name, config in configs.items():
-                self._change_settings("group", Resource(GROUP, name), wanted.groups[name], config, lambda _: None)
+                values = self._compare("group", name, wanted.groups[name].values, config, lambda _: None)
+                self._plan.steps += self._alter("group", Resource(GROUP, name), wanted.groups[name].place, values)
 
     def _describe(
         self, kind: int, names: Iterable[str], keys: Sequence[str] | None = None, to: int = ANYONE
@@ -142,27 +149,59 @@ class TopicPlanner:
         ]
         return f"deletes records of {some_of(affected)}" if affected else None
 
-    def _change_settings(
-        self, kind: str, resource: Resource, settings: Settings, config: Config, risk: Callable[[str], str | None]
+    def _compare(
+        self, kind: str, name: str, wanted: Mapping[str, str], config: Config, risk: Callable[[str], str | None]
     ) -> dict[str, str]:
-        """Returns the values that it is going to set."""
+        """Records the changes of settings, and returns the values to set."""
         values = {}
-        for key, new in settings.values.items():
+        for key, new in wanted.items():
             entry = config.get(key)
             old = None if entry is None else entry.value
             is_own = entry is not None and SOURCES.get(entry.config_source) == kind
             if not (is_own and old is not None and _is_same_value(kind, key, old, new)):
                 shown = old if is_own or old is None else f"{old} (inherited)"
-                if self._plan.add(Change(kind, resource.name, key, shown, new, risk(key))):
+                if self._plan.add(Change(kind, name, key, shown, new, risk(key))):
                     values[key] = new
-        if values:
-            subject = f"{kind} {resource.name}".rstrip()
-            with self._plan.checking(settings.place, subject), config_error_hints(kind, values):
-                alter_configs(self._client, resource, values, validate_only=True)
-            self._plan.steps.append(partial(alter_configs, self._client, resource, values))
         return values
 
-    def _create_topics(self, names: Sequence[str]) -> None:
+    def _alter(
+        self,
+        kind: str,
+        resource: Resource,
+        place: str,
+        values: Mapping[str, str],
+        given: Mapping[str, str] | None = None,
+    ) -> Steps:
+        """Validates the values, together with the `given` ones that will apply by then, and returns their step."""
+        if not values:
+            return []
+        with self._plan.checking(place, f"{kind} {resource.name}".rstrip()), config_error_hints(kind, values):
+            alter_configs(self._client, resource, {**(given or {}), **values}, validate_only=True)
+        return [partial(alter_configs, self._client, resource, values)]
+
+    def _change_topic(self, name: str, defaults: Mapping[str, str]) -> Steps:
+        """Plans the settings of an existing topic. Returns the steps that are only valid with the new `defaults`."""
+        resource, place, values = Resource(TOPIC, name), self._wanted.topics[name].place, self._own_values[name]
+        own = {key for key, each in self._configs[name].items() if SOURCES.get(each.config_source) == "topic"}
+        inherited = {key: value for key, value in defaults.items() if key not in own and key not in values}
+        early = values
+        if values and inherited and not self._is_valid(resource, values):
+            # Only those that protect records from a new default must not wait for it.
+            early = {key: value for key, value in values.items() if key in _TOPIC_KEY_OF.values()}
+        self._plan.steps += self._alter("topic", resource, place, early)
+        late = {key: value for key, value in values.items() if key not in early}
+        return self._alter("topic", resource, place, late, {**inherited, **early})
+
+    def _is_valid(self, resource: Resource, values: Mapping[str, str]) -> bool:
+        try:
+            alter_configs(self._client, resource, values, validate_only=True)
+        except RefusedError as error:
+            return error.code != ErrorCode.INVALID_CONFIG
+        return True
+
+    def _create_topics(self, names: Sequence[str], defaults: Mapping[str, str]) -> Steps:
+        """Returns the step that follows the new `defaults`. Topics that are only valid without them are created first,
+        as they were in a cluster whose defaults changed later."""
         new = []
         for name in names:
             _, partitions, replicas, config = self._wanted.topics[name]
@@ -170,12 +209,20 @@ class TopicPlanner:
             values = {"partitions": partitions, "replicas": replicas, **config}
             shown = ", ".join(f"{key}={value}" for key, value in values.items() if value is not None)
             self._plan.add(Change("topic", name, "create", new=shown or None))
-        for name, error in _refusals(self._client, new, validate_only=True).items():
+        inheriting = [each._replace(configs={**defaults, **each.configs}) for each in new]
+        refused, early = _refusals(self._client, inheriting, validate_only=True), []
+        if defaults and (doubtful := [each for each in new if each.name in refused]):
+            always = _refusals(self._client, doubtful, validate_only=True)
+            early = [each for each in doubtful if each.name not in always]
+            refused = {name: error for name, error in refused.items() if name in always}
+            self._plan.steps.append(partial(_create_missing, self._client, early))
+        for name, error in refused.items():
             topic = self._wanted.topics[name]
             self._plan.lacks_brokers |= error.code == ErrorCode.INVALID_REPLICATION_FACTOR
             with self._plan.checking(topic.place, f"topic {name}"), config_error_hints("topic", topic.config):
                 raise error
-        self._plan.steps.append(partial(_create_missing, self._client, new))
+        first = {each.name for each in early}
+        return [partial(_create_missing, self._client, [each for each in new if each.name not in first])]
 
     def _change_size(self, name: str, replicas: set[int]) -> None:
         topic, count = self._wanted.topics[name], len(self._existing[name].partitions)

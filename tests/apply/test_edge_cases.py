@@ -5,6 +5,7 @@ import os
 import subprocess
 import sys
 import urllib.request
+from pathlib import Path
 
 import pytest
 from msgspec.structs import replace
@@ -16,6 +17,7 @@ from client.schemas.registry import Definition, Reference, Registry
 from client.topics import NewTopic, create_topics
 from client.users import NewPassword, alter_passwords
 from commands.cluster_file.declarations import read_declarations
+from commands.cluster_file.document import FileError
 from commands.cluster_file.plan import Applier
 from commands.clusters.config import CLIENT_METRICS
 from protocol.sasl.scram import MECHANISMS
@@ -258,3 +260,117 @@ def test_several_processes_start_with_a_file_that_has_schemas(tmp_path):
     first = next(line for line in log.read_text().splitlines() if "Server started" in line)
     assert first.startswith("node 1 ")
     assert "applied: schema a-value: create" in log.read_text()
+
+
+DAY_MS = 86_400_000
+LONG_DEFAULT = f"cluster: {{config: {{log.retention.ms: {365 * DAY_MS}}}}}\n"
+
+
+def tiered_topic(local_days, more=""):
+    return (
+        f"topics: {{a: {{config: {{remote.storage.enable: true, local.retention.ms: {local_days * DAY_MS}{more}}}}}}}\n"
+    )
+
+
+@pytest.fixture(scope="module")
+def tiered_broker(tmp_path_factory):
+    with Broker({"barnabas.tiered.url": f"file://{tmp_path_factory.mktemp('store')}"}) as broker:
+        yield broker
+
+
+@pytest.fixture
+def tiered(tiered_broker, tmp_path):
+    tiered_broker.reset()
+    return Target(tiered_broker.bootstrap_servers, tmp_path)
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        [LONG_DEFAULT, tiered_topic(30)],
+        [LONG_DEFAULT + tiered_topic(30)],
+        [tiered_topic(1), LONG_DEFAULT + tiered_topic(30)],
+        [tiered_topic(1), "cluster: {config: {log.cleanup.policy: compact}}"],
+    ],
+    ids=["default first", "new topic", "existing topic", "default that came later"],
+)
+def test_a_topic_that_depends_on_a_default_is_applied_and_so_is_its_export(tiered_broker, tiered, files):
+    for text in files:
+        assert (done := tiered.apply(text, "-y")).code == 0, done.errors
+    exported = tiered.export()
+    tiered_broker.reset()
+    assert (done := tiered.apply(exported)).code == 0, done.errors
+    assert tiered.export() == exported
+
+
+@pytest.mark.parametrize("before", ["{}", tiered_topic(1)], ids=["new", "existing"])
+def test_a_topic_that_fits_neither_default_changes_nothing(tiered, before):
+    assert tiered.apply(before).code == 0
+    exported, done = tiered.export(), tiered.apply(LONG_DEFAULT + tiered_topic(400))
+    assert done.code == 1 and f"must not be above retention.ms ({365 * DAY_MS})" in done.errors
+    assert tiered.export() == exported
+
+
+def test_a_topic_that_waits_for_one_default_is_still_protected_from_another(tiered, tmp_path):
+    assert tiered.apply(tiered_topic(1)).code == 0
+    cluster = f"cluster: {{config: {{log.retention.ms: {365 * DAY_MS}, log.retention.bytes: 1}}}}\n"
+    (file := tmp_path / "next.yaml").write_text(cluster + tiered_topic(30, ", retention.bytes: -1"))
+    with tiered.client() as client:
+        plan = Applier(client, None, read_declarations(str(file))).plan()
+        assert not plan.problems
+        plan.steps[0]()
+    assert "retention.bytes: -1" in (exported := tiered.export()) and "log.retention" not in exported
+
+
+@pytest.mark.parametrize("text", ["users: {a:hunter}", "users: {a: {password-env: P, hunter}}"])
+def test_a_password_in_the_place_of_a_key_is_not_printed(tmp_path, text):
+    (file := tmp_path / "f.yaml").write_text(text)
+    with pytest.raises(FileError, match="password-env") as caught:
+        read_declarations(str(file))
+    assert "hunter" not in str(caught.value)
+
+
+def run_script(name, *arguments):
+    script = Path(__file__).parents[2] / "ops" / name
+    return subprocess.run(["sh", script, *arguments], capture_output=True, text=True, check=False)
+
+
+def test_the_trust_store_is_not_replaced_after_its_key_was_moved_away(tmp_path):
+    assert run_script("certificates.sh", tmp_path, "node1").returncode == 0
+    trusted = (tmp_path / "ca.pem").read_text()
+    (tmp_path / "ca.key").unlink()
+    assert run_script("certificates.sh", tmp_path, "node1").returncode == 0
+    done = run_script("certificates.sh", tmp_path, "node2")
+    assert done.returncode == 1 and "ca.key is missing" in done.stderr
+    assert (tmp_path / "ca.pem").read_text() == trusted
+
+
+def test_a_lost_trust_store_is_made_again_for_the_existing_certificates(tmp_path):
+    assert run_script("certificates.sh", tmp_path, "node1").returncode == 0
+    (tmp_path / "ca.pem").unlink()
+    assert run_script("certificates.sh", tmp_path, "node2").returncode == 0
+    subprocess.run(["openssl", "verify", "-CAfile", "ca.pem", "node1.pem", "node2.pem"], cwd=tmp_path, check=True)
+
+
+@pytest.mark.parametrize(("name", "reason"), [("node1=", "openssl x509 has failed"), ("ca", "another name")])
+def test_a_certificate_that_cannot_be_made_is_reported(tmp_path, name, reason):
+    done = run_script("certificates.sh", tmp_path, name)
+    assert done.returncode == 1 and reason in done.stderr
+
+
+def test_damaged_properties_do_not_empty_the_password_file(tmp_path):
+    (tmp_path / "ca.pem").touch()
+    assert run_script("compose/secrets.sh", tmp_path, "app").returncode == 0
+    password = (tmp_path / "app.password").read_text()
+    (tmp_path / "clients/app.properties").write_text("")
+    done = run_script("compose/secrets.sh", tmp_path, "app")
+    assert done.returncode == 1 and "app.properties has no line" in done.stderr
+    assert (tmp_path / "app.password").read_text() == password
+
+
+def test_a_minimum_of_one_replica_is_exported_if_it_overrides_the_brokers_file(target, tmp_path):
+    assert "min.insync.replicas" not in target.export()
+    with Broker({"min.insync.replicas": "2"}) as broker:
+        strict = Target(broker.bootstrap_servers, tmp_path)
+        assert strict.apply("cluster: {config: {min.insync.replicas: 1}}").code == 0
+        assert "min.insync.replicas: 1" in strict.export()
