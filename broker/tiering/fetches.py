@@ -38,6 +38,10 @@ KNOWN_MAX: Final = 20_000
 """The limit on waiting reads, on results, and on remembered pauses."""
 BLOCKS_PER_READ: Final = 2
 """A running read holds its first batch, which may cross the end of a block."""
+BATCHED_ABOVE: Final = 32
+BATCH_S_PER_READ: Final = 0.0002
+BATCH_MAX_S: Final = 0.2
+"""A fetch looks at all its partitions for each result that wakes it, so many reads hand their results over together."""
 
 _ReadKey = tuple[Replica, int, bool]
 """With the offset, and whether the isolation level is read_committed."""
@@ -79,6 +83,7 @@ class PendingFetches:
         self._dropped: OrderedDict[_ReadKey, _Read] = OrderedDict()
         self._tasks: set[asyncio.Task[None]] = set()
         self._sweep_timer: asyncio.TimerHandle | None = None
+        self._batch_end_s = 0.0
         self.durations = DurationHistogram()
 
     @property
@@ -173,14 +178,22 @@ class PendingFetches:
         except Exception:
             logger.exception("a remote read of %s failed", replica.topic_partition)
             result = ErrorCode.UNKNOWN_SERVER_ERROR
+        self.durations.add(self._context.clock.monotonic() - started_s)
+        await self._wait_for_batch()
         now_s = self._context.clock.monotonic()
-        self.durations.add(now_s - started_s)
         self._finished[key] = self._running.pop(key)
         # The time that the store took is no pause of the consumer.
         read.result, read.asked_s = result, now_s
         self._hold(read, 0 if isinstance(result, ErrorCode) else len(result.ranges) * self._cache.settings.block_bytes)
         self._start_waiting()
         self._context.replicas.has_news(replica)
+
+    async def _wait_for_batch(self) -> None:
+        count, now_s = len(self._waiting) + len(self._running), self._context.clock.monotonic()
+        if count > BATCHED_ABOVE:
+            if self._batch_end_s <= now_s:
+                self._batch_end_s = now_s + min(count * BATCH_S_PER_READ, BATCH_MAX_S)
+            await asyncio.sleep(self._batch_end_s - now_s)
 
     def _schedule_sweep(self) -> None:
         if self._sweep_timer is None and (self._waiting or self._finished or self._taken or self._dropped):
