@@ -233,7 +233,8 @@ def test_a_signal_to_every_process_of_a_service_is_one_wish_to_stop(tmp_path: Pa
     """As systemd sends it."""
     with running(Host(tmp_path, 2)) as host:
         for process in (host.process, *host.nodes()):
-            process.send_signal(signal.SIGTERM)
+            with suppress(psutil.NoSuchProcess):  # On a busy machine, the first process may have stopped it already.
+                process.send_signal(signal.SIGTERM)
         assert host.process.wait(STOP_DEADLINE_S) == 0
         assert host.stopped_cleanly() == 2
 

@@ -10,7 +10,9 @@ from pathlib import Path
 import psutil
 import pytest
 
-from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
+from client.addresses import parse_addresses
+from client.client import Client
+from client.tiered_storage import tiered_partitions_of
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from storage.remote.opening import open_store
 from tests.support.librdkafka import create_topic, produce, read_all
@@ -20,7 +22,6 @@ from tests.support.node import BarnabasNode
 from tests.support.s3_server import S3Server
 from tests.support.tiering import (
     EARLIEST_LOCAL,
-    LATEST,
     QUICK_TIERING,
     TIERED_TOPIC,
     offset_at,
@@ -70,7 +71,8 @@ def test_a_hanging_process_delays_nothing_local_and_its_death_loses_nothing(serv
     try:
         create_topic(node.bootstrap, TOPIC, config=TIERED_TOPIC)
         produce(node.bootstrap, TOPIC, values)
-        wait_until(lambda: offset_at(node.bootstrap, REMOTE_LOG_METADATA_TOPIC, LATEST) > 0, "a copy has started")
+        with Client(parse_addresses(node.bootstrap)) as client:
+            wait_until(lambda: any(each.stalled_ms > 500 for each in tiered_partitions_of(client, 1)), "a copy hangs")
         assert values_of(node) == values
         assert offset_at(node.bootstrap, TOPIC, EARLIEST_LOCAL) == 0
     finally:
