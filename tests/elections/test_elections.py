@@ -11,7 +11,9 @@ from tests.elections import invariants
 from tests.elections.search import explore
 
 
-@pytest.mark.parametrize(("brokers", "directories", "depth"), [(2, 1, 4), (4, 2, 2)])
+@pytest.mark.parametrize(
+    ("brokers", "directories", "depth"), [(2, 1, 4), pytest.param(4, 2, 2, marks=pytest.mark.long)]
+)
 def test_no_sequence_of_events_breaks_a_rule(brokers, directories, depth):
     result = explore(brokers, directories, depth)
     assert result.violation is None

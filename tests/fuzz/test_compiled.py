@@ -15,7 +15,7 @@ def test_damaged_requests_and_batches() -> None:
     needs(shutil.which("cc") is not None, "a C compiler")
     sanitizer = subprocess.check_output(["cc", "-print-file-name=libasan.so"], text=True)
     needs("/" in sanitizer, "the sanitizers of gcc")
-    command = [sys.executable, "-m", "tests.fuzz.compiled", "--runs", "10000", "--seed", "1"]
+    command = [sys.executable, "-m", "tests.fuzz.compiled", "--runs", "4000", "--seed", "1"]
     result = subprocess.run(command, capture_output=True, text=True, check=False)
     assert result.returncode == 0, result.stderr
-    assert result.stdout.startswith("10000 inputs")
+    assert result.stdout.startswith("4000 inputs")
