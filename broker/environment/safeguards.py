@@ -12,7 +12,7 @@ from protocol.safeguards import Reason, Safeguard
 logger = logging.getLogger(__name__)
 
 LISTED_PER_REASON: Final = 3
-DETAIL_CHARACTERS_MAX: Final = 400
+DETAIL_CHARACTERS_MAX: Final = 360
 
 
 class Safeguards:

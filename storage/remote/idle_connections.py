@@ -78,6 +78,8 @@ def _connections() -> Iterator[tuple[socket.socket, tuple[int, bytes]]]:
                     info = connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _BYTE_COUNTERS.stop)
                     if len(info) == _BYTE_COUNTERS.stop:
                         yield connection, (os.fstat(descriptor).st_ino, info[_BYTE_COUNTERS])
+    else:
+        yield from ()
 
 
 MONITOR: Final = IdleConnectionMonitor()

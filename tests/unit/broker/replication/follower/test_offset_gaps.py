@@ -43,6 +43,7 @@ async def test_all_get_to_the_end(tmp_path: Path, rest: list[bytes], is_clean: b
             if node_id == 3:
                 for file in (data / "t-0").glob("0000*"):
                     file.unlink()
+                (data / "recovery-point-offset-checkpoint").unlink()  # Otherwise the log waits for a repair.
             if not is_clean:
                 (data / ".kafka_cleanshutdown").unlink()
         for node_id in (1, 2, 3):
