@@ -97,6 +97,14 @@ def test_a_hanging_process_delays_nothing_local_and_its_death_loses_nothing(serv
     wait_until(lambda: is_gone(process), "the I/O process ends with its node")
 
 
+def test_a_topic_name_that_the_store_refuses_is_reported(node):
+    topic, values = "t" * 240, random_values(random.Random(0), 150)
+    create_topic(node.bootstrap, topic, config=TIERED_TOPIC)
+    produce(node.bootstrap, topic, values)
+    wait_until(lambda: "tiered-copy-stalled" in run_line("doctor --json", node.bootstrap).out, "doctor reports it")
+    assert values_of(node, topic) == values
+
+
 def is_gone(process):
     try:
         return process.status() == psutil.STATUS_ZOMBIE
