@@ -30,6 +30,11 @@ class BackupStatus(msgspec.Struct, frozen=True):
     """The time of the oldest point that can be restored."""
     is_owner: bool = False
     """Whether the backup was found to be this cluster's."""
+    proven_point: int = 0
+    """The latest point for which a check has found everything that a restore reads; 0 if there is none, or if damage
+    was found since."""
+    proven_ms: int = -1
+    """When the latest check that found no damage began."""
 
     def as_entries(self) -> dict[str, str]:
         """Returns the status as DescribeConfigs shows it."""

@@ -52,6 +52,14 @@ class Range(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """CRC-32C of the `size` bytes at `position`."""
 
 
+class Gap(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """Offsets whose batches the backup lacks, because they were damaged on the leader's disk. `end_offset` is the first
+    offset after them. A range may span a gap: it has the intact batches on both sides."""
+
+    start_offset: int
+    end_offset: int
+
+
 class PartitionBackup(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, gc=False):
     """One partition at a backup point. A partition without one has never had a record."""
 
@@ -70,6 +78,8 @@ class PartitionBackup(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     """Ascending and disjoint. The first may begin before `start_offset`. In a point that is not full, only new ones."""
     removed: tuple[int, ...] = ()
     """Only in a point that is not full: the start offsets of the ranges that are gone."""
+    gaps: tuple[Gap, ...] = ()
+    """Ascending and disjoint. Always all that end after `start_offset`, also in a point that is not full."""
 
     @property
     def key(self) -> PartitionKey:
