@@ -12,7 +12,6 @@ from typing import Final
 
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import EMPTY_IMAGE, MetadataImage, MetadataProvenance
-from fsck.checks.chain import BatchChain, DamagedRange
 from protocol.errors import DecodeError
 from protocol.ids import OffsetAndEpoch
 from protocol.messages.control_records import LeaderChangeMessage, SnapshotFooterRecord
@@ -22,6 +21,7 @@ from protocol.schema import Message
 from raft.records import control_records, data_records
 from raft.snapshots import SUFFIX, LoadedSnapshot, SnapshotError, file_name, parse_file_name
 from raft.voters import VoterSet
+from storage.batch_chain import BatchChain, DamagedRange
 from storage.files import ReadableFiles
 from storage.leftovers import base_offsets_of
 from storage.segment import LOG

@@ -14,7 +14,6 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple
 
-from fsck.checks.chain import DamagedRange
 from fsck.checks.epochs import LeaderEpochCheck
 from fsck.checks.findings import FindingKind, Findings
 from fsck.checks.layout import SegmentFiles, find_segments
@@ -25,6 +24,7 @@ from protocol.errors import DecodeError
 from protocol.ids import Uuid
 from protocol.records.batch import RecordBatch
 from storage import transaction_index
+from storage.batch_chain import DamagedRange
 from storage.checkpoints import PARTITION_METADATA, decode_partition_metadata, is_torn_partition_metadata
 from storage.failures import explain
 from storage.files import ReadableFiles

@@ -12,7 +12,6 @@ from collections.abc import Iterator, Sequence
 from itertools import islice, zip_longest
 from typing import Final, NamedTuple
 
-from fsck.checks.chain import BatchChain, DamagedRange
 from fsck.checks.epochs import LEAP_MAX
 from fsck.checks.findings import FindingKind, Findings
 from fsck.checks.layout import find_segments
@@ -26,6 +25,7 @@ from protocol.records.batch import (
     RecordBatch,
 )
 from protocol.records.crc import crc32c
+from storage.batch_chain import BatchChain, DamagedRange
 from storage.files import File, ReadableFiles
 from storage.leftovers import finished_among, leftovers_among
 from storage.lost_segments import find_shortened_segments
