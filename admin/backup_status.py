@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
 _PREFIX: Final = "barnabas.backup.status."
-_FIELDS: Final = ("state", "reason", "point", "point.ms", "current.ms")
+_FIELDS: Final = ("state", "reason", "point", "point.ms", "current.ms", "age.ms", "proven.point", "proven.age.ms")
 STATUS_KEYS: Final = tuple(_PREFIX + each for each in _FIELDS)
 OK: Final = "ok"
 STARTING: Final = "starting"
@@ -19,8 +19,14 @@ class BackupStatus(NamedTuple):
     point_ms: int | None
     current_ms: int | None
     """The backup has everything up to this time. For an idle cluster that is later than its last point."""
+    age_ms: int | None = None
+    """The age of `current_ms` as the broker measures it, whatever its clock or ours says. Older brokers have none."""
+    proven_point: int | None = None
+    proven_age_ms: int | None = None
 
     def age_s(self, now_ms: int) -> float | None:
+        if self.age_ms is not None:
+            return self.age_ms / 1000
         return None if self.current_ms is None else max(now_ms - self.current_ms, 0) / 1000
 
 
@@ -30,7 +36,7 @@ def backup_status(brokers: Iterable[Mapping[str, str]]) -> BackupStatus | None:
     for configs in brokers:
         state, reason, *numbers = (configs.get(key, "") for key in STATUS_KEYS)
         if state:
-            point, point_ms, current_ms = (int(each) or None if each.isdecimal() else None for each in numbers)
-            found.append(BackupStatus(state, reason, point, point_ms, current_ms))
+            status = BackupStatus(state, reason, *(int(each) if each.isdecimal() else None for each in numbers))
+            found.append(status._replace(point=status.point or None, proven_point=status.proven_point or None))
     # A broker that has just started knows nothing yet. Of equally recent ones, a problem counts.
     return max(found, key=lambda each: (each.current_ms or 0, each.state != STARTING, each.state != OK), default=None)

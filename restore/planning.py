@@ -40,6 +40,7 @@ from storage.backup.chain import Chain
 from storage.backup.encoding import BackupFormatError
 from storage.backup.points import FIRST_NUMBER, PointHeader
 from storage.backup.state import BackupState, full_point
+from storage.backup.times import with_next_time
 from storage.remote.errors import ObjectExistsError, ObjectNotFoundError
 from storage.remote.object_store import ObjectStore
 
@@ -150,7 +151,7 @@ class Planner:
             point_time_ms=header.time_ms,
             at_ms=options.at_ms,
             at_text=options.at_text,
-            time_ms=max(now_ms, self._latest.time_ms),
+            time_ms=with_next_time(self._latest, now_ms).time_ms,
             brokers=brokers,
             leader_epoch=highest.highest_leader_epoch + EPOCH_GAP,
             next_producer_id=max(highest.next_producer_id, 0) + PRODUCER_ID_GAP,
@@ -236,11 +237,13 @@ class Planner:
     def take_over(self, plan: RestorePlan, state: BackupState) -> None:
         """Begins the plan's generation with a copy of the restored point."""
         number = self._latest.number + 1
+        dated = with_next_time(self._latest, plan.time_ms)
         header = PointHeader(
             number=number,
             base=number,
             oldest=self._latest.oldest,
-            time_ms=plan.time_ms,
+            time_ms=dated.time_ms,
+            clock_steps=dated.clock_steps,
             cluster_id=plan.cluster_id,
             generation=plan.generation,
             generation_start=number,

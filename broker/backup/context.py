@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
+from broker.backup.clock import PointClock
 from broker.backup.ownership import BatchAt
 from broker.backup.store import BackupStore
 from broker.environment.environment import Environment
@@ -22,6 +23,7 @@ class BackupContext:
     cluster_id: str
     incarnation: Uuid
     environment: Environment
+    point_clock: PointClock
     store: BackupStore
     replicas: ReplicaManager
     image: Callable[[], MetadataImage]

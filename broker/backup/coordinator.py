@@ -20,6 +20,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from broker.backup.brokers import Brokers, gather
+from broker.backup.clock import Instant
 from broker.backup.consolidation import choose_spans
 from broker.backup.context import BackupContext
 from broker.backup.draft import is_final
@@ -40,7 +41,7 @@ STALE_INTERVALS: Final = 2
 
 class Cut(NamedTuple):
     id: Uuid
-    time_ms: int
+    time: Instant
     replies: dict[int, Reply]
 
 
@@ -58,7 +59,8 @@ class Coordinator:
         self._clock = context.environment.clock
         self._brokers = brokers
         self._writer = writer
-        self.current_ms = -1
+        self.current: Instant | None = None
+        """The backup has everything that was committed then."""
         self._digests: dict[int, bytes] = {}
         """The brokers' digests at the last cut that the backup has."""
         self._members: list[Uuid] = []
@@ -71,7 +73,7 @@ class Coordinator:
 
     async def back_up(self) -> None:
         """Brings the backup up to date. Raises BackupError or StoreError."""
-        writer, image, time_ms = self._writer, self._context.image(), self._clock.wall_ms()
+        writer, image, now = self._writer, self._context.image(), self._context.point_clock.now()
         members = [broker for broker in image.cluster.brokers.values() if not broker.fenced]
         broker_ids = sorted(broker.id for broker in members)
         polled = await self._call_all(broker_ids, Poll(str(self._context.store.location)))
@@ -83,7 +85,7 @@ class Coordinator:
         is_expiry_due = self._clock.monotonic() >= self._expiry_s
         is_idle = _digests(polled) == self._digests and not is_expiry_due and not writer.is_proof_deleted
         if is_idle and await writer.has_metadata(image):
-            self._note_current(time_ms)
+            self._note_current(now)
             return
         self._digests = {}
         if not writer.is_in_sync or writer.is_full_due or is_expiry_due or self._stale_since_s is not None:
@@ -94,17 +96,17 @@ class Coordinator:
         cut = await self._take_cut(broker_ids)
         await self._make_point(cut)
         self._digests = _digests(cut.replies)
-        self._note_current(cut.time_ms)
+        self._note_current(cut.time)
 
-    def _note_current(self, time_ms: int) -> None:
+    def _note_current(self, time: Instant) -> None:
         if self._writer.latest is not None and self._writer.latest.header.is_complete:
-            self.current_ms = time_ms
+            self.current = time
 
     async def _call_all(self, broker_ids: list[int], call: Call) -> dict[int, Reply]:
         return await gather({broker_id: self._brokers.call(broker_id, call) for broker_id in broker_ids})
 
     async def _take_cut(self, broker_ids: list[int]) -> Cut:
-        cut_id, time_ms = self._context.environment.random.uuid(), self._clock.wall_ms()
+        cut_id, time = self._context.environment.random.uuid(), self._context.point_clock.now()
         limit_ms = self._pause_ms if len(broker_ids) > 1 else 0
         await self._call_all(broker_ids, Pause(cut_id, limit_ms))
         replies = await self._call_all(broker_ids, Resume(cut_id))
@@ -112,7 +114,7 @@ class Coordinator:
             self._pause_ms = min(2 * limit_ms, PAUSE_MS_MAX)
             raise RetryError(f"the brokers did not all respond within {limit_ms} ms")
         self._pause_ms = max(self._pause_ms * 3 // 4, PAUSE_MS)
-        return Cut(cut_id, time_ms, replies)
+        return Cut(cut_id, time, replies)
 
     async def _make_point(self, cut: Cut) -> None:
         writer = self._writer
@@ -126,7 +128,7 @@ class Coordinator:
         partitions = {key: writer.draft.partitions[key] for key in positions.valid}
         partitions.update((key, known[key]) for key in positions.others if key in known)
         if self._needs_full or writer.is_proof_deleted or await self._differs(partitions, positions.stale, image):
-            await writer.write(partitions, image, cut.time_ms, positions.stale, is_full=self._needs_full)
+            await writer.write(partitions, image, cut.time.wall_ms, positions.stale, is_full=self._needs_full)
             self._needs_full = False
             if not self._has_written:
                 # A coordinator may never last for a whole period.
@@ -134,7 +136,7 @@ class Coordinator:
 
     def _first_expiry_s(self) -> float:
         overdue_ms = (self._context.window_s + self._writer.expiry_period_s) * 1000
-        is_overdue = self._clock.wall_ms() - self._writer.oldest_ms > overdue_ms
+        is_overdue = self._context.point_clock.wall_ms() - self._writer.oldest_ms > overdue_ms
         return self._clock.monotonic() if is_overdue else self._expiry_s
 
     def _check_positions(self, cut: Cut, image: MetadataImage) -> Generator[None, None, _Positions]:

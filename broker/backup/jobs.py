@@ -15,6 +15,7 @@ from storage.backup.data_objects import DataObjectEncoder
 from storage.backup.encoding import BackupFormatError, decode_backup_id, encode_backup_id, encode_point
 from storage.backup.points import BACKUP_ID, DATA, METADATA, POINTS, PointHeader, number_of, point_key
 from storage.backup.state import full_point
+from storage.backup.times import time_of
 from storage.files import File
 from storage.remote.errors import CorruptObjectError, ObjectExistsError, ObjectNotFoundError
 from storage.remote.jobs import read_range
@@ -104,7 +105,7 @@ class ReadState:
     def run(self, store: ObjectStore, files: Sequence[File]) -> tuple[bytes, int]:
         with _chain_of(store) as chain:
             state = chain.state(self.header.number)
-            return encode_point(full_point(state)), chain.point(self.header.oldest).header.time_ms
+            return encode_point(full_point(state)), time_of(chain.point(self.header.oldest).header, self.header)
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,6 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from broker.backup.brokers import Brokers
+from broker.backup.clock import Instant
 from broker.backup.context import BackupContext
 from broker.backup.coordinator import Coordinator, describe_stale
 from broker.backup.final_point import write_final_point
@@ -41,19 +42,25 @@ class BackupService:
         self._coordinator: Coordinator | None = None
         self._task: asyncio.Task[None] | None = None
         self._warnings = LogThrottle(WARNING_INTERVAL_S)
-        self._started_ms = self._clock.wall_ms()
-        self._succeeded_s = self._clock.monotonic()
+        self._started_s = self._succeeded_s = self._clock.monotonic()
         self._is_fenced = False
         self._status = BackupStatus()
+        self._current: Instant | None = None
+        self._proven: Instant | None = None
 
     @property
     def status(self) -> BackupStatus:
         """A store that hangs raises no error, so a lack of progress counts as a failure too."""
-        silence_s = self._clock.monotonic() - self._succeeded_s
-        if self._status.state is State.OK and silence_s > QUIET_INTERVALS * self._context.interval_s + SLOW_POINT_S:
+        status, now_s = self._status, self._clock.monotonic()
+        if (current := self._current) is not None:
+            status = replace(status, current_ms=current.wall_ms, age_ms=int((now_s - current.monotonic_s) * 1000))
+        if (proven := self._proven) is not None:
+            status = replace(status, proven_ms=proven.wall_ms, proven_age_ms=int((now_s - proven.monotonic_s) * 1000))
+        silence_s = now_s - self._succeeded_s
+        if status.state is State.OK and silence_s > QUIET_INTERVALS * self._context.interval_s + SLOW_POINT_S:
             reason = f"the next point has been in progress for {silence_s:.0f} s; the store may be too slow"
-            return replace(self._status, state=State.FAILING, reason=reason)
-        return self._status
+            return replace(status, state=State.FAILING, reason=reason)
+        return status
 
     @property
     def is_started(self) -> bool:
@@ -63,8 +70,15 @@ class BackupService:
     @property
     def age_s(self) -> float:
         """The age of the newest state that the backup is known to have; until one is known, that of this process."""
-        current_ms = self.status.current_ms
-        return max(self._clock.wall_ms() - (self._started_ms if current_ms < 0 else current_ms), 0) / 1000
+        return self._age_s(self._current)
+
+    @property
+    def proven_age_s(self) -> float:
+        """The time since a check last found the backup restorable; until one has, the age of this process."""
+        return self._age_s(self._proven)
+
+    def _age_s(self, instant: Instant | None) -> float:
+        return self._clock.monotonic() - (self._started_s if instant is None else instant.monotonic_s)
 
     @property
     def uploaded_bytes(self) -> int:
@@ -112,6 +126,7 @@ class BackupService:
                 await asyncio.sleep(begun_s + min(interval_s, 1.0 if is_starting else interval_s) - self._succeeded_s)
 
     async def _step(self) -> None:
+        now = self._context.point_clock.now()
         brokers = self._context.image().cluster.brokers.values()
         coordinator_id = min((broker.id for broker in brokers if broker.is_active), default=None)
         if self._is_fenced:
@@ -126,7 +141,9 @@ class BackupService:
             self._coordinator, self._writer = None, PointWriter(self._context)
         status = (await self._brokers.call(coordinator_id, GetStatus())).status
         assert status is not None
-        self._status = replace(status, current_ms=max(status.current_ms, self._status.current_ms))
+        self._status = status
+        self._current = _later(self._current, _instant(now, status.current_ms, status.age_ms))
+        self._proven = _later(self._proven, _instant(now, status.proven_ms, status.proven_age_ms))
 
     async def _coordinate(self) -> None:
         if self._coordinator is None:
@@ -162,10 +179,8 @@ class BackupService:
         before, writer, location = self._status, self._writer, self._context.store.location
         self._status = replace(before, state=state, reason=reason)
         if self._coordinator is not None:
-            current_ms = max(before.current_ms, self._coordinator.current_ms)
-            self._status = replace(
-                self._status, current_ms=current_ms, is_owner=writer.is_owner and not self._is_fenced
-            )
+            self._current = _later(self._current, self._coordinator.current)
+            self._status = replace(self._status, is_owner=writer.is_owner and not self._is_fenced)
         if writer.latest is not None:
             header = writer.latest.header
             self._status = replace(
@@ -212,3 +227,14 @@ class BackupService:
         except TimeoutError:
             pass
         logger.error("The backup in %s may lack this broker's last records: %s", context.store.location, reason)
+
+
+def _instant(now: Instant, time_ms: int, age_ms: int) -> Instant | None:
+    """Returns a time of the coordinator's status. An earlier release sends no age."""
+    if time_ms < 0:
+        return None
+    return Instant(now.monotonic_s - (max(now.wall_ms - time_ms, 0) if age_ms < 0 else age_ms) / 1000, time_ms)
+
+
+def _later(first: Instant | None, second: Instant | None) -> Instant | None:
+    return max(filter(None, (first, second)), default=None)

@@ -35,6 +35,9 @@ class BackupStatus(msgspec.Struct, frozen=True):
     was found since."""
     proven_ms: int = -1
     """When the latest check that found no damage began."""
+    age_ms: int = -1
+    proven_age_ms: int = -1
+    """The ages of `current_ms` and `proven_ms` by the monotonic clock, which a wrong time does not change."""
 
     def as_entries(self) -> dict[str, str]:
         """Returns the status as DescribeConfigs shows it."""
@@ -44,6 +47,9 @@ class BackupStatus(msgspec.Struct, frozen=True):
             "point": self.point,
             "point.ms": self.point_ms,
             "current.ms": self.current_ms,
+            "age.ms": self.age_ms,
+            "proven.point": self.proven_point,
+            "proven.age.ms": self.proven_age_ms,
         }
         return {f"barnabas.backup.status.{name}": str(value) for name, value in values.items()}
 

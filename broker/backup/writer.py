@@ -19,6 +19,7 @@ from broker.backup.jobs import AppendPoint, DeleteExpired, FindOldest, PrepareSt
 from broker.backup.metadata import MetadataDigest, encode_image
 from broker.backup.ownership import check_ownership, generation_of
 from broker.backup.status import BackupError, RetryError, UnsupportedError
+from broker.environment.retention_clock import TRUSTED_AFTER_S
 from broker.metadata.image import MetadataImage
 from protocol.ids import ZERO_UUID
 from protocol.safeguards import Reason
@@ -33,6 +34,7 @@ from storage.backup.points import (
     point_key,
 )
 from storage.backup.state import BackupState, full_point, incremental_point, replay
+from storage.backup.times import SKEW_MS, time_of, with_next_time
 from storage.remote.errors import CorruptObjectError, ObjectExistsError, StoreError
 from storage.remote.jobs import PutObject
 
@@ -59,6 +61,10 @@ class PointWriter:
         self._digest = MetadataDigest(self._executor)
         self._next_oldest: PointHeader | None = None
         self._deletion: asyncio.Task[None] | None = None
+        self._jumps: int | None = None
+        """Those of the clock when `latest` was written; None if another writer made it."""
+        self._found: tuple[int, float] | None = None
+        """The time of the first point that this writer read, and when it did."""
 
     @property
     def next_number(self) -> int:
@@ -121,6 +127,8 @@ class PointWriter:
             data, oldest_ms = await self._store.run(ReadState(header))
             state = await self._executor.run(lambda: replay([decode_point(point_key(header.number), data)]))
             state = replace(state, header=header)
+            self._found = self._found or (header.time_ms, self._clock.monotonic())
+        self._jumps = None
         self.latest, self.oldest_ms, self.draft, self._next_oldest = state, oldest_ms, Draft(state), None
 
     async def has_metadata(self, image: MetadataImage) -> bool:
@@ -149,10 +157,11 @@ class PointWriter:
         except ObjectExistsError:
             raise RetryError(f"another writer has made point {header.number}") from None
         self.latest, self.draft, self._in_sync_s = state, Draft(state), begun_s
+        self._jumps = self._context.point_clock.jumps
         if before is None:
             self.oldest_ms = header.time_ms
         elif self._next_oldest is not None:
-            self.oldest_ms, self._next_oldest = self._next_oldest.time_ms, None
+            self.oldest_ms, self._next_oldest = time_of(self._next_oldest, header), None
             self._deletion = asyncio.create_task(self._delete_expired(state.header))
 
     async def _header(
@@ -175,10 +184,9 @@ class PointWriter:
             )
         highest_epoch = await self._executor.run(_highest_leader_epoch, image)
         return replace(
-            header,
+            self._dated(header, time_ms),
             number=number,
             oldest=header.oldest if self._next_oldest is None else self._next_oldest.number,
-            time_ms=max(header.time_ms, time_ms),
             highest_leader_epoch=max(header.highest_leader_epoch, highest_epoch),
             next_producer_id=max(header.next_producer_id, image.producer_ids.next_producer_id),
             is_clean_stop=is_clean_stop,
@@ -186,6 +194,11 @@ class PointWriter:
             last_complete=header.last_complete if stale else number,
             restore=b"",
         )
+
+    def _dated(self, previous: PointHeader, time_ms: int) -> PointHeader:
+        if self._jumps is None and time_ms < previous.time_ms - SKEW_MS:
+            self._context.point_clock.doubt()
+        return with_next_time(previous, time_ms, may_have_jumped=self._jumps != self._context.point_clock.jumps)
 
     def _first_header(self, image: MetadataImage) -> PointHeader:
         cluster_id = self._context.cluster_id
@@ -205,8 +218,9 @@ class PointWriter:
         that the latest points can expire one day."""
         if self.latest is None or (self._deletion is not None and not self._deletion.done()):
             return False
-        header = self.latest.header
-        since_ms = self._context.replicas.retention_clock.wall_ms() - self._context.config.barnabas_backup_window_ms
+        now_ms = self._context.point_clock.wall_ms()
+        header = self._dated(self.latest.header, now_ms)
+        since_ms = self._expiry_time_ms(now_ms) - self._context.config.barnabas_backup_window_ms
         problem, self._next_oldest = None, None
         try:
             oldest = await self._store.run(FindOldest(header, since_ms))
@@ -215,6 +229,15 @@ class PointWriter:
             problem = f"no points expire, because an old one cannot be read: {error}"
         self._context.replicas.safeguards.update(Reason.BACKUP_EXPIRY_STOPPED, "the backup", problem)
         return self._next_oldest is not None or not header.is_full
+
+    def _expiry_time_ms(self, now_ms: int) -> int:
+        """A clock that is ahead at the start looks like a long downtime. So downtime counts only after a while."""
+        now_ms = min(now_ms, self._context.replicas.retention_clock.wall_ms())
+        if self._found is not None:
+            found_ms, found_s = self._found
+            if (running_s := self._clock.monotonic() - found_s) < min(TRUSTED_AFTER_S, self._context.window_s):
+                return min(now_ms, found_ms + int(running_s * 1000))
+        return now_ms
 
     async def _delete_expired(self, header: PointHeader) -> None:
         try:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from broker.backup.clock import PointClock
 from broker.backup.context import BackupContext
 from broker.backup.service import BackupService
 from broker.backup.store import BackupStore
@@ -60,6 +61,7 @@ def new_backup_service(
         cluster_id=identity.cluster_id,
         incarnation=identity.incarnation_id,
         environment=environment,
+        point_clock=PointClock(environment.clock),
         store=BackupStore(store_client, location),
         replicas=replicas,
         image=lambda: quorum.cache.image,

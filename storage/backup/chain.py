@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from storage.backup.encoding import BackupFormatError, decode_metadata, decode_point, encode_point
 from storage.backup.points import POINTS, Point, PointHeader, number_of, point_key
 from storage.backup.state import BackupState, replay
+from storage.backup.times import time_of
 from storage.remote.errors import ObjectExistsError, ObjectNotFoundError
 from storage.remote.object_store import ObjectStore
 
@@ -39,7 +40,7 @@ class Chain:
     def number_at(self, latest: PointHeader, time_ms: int) -> int | None:
         """Returns the number of the last point at or before the time; None if the oldest one is later."""
         numbers = range(latest.oldest, latest.number + 1)
-        count = bisect_right(numbers, time_ms, key=lambda number: self.point(number).header.time_ms)
+        count = bisect_right(numbers, time_ms, key=lambda number: time_of(self.point(number).header, latest))
         return numbers[count - 1] if count else None
 
     def metadata_records(self, header: PointHeader) -> list[bytes]:

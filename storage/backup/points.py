@@ -91,6 +91,18 @@ class PartitionBackup(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
         return max(self.log_start_offset, self.tiered_end_offset)
 
 
+class ClockStep(msgspec.Struct, frozen=True, array_like=True):
+    """The time went back from one point to the next (times.py)."""
+
+    number: int
+    """The first point after the step."""
+    before_ms: int
+    after_ms: int
+    end: int = 0
+    """If the clock turned out to be behind: the first point after its correction, whose time is `end_ms`."""
+    end_ms: int = 0
+
+
 class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     number: int
     base: int
@@ -98,7 +110,8 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     oldest: int = FIRST_NUMBER
     """The number of the oldest point that can be restored, a full one. Expiry raises it before it deletes anything."""
     time_ms: int
-    """The instant that the point shows. It never decreases from one point to the next."""
+    """The instant that the point shows, by its writer's clock. Compare points by `times.time_of`."""
+    clock_steps: tuple[ClockStep, ...] = ()
     cluster_id: str
     generation: str
     """The cluster id at first, and a new id after each restore."""

@@ -17,6 +17,7 @@ def with_backup(state, age_s, interval_s=5):
     times = (-1, -1) if age_s is None else (NOW_MS - 86_400_000, NOW_MS - 1000 * age_s)
     for number, broker in enumerate(snapshot.brokers):
         values = (state, "the reason", 7, *times) if number else ("starting", "", 0, -1, -1)
+        values += (-1, 0, -1)
         broker.configs |= dict(zip((*STATUS_KEYS, INTERVAL), map(str, (*values, 1000 * interval_s)), strict=True))
     return snapshot
 

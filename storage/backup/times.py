@@ -1,0 +1,49 @@
+"""Orders the times of points, although the clock that gave them was wrong for a while. Pure.
+
+A point has the time of its writer's clock. If that is before the time of the previous point, one of the two is wrong,
+and all later headers list a `ClockStep`. At first the present clock counts as right: the earlier points were made while
+it was ahead. If the time then jumps forward past them, it was behind instead.
+
+Either way, a point with a wrong time counts as made at the next right one. So no restore to a time has records from
+after it, and no point expires early.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from storage.backup.points import ClockStep, PointHeader
+
+SKEW_MS: Final = 2000
+"""Brokers' clocks differ a little. A point that is earlier by at most this gets the time of the previous one."""
+STEPS_MAX: Final = 100
+
+
+def time_of(header: PointHeader, latest: PointHeader) -> int:
+    """Returns the time of a point as a later one knows it. It never decreases from one point to the next."""
+    time_ms = header.time_ms
+    for step in latest.clock_steps:
+        if not step.end:
+            if header.number < step.number:
+                time_ms = min(time_ms, step.after_ms)
+        elif step.number <= header.number < step.end:
+            time_ms = step.end_ms
+    return time_ms
+
+
+def with_next_time(previous: PointHeader, time_ms: int, *, may_have_jumped: bool = True) -> PointHeader:
+    """Returns the header with the time and the steps of the point after it. Without `may_have_jumped`, both times are
+    known to be from one clock that has run evenly."""
+    number, before_ms = previous.number + 1, previous.time_ms
+    steps = [each for each in previous.clock_steps if max(each.number, each.end) > previous.oldest]
+    if time_ms < before_ms - SKEW_MS and len(steps) < STEPS_MAX:
+        steps.append(ClockStep(number, before_ms, time_ms))
+        return replace(previous, time_ms=time_ms, clock_steps=tuple(steps))
+    for index, step in enumerate(steps if may_have_jumped else ()):
+        is_past_it = not step.end and before_ms < step.before_ms <= time_ms
+        if is_past_it and 2 * (time_ms - before_ms) >= step.before_ms - step.after_ms:
+            steps[index:] = [replace(step, end=number, end_ms=time_ms)]
+            break
+    return replace(previous, time_ms=max(before_ms, time_ms), clock_steps=tuple(steps))
