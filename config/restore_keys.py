@@ -8,3 +8,8 @@ from typing import Final
 GENERATION: Final = "barnabas.backup.generation"
 READ_ONLY: Final = "barnabas.read.only"
 RESTORE_KEYS: Final = frozenset({GENERATION, READ_ONLY})
+TAKE_OVER: Final = "barnabas.backup.take.over"
+"""The operator sets this one."""
+
+METADATA_OFFSET_GAP: Final = 1_000_000_000
+"""A restore continues the metadata log this far after the original's, because broker epochs are its offsets."""

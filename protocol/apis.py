@@ -110,6 +110,8 @@ STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE: Final = 93
 UNREGISTER_CONTROLLER: Final = 94
 
 BARNABAS_BACKUP: Final = 32000
+NODE_SOFTWARE: Final = "barnabas-node"
+"""Controllers advertise the private API to clients of this name."""
 """The one private API (backup_api.py). Its key is far from Kafka's."""
 BACKUP_CLIENT_ID: Final = "__barnabas_backup"
 """ApiVersions lists the private API only for this client id."""
@@ -150,7 +152,7 @@ class _ApiTable(dict[int, ApiSpec]):
     def __missing__(self, key: int) -> ApiSpec:
         if key != BARNABAS_BACKUP:
             raise KeyError(key)
-        return ApiSpec(BARNABAS_BACKUP, "BarnabasBackup", 0, 0, 0, _BROKER)
+        return ApiSpec(BARNABAS_BACKUP, "BarnabasBackup", 0, 0, 0, _BOTH)
 
 
 APIS: Final[dict[int, ApiSpec]] = _ApiTable(

@@ -1,6 +1,7 @@
 """BarnabasBackup: the only API that is not Apache Kafka's. Brokers use it to take a consistent cut for a backup.
 
-`broker/backup/messages.py` defines the contents.
+`broker/backup/messages.py` defines the contents. On a controller's listener, both are the generation of their sender
+(`broker/network/generations.py`).
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from protocol.schema import Bytes, Int16, Message, request, response
 
 
 class BarnabasBackupRequest(Message):
-    SPEC: ClassVar = request(key=32000, versions="0", flexible="0+", listeners=("broker",))
+    SPEC: ClassVar = request(key=32000, versions="0", flexible="0+", listeners=("broker", "controller"))
 
     call: Annotated[bytes, Bytes("0+")] = b""
 

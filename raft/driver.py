@@ -48,6 +48,7 @@ from raft.events import (
     KRaftVersionRequested,
     LogCleaned,
     LogSynced,
+    NewClusterAllowed,
     Now,
     PersistElection,
     QuorumConfig,
@@ -205,6 +206,9 @@ class RaftDriver:
         self._schedule_clean()
         for context in self._listener_contexts.values():
             context.wake()
+
+    def allow_new_cluster(self) -> None:
+        self._step(NewClusterAllowed())
 
     async def close(self, timeout_ms: float | None = None, nobody_left: asyncio.Future[None] | None = None) -> None:
         """Hands over leadership if possible, syncs, and stops. After a fault it only stops. `nobody_left` completes

@@ -55,6 +55,7 @@ class QuorumConfig(msgspec.Struct, frozen=True):
     request_timeout_ms: int = 2000
     retry_backoff_ms: int = 20
     auto_join: bool = False
+    may_create_cluster: bool = True  # if not, an empty log starts no election before `NewClusterAllowed`
 
     @property
     def replica_key(self) -> ReplicaKey:
@@ -72,6 +73,10 @@ class QuorumConfig(msgspec.Struct, frozen=True):
 
 class TimePassed(msgspec.Struct, frozen=True):
     """The deadline was reached, or there is another reason to check the timers."""
+
+
+class NewClusterAllowed(msgspec.Struct, frozen=True):
+    """From now on this member may start an election although its log is empty."""
 
 
 class RequestArrived(msgspec.Struct, frozen=True):
@@ -170,6 +175,7 @@ Event: TypeAlias = (
     | ResignRequested
     | KRaftVersionRequested
     | BootstrapServersChanged
+    | NewClusterAllowed
     | VotersLost
     | ShutdownRequested
 )

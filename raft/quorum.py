@@ -44,6 +44,7 @@ from raft.events import (
     KRaftVersionRequested,
     LogCleaned,
     LogSynced,
+    NewClusterAllowed,
     Now,
     PersistElection,
     QuorumConfig,
@@ -117,6 +118,7 @@ class Quorum:
         self.installing = False  # a snapshot is being frozen; no fetch or election until then
         self.leader_heard_ms = -INFINITY  # when a leader last served a fetch, or we last had a majority
         self.upgrade_error: ErrorCode | None = None
+        self._may_create_cluster = config.may_create_cluster
         self.is_closed = False
         self.duplicate_id_epoch = 0  # the last epoch reportedly led by another process with our id
         self.log_throttle = LogThrottle(LOG_INTERVAL_MS)
@@ -180,6 +182,8 @@ class Quorum:
         """Whether this node may start an election. A voter may, and so may a node whose removal is not known to be
         committed: if only it has the record of its removal, no other log is complete enough to win. Kafka does not
         allow this, and such a quorum never elects a leader again."""
+        if not self._may_create_cluster and self.outline.end_offset == 0:
+            return False
         return self.membership.was_voter_since(self.committed_offset, self.config.replica_key)
 
     @property
@@ -208,7 +212,7 @@ class Quorum:
         match self.state:
             case Candidate():
                 self._maybe_become_leader(self.state)
-            case _ if self.is_only_voter:
+            case _ if self.is_only_voter and self.may_start_election:
                 self.transition_to_prospective()
             case _:
                 pass
@@ -265,6 +269,8 @@ class Quorum:
                 self.upgrade_error = membership.on_kraft_version_requested(self, event)
             case BootstrapServersChanged():
                 self.connections.set_bootstrap_servers(_number_servers(event.servers))
+            case NewClusterAllowed():
+                self._may_create_cluster = True
             case VotersLost():
                 membership.on_voters_lost(self, event)
             case ShutdownRequested():

@@ -57,7 +57,7 @@ def restore_before_start(
             "itself: run `barnabas restore` for each node"
         )
     logger.info("the node has no data, and its backup ends at %s", time_text(latest.time_ms))
-    options = RestoreOptions(brokers=[config.node_id])
+    options = RestoreOptions(brokers=[config.node_id], is_automatic=True)
     result = restore(
         store,
         [(config, files)],

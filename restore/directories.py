@@ -4,6 +4,7 @@
     the partitions' folders
     the offset checkpoints and .kafka_cleanshutdown
     __cluster_metadata-0/      on a controller: a snapshot of the restored metadata, and the quorum state
+    restore-generation         on other nodes: the id of the restore
     meta.properties
 
 They are made in this order, and restore-in-progress is removed last. So a restore can be interrupted anywhere, and run
@@ -35,7 +36,7 @@ from restore.errors import RestoreError
 from restore.logs import BuiltLog
 from restore.plan import RestorePlan
 from storage import checkpoints
-from storage.checkpoints import LOCK, META_PROPERTIES, RESTORE_IN_PROGRESS, MetaProperties
+from storage.checkpoints import LOCK, META_PROPERTIES, RESTORE_GENERATION, RESTORE_IN_PROGRESS, MetaProperties
 from storage.directory_names import parse_name
 from storage.files import Files, make_dirs_durably
 from storage.identity import read_meta_properties, write_meta_properties
@@ -144,6 +145,9 @@ class NodeDirectories:
 
     def write_identity(self, plan: RestorePlan, voters: VoterSet | None) -> None:
         node_id = self.config.node_id
+        if not self.config.is_controller:
+            generation = f"{plan.generation}\n".encode()
+            self.files.write_atomically(f"{self.config.metadata_log_dir}/{RESTORE_GENERATION}", generation)
         voter = None if voters is None else voters.get(node_id)
         for number, path in enumerate(self.paths):
             directory_id = plan.directory_id(node_id, number)

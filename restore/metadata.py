@@ -26,7 +26,7 @@ from broker.metadata.image import (
 )
 from broker.metadata.partitions import NO_LEADER, PartitionRegistration
 from broker.metadata.registrations import MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY, BrokerRegistration
-from config.restore_keys import GENERATION, READ_ONLY
+from config.restore_keys import GENERATION, READ_ONLY, TAKE_OVER
 from protocol.features import supported_features
 from protocol.ids import Uuid, derived_id
 from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
@@ -76,7 +76,8 @@ def _with_schemas_topics(image: MetadataImage, plan: RestorePlan) -> MetadataIma
 
 
 def _registration(broker_id: int, plan: RestorePlan, directory: Uuid) -> BrokerRegistration:
-    """The directory id keeps a broker that was formatted instead of restored from leading with empty logs."""
+    """It has no listeners, by which the controller recognizes it (`broker/controller/brokers.py`). That and the
+    directory id keep a broker that was formatted instead of restored from leading with empty logs."""
     return BrokerRegistration(
         id=broker_id,
         epoch=plan.broker_epoch,
@@ -133,7 +134,7 @@ def place_replicas(
 
 
 def _configs(image: MetadataImage, plan: RestorePlan, topics: Collection[str]) -> ConfigsImage:
-    dropped = {GENERATION, READ_ONLY, *_OF_OLD_PLACEMENT, *(_OF_TIERING if plan.mode is Mode.FORK else ())}
+    dropped = {GENERATION, READ_ONLY, TAKE_OVER, *_OF_OLD_PLACEMENT, *(_OF_TIERING if plan.mode is Mode.FORK else ())}
     broker_names = {"", *map(str, plan.brokers)}
     resources: dict[ConfigResource, Mapping[str, str]] = {}
     for resource, values in image.configs.resources.items():
@@ -145,7 +146,11 @@ def _configs(image: MetadataImage, plan: RestorePlan, topics: Collection[str]) -
     if plan.mode is Mode.READ_ONLY:
         for resource in (ConfigResource(ResourceType.TOPIC, name) for name in topics if not is_internal(name)):
             resources[resource] = _without_retention(resources.get(resource, {}))
-    added = {Mode.REPLACE: {GENERATION: plan.generation}, Mode.READ_ONLY: {READ_ONLY: "true"}, Mode.FORK: {}}
+    added = {
+        Mode.REPLACE: {GENERATION: plan.generation},
+        Mode.READ_ONLY: {READ_ONLY: "true"},
+        Mode.FORK: {GENERATION: plan.generation},
+    }
     resources[CLUSTER_DEFAULT] = {**resources.get(CLUSTER_DEFAULT, {}), **added[plan.mode]}
     return ConfigsImage({resource: values for resource, values in resources.items() if values})
 

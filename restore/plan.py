@@ -17,8 +17,6 @@ from restore.errors import RestoreError
 EPOCH_GAP: Final = 10_000
 """For leader epochs, Raft epochs and group epochs."""
 PRODUCER_ID_GAP: Final = 1_000_000_000
-METADATA_OFFSET_GAP: Final = 1_000_000_000
-"""Broker epochs are offsets of the metadata log."""
 SCHEMA_ID_GAP: Final = 10_000
 
 

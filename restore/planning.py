@@ -20,6 +20,7 @@ from msgspec.structs import replace
 from admin.times import time_text
 from broker.environment.environment import Random
 from config.node_config import NodeConfig
+from config.restore_keys import METADATA_OFFSET_GAP
 from config.single_node import is_single_node
 from protocol.coordinator.partitioning import TRANSACTION_STATE_TOPIC
 from protocol.ids import Uuid, derived_id, uuid_to_string
@@ -27,7 +28,6 @@ from protocol.internal_topics import SCHEMAS_TOPIC
 from restore.errors import OriginalMayRunError, RestoreError
 from restore.plan import (
     EPOCH_GAP,
-    METADATA_OFFSET_GAP,
     PRODUCER_ID_GAP,
     Mode,
     RestorePlan,
@@ -61,6 +61,8 @@ class RestoreOptions(NamedTuple):
     """As for `barnabas format`."""
     schemas_topics: Sequence[str] = ()
     """The topics of schema registries, besides `_schemas`."""
+    is_automatic: bool = False
+    """Whether `barnabas serve` restores by itself."""
 
 
 class Planner:
@@ -168,8 +170,9 @@ class Planner:
     def _why_original_may_run(self) -> str:
         return (
             f"the backup does not end with a clean stop, so its cluster may still run (the last point is of "
-            f"{time_text(self._latest.time_ms)}, and an idle cluster writes none). If the cluster is gone, use "
-            "`barnabas restore --force`. For a copy beside it, use `barnabas restore --fork URL` or `--read-only`"
+            f"{time_text(self._latest.time_ms)}, and an idle cluster writes none). If the whole cluster is gone, use "
+            "`barnabas restore --force`. One lost node of a running cluster needs no restore: format it, and it copies "
+            "the data from the others. For a copy, use `barnabas restore --fork URL` or `--read-only`"
         )
 
     def _chosen_number(self) -> int:
@@ -254,6 +257,7 @@ class Planner:
             next_producer_id=plan.next_producer_id,
             last_complete=number,
             restore=encode_plan(plan),
+            is_automatic_restore=self._options.is_automatic,
         )
         partitions = {key: replace(each, is_final=False) for key, each in state.partitions.items()}
         try:

@@ -36,6 +36,8 @@ MIGRATED_META_PROPERTIES: Final = "meta.properties.migrated"
 meta.properties."""
 CLEAN_SHUTDOWN: Final = ".kafka_cleanshutdown"
 LOCK: Final = ".lock"
+RESTORE_GENERATION: Final = "restore-generation"
+"""The id of the restore, on a restored broker that is no controller and so begins without metadata."""
 RESTORE_IN_PROGRESS: Final = "restore-in-progress"
 """It is in the metadata directory until `barnabas restore` has finished."""
 

@@ -5,6 +5,7 @@
     participant.py    on every broker: takes its part of a consistent cut, and uploads for it (uploader.py)
     planning.py       decides which offsets to upload; consolidation.py adds small and scattered ranges
     writer.py         appends points, once ownership.py has found that the backup is this cluster's; expires old ones
+    take_over.py      continues a backup that a mistaken restore has taken
     final_point.py    the point that a broker writes when it stops
     jobs.py           the work of the I/O process
 

@@ -96,6 +96,25 @@ class ReadLatest:
 
 
 @dataclass(frozen=True, slots=True)
+class CompareWithRestored:
+    """Returns the point that a node has restored by itself to begin the latest generation, and the ids of the topics
+    that have received records since. None if that generation began otherwise, or the point has expired."""
+
+    latest: PointHeader
+
+    def run(self, store: ObjectStore, files: Sequence[File]) -> tuple[PointHeader, set[Uuid]] | None:
+        number = self.latest.generation_start - 1
+        with _chain_of(store) as chain:
+            if number < self.latest.oldest or not chain.point(number + 1).header.is_automatic_restore:
+                return None
+            ends = {key: each.end_offset for key, each in chain.state(number).partitions.items()}
+            now = chain.state(self.latest.number).partitions
+            return chain.point(number).header, {
+                key[0] for key, each in now.items() if each.end_offset != ends.get(key, 0)
+            }
+
+
+@dataclass(frozen=True, slots=True)
 class ReadState:
     """Returns the state as an encoded full point, which is much faster than pickling it, and the time of the oldest
     point."""

@@ -15,7 +15,7 @@ from typing import Final
 
 from broker.backup.status import FencedError
 from broker.metadata.image import MetadataImage
-from config.restore_keys import GENERATION
+from config.restore_keys import GENERATION, TAKE_OVER
 from protocol.ids import Uuid
 from storage.backup.points import PointHeader
 
@@ -23,6 +23,15 @@ _ADVICE: Final = "give this cluster another barnabas.backup.url, or restore it f
 
 BatchAt = Callable[[int], Awaitable[tuple[int, int] | None]]
 """Returns the epoch and timestamp of the metadata batch with an offset; None if a snapshot has replaced it."""
+
+
+class TakenOverError(FencedError):
+    def __init__(self, generation: str) -> None:
+        super().__init__(
+            "another cluster was restored from it, and has taken it over. If that was a mistake, stop that cluster, "
+            f"and run `barnabas config set cluster {TAKE_OVER}={generation}` on this one. Otherwise {_ADVICE}"
+        )
+        self.generation = generation
 
 
 def generation_of(image: MetadataImage, cluster_id: str) -> str:
@@ -36,7 +45,7 @@ async def check_ownership(
     if latest.cluster_id != cluster_id:
         raise FencedError(f"it is the backup of cluster {latest.cluster_id}, and this is {cluster_id}: {_ADVICE}")
     if latest.generation != generation_of(image, cluster_id):
-        raise FencedError(f"another cluster was restored from it, and has taken it over: {_ADVICE}")
+        raise TakenOverError(latest.generation)
     if incarnation in latest.incarnations or latest.metadata_timestamp_ms < 0:
         return
     copy = f"point {latest.number} was written by another copy of this cluster"

@@ -15,8 +15,10 @@ from broker.backup.context import BackupContext
 from broker.backup.coordinator import Coordinator, describe_stale
 from broker.backup.final_point import write_final_point
 from broker.backup.messages import Call, GetStatus, Reply
+from broker.backup.ownership import TakenOverError
 from broker.backup.participant import Participant
 from broker.backup.status import BackupError, BackupStatus, FencedError, RetryError, State, UnsupportedError
+from broker.backup.take_over import generation_to_replace
 from broker.backup.writer import PointWriter
 from raft.log_throttle import LogThrottle
 from storage.remote.errors import StoreError
@@ -44,6 +46,8 @@ class BackupService:
         self._warnings = LogThrottle(WARNING_INTERVAL_S)
         self._started_s = self._succeeded_s = self._clock.monotonic()
         self._is_fenced = False
+        self._fenced_by: str | None = None
+        """The generation that has taken the backup over."""
         self._status = BackupStatus()
         self._current: Instant | None = None
         self._proven: Instant | None = None
@@ -129,6 +133,8 @@ class BackupService:
         now = self._context.point_clock.now()
         brokers = self._context.image().cluster.brokers.values()
         coordinator_id = min((broker.id for broker in brokers if broker.is_active), default=None)
+        if self._fenced_by is not None and self._fenced_by == generation_to_replace(self._context):
+            self._is_fenced, self._fenced_by = False, None
         if self._is_fenced:
             return
         if coordinator_id is None:
@@ -158,6 +164,7 @@ class BackupService:
     def _failed(self, error: Exception) -> None:
         if isinstance(error, FencedError):
             self._is_fenced = True
+            self._fenced_by = error.generation if isinstance(error, TakenOverError) else None
         elif self._status.state is State.FENCED and self._coordinator is None:
             return  # It stays fenced while the coordinator cannot be reached.
         if isinstance(error, RetryError):

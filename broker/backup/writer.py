@@ -17,8 +17,9 @@ from broker.backup.context import BackupContext
 from broker.backup.draft import Draft
 from broker.backup.jobs import AppendPoint, DeleteExpired, FindOldest, PrepareStore, ReadLatest, ReadState
 from broker.backup.metadata import MetadataDigest, encode_image
-from broker.backup.ownership import check_ownership, generation_of
+from broker.backup.ownership import TakenOverError, check_ownership, generation_of
 from broker.backup.status import BackupError, RetryError, UnsupportedError
+from broker.backup.take_over import adopt, may_take_over
 from broker.environment.retention_clock import TRUSTED_AFTER_S
 from broker.metadata.image import MetadataImage
 from protocol.ids import ZERO_UUID
@@ -59,6 +60,8 @@ class PointWriter:
         self._in_sync_s: float | None = None
         """When `latest` was last known to be the store's latest point; None if that is in doubt."""
         self._digest = MetadataDigest(self._executor)
+        self._replaced: PointHeader | None = None
+        """The last point of the generation that this cluster takes the backup from."""
         self._next_oldest: PointHeader | None = None
         self._deletion: asyncio.Task[None] | None = None
         self._jumps: int | None = None
@@ -71,8 +74,14 @@ class PointWriter:
         return FIRST_NUMBER if self.latest is None else self.latest.header.number + 1
 
     @property
+    def _is_taking_over(self) -> bool:
+        return self.latest is not None and self.latest.header.generation_start == self.next_number
+
+    @property
     def is_full_due(self) -> bool:
-        return self.latest is None or self.next_number - self.latest.header.base >= POINTS_PER_FULL
+        if self.latest is None or self._is_taking_over:
+            return True
+        return self.next_number - self.latest.header.base >= POINTS_PER_FULL
 
     @property
     def expiry_period_s(self) -> float:
@@ -96,7 +105,7 @@ class PointWriter:
         """Makes `latest` the store's latest point. Raises BackupError or StoreError."""
         context, begun_s = self._context, self._clock.monotonic()
         self._in_sync_s = None
-        known = None if self.latest is None else self.latest.header
+        known = None if self.latest is None else self._replaced if self._is_taking_over else self.latest.header
         header = await self._store.run(ReadLatest(0 if known is None else known.number - 1))
         if header is None and known is not None:
             logger.error("Backup point %d has disappeared from %s", known.number, self._store.location)
@@ -105,13 +114,21 @@ class PointWriter:
             if header is not None:
                 if refresh_metadata and not await context.refresh_metadata():
                     raise BackupError("the metadata quorum does not respond")
-                image = context.image()
-                await check_ownership(header, context.cluster_id, context.incarnation, image, context.metadata_batch_at)
+                await self._check_ownership(header)
             if header is None or not self.is_owner:
                 await self._prepare_store()
             await self._load(header)
             self.is_owner = True
         self._in_sync_s = begun_s
+
+    async def _check_ownership(self, header: PointHeader) -> None:
+        context, image = self._context, self._context.image()
+        try:
+            await check_ownership(header, context.cluster_id, context.incarnation, image, context.metadata_batch_at)
+        except TakenOverError:
+            if not await may_take_over(header, context, image):
+                raise
+            logger.warning("This cluster takes its backup back from the restore %s", header.generation)
 
     async def _prepare_store(self) -> None:
         self.backup_id, is_conditional = await self._store.run(PrepareStore(self._context.environment.random.uuid()))
@@ -128,6 +145,8 @@ class PointWriter:
             state = await self._executor.run(lambda: replay([decode_point(point_key(header.number), data)]))
             state = replace(state, header=header)
             self._found = self._found or (header.time_ms, self._clock.monotonic())
+            if header.generation != (own := generation_of(self._context.image(), self._context.cluster_id)):
+                state, self._replaced = adopt(state, own), header
         self._jumps = None
         self.latest, self.oldest_ms, self.draft, self._next_oldest = state, oldest_ms, Draft(state), None
 
@@ -193,6 +212,7 @@ class PointWriter:
             stale=stale,
             last_complete=header.last_complete if stale else number,
             restore=b"",
+            is_automatic_restore=False,
         )
 
     def _dated(self, previous: PointHeader, time_ms: int) -> PointHeader:

@@ -17,6 +17,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 
 from broker.environment.environment import Clock, Random
+from broker.network.generations import OwnGeneration
 from broker.network.reachability import OnAttempt
 from broker.security.origin import Origin
 from client.credentials.outgoing import OPEN, Outgoing
@@ -112,10 +113,12 @@ class ClusterControllerChannel:
         timeout_s: float,
         on_attempt: OnAttempt | None = None,
         security: Outgoing = OPEN,
+        generation: OwnGeneration | None = None,
     ) -> None:
         """`local` is the controller of this process, if it has one. `leader` tells where the quorum's leader
         listens."""
         self._security = security
+        self._generation = generation
         self._node_id = node_id
         self._local = local
         self._leader = leader
@@ -218,7 +221,14 @@ class ClusterControllerChannel:
 
             self._drop_peers()
             self._peers = ControllerPeers(
-                self._node_id, node, self._timeout_s, self._clock, self._random, self._on_attempt, self._security
+                self._node_id,
+                node,
+                self._timeout_s,
+                self._clock,
+                self._random,
+                self._on_attempt,
+                self._security,
+                self._generation,
             )
         return self._peers
 

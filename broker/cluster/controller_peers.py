@@ -14,6 +14,7 @@ from typing import Final
 from broker.cluster.envelope import is_of_follower, read_response, wrap
 from broker.environment.environment import Clock, Random
 from broker.environment.time_slicing import compute_in_slices
+from broker.network.generations import OwnGeneration
 from broker.network.peer import Peer, PeerSettings, TooManyPendingRequestsError
 from broker.network.reachability import OnAttempt
 from broker.security.origin import Origin
@@ -47,8 +48,10 @@ class ControllerPeers:
         random: Random,
         on_attempt: OnAttempt | None = None,
         security: Outgoing = OPEN,
+        generation: OwnGeneration | None = None,
     ) -> None:
         self._security = security
+        self._generation = generation
         self.address = address
         self._node_id = node_id
         self._timeout_s = timeout_s
@@ -101,6 +104,7 @@ class ControllerPeers:
                 waiting_max=WAITING_MAX,
                 expected=VOTE,
                 security=self._security,
+                generation=self._generation,
             )
             host, port = self.address.host, self.address.port
             peer = Peer(host, port, settings, self._clock, self._random, self._on_attempt)

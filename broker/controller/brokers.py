@@ -200,7 +200,7 @@ def _previous_incarnation_records(
     doubtful: tuple[Uuid, ...] = ()
     if previous is None:
         doubtful = (UNASSIGNED_DIRECTORY, *new.log_dirs)
-    elif not set(previous.directories) <= set(new.log_dirs):
+    elif not set(previous.directories) <= set(new.log_dirs) or (_is_of_restore(previous) and not is_clean):
         doubtful = (UNASSIGNED_DIRECTORY, MIGRATING_DIRECTORY, *new.log_dirs)
     partitions = yield from concerned_partitions(view.image, may_lead)
     return (
@@ -212,6 +212,12 @@ def _previous_incarnation_records(
             lost_directories=doubtful,
         )
     )
+
+
+def _is_of_restore(registration: BrokerRegistration) -> bool:
+    """Whether a restore has written this. Only its clean shutdown file shows that the broker was restored too: the
+    directory id of a voter is chosen by the operator, and a formatted node may have it as well."""
+    return not registration.listeners
 
 
 def next_control_state(

@@ -28,6 +28,7 @@ from broker.metadata.image import ConfigResource, ResourceType, TopicImage
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import PartitionRegistration
 from broker.security.quotas.client_quotas import NO_CHARGE, Charge
+from config.restore_keys import READ_ONLY
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import ZERO_UUID, Uuid
 from protocol.internal_topics import FIXED_SIZE_TOPICS, INTERNAL_TOPICS
@@ -319,6 +320,10 @@ def delete_topics(
         # This error code came with version 3.
         code = ErrorCode.INVALID_REQUEST if version < 3 else ErrorCode.TOPIC_DELETION_DISABLED
         raise ApiError(code, "Topic deletion is disabled (delete.topic.enable).")
+    if view.image.configs.of_cluster().get(READ_ONLY) == "true":
+        raise ApiError(
+            ErrorCode.POLICY_VIOLATION, "This cluster is a read-only copy of a backup, and deletes no topics."
+        )
     wanted = [_TopicReference(name, ZERO_UUID) for name in request.topic_names]
     wanted += [_TopicReference(topic.name, topic.topic_id) for topic in request.topics]
     counts = Counter(wanted)

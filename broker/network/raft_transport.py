@@ -10,6 +10,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from broker.environment.environment import Clock, Random
+from broker.network.generations import OwnGeneration
 from broker.network.reachability import OnAttempt
 from broker.network.traffic import Traffic
 from client.credentials.outgoing import OPEN, Outgoing
@@ -36,8 +37,10 @@ class RaftTransport:
         random: Random,
         on_attempt: OnAttempt | None = None,
         security: Outgoing = OPEN,
+        generation: OwnGeneration | None = None,
     ) -> None:
         self._security = security
+        self._generation = generation
         self._node_id = node_id
         self._request_timeout_s = request_timeout_s
         self._clock = clock
@@ -76,5 +79,6 @@ class RaftTransport:
             waiting_max=16,
             expected=VOTE,
             security=self._security,
+            generation=self._generation,
         )
         return Peer(host, port, settings, self._clock, self._random, self._on_attempt, self.traffic)

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable
 from typing import Final
 
 from broker.metadata.image import MetadataImage
+from broker.network.generations import REMEDY, OtherGenerationError
 from raft.peer_errors import PeerErrorLog
 from raft.voters import Address, Node, VoterSet
 
@@ -37,6 +38,8 @@ class Reachability:
         key = "connection", host, port
         if error is None:
             self._peer_errors.resolve(key, "is reached again")
+        elif isinstance(error, OtherGenerationError):
+            self._peer_errors.report(key, self.name(host, port), str(error), detail=REMEDY, log_after_s=0.0)
         else:
             self._peer_errors.report(key, self.name(host, port), f"cannot be reached: {cause_of(error)}")
 

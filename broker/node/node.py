@@ -195,6 +195,7 @@ class Node:
             self._loading = asyncio.ensure_future(self._load_logs())
         await self._unless_failed(self.quorum.start())
         self._refuse_lost_quorum()
+        self._look_for_backup()
         await self._serve_controller()
         if self._config.is_broker:
             await self._start_broker(incarnation)
@@ -219,6 +220,18 @@ class Node:
                 "its meta.properties is not the one that the metadata log was made with"
             )
 
+    def _look_for_backup(self) -> None:
+        url, quorum = self._config.barnabas_backup_url, self.quorum
+        if (
+            url
+            and self._config.is_controller
+            and not quorum.raft.config.may_create_cluster
+            and quorum.metadata_log.end_offset == 0
+        ):
+            from broker.node.new_cluster import allow_new_cluster_without_backup  # only needed with a backup
+
+            self.keep_beside(allow_new_cluster_without_backup(url, quorum, self._environment))
+
     async def _serve_controller(self) -> None:
         requests = self.quorum.requests
         if requests is None:
@@ -234,6 +247,8 @@ class Node:
             authorizer=self.quorum.authorizer,
             quorum_leader=lambda: requests.leader_id,
             requests=requests,
+            generation=self.quorum.generation,
+            check_generation=self.quorum.check_generation,
         )
         self.controller_dispatcher = Dispatcher(services, ListenerKind.CONTROLLER)
         self.controller_server = Server(

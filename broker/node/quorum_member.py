@@ -29,13 +29,18 @@ from broker.metadata.raft_log import DIRECTORY_NAME, KafkaMetadataLog, MetadataL
 from broker.metadata.registrations import Endpoint
 from broker.metadata.snapshots import SnapshotGenerator
 from broker.metadata.unsupported import level_refusals
+from broker.network.generations import REMEDY, OtherGenerationError, check_generation
 from broker.network.raft_transport import RaftTransport
 from broker.network.reachability import Reachability
 from broker.network.server.address_quota import AddressQuota
+from broker.network.server.connection import Connection
+from broker.network.server.outcome import CloseConnectionError
 from broker.network.traffic import Traffic
+from broker.node.generation import NodeGeneration, read_generation
 from broker.security.quotas.node_quotas import NodeQuotas
 from client.credentials.outgoing import Outgoing
 from config.node_config import NodeConfig
+from config.single_node import is_single_node
 from protocol.features import supported_features
 from protocol.ids import Uuid
 from raft.driver import RaftDriver
@@ -139,6 +144,8 @@ class QuorumMember:
             lambda: KafkaMetadataLog.open(files, directory, _log_config(config), now_ms=clock.wall_ms)
         )
         bootstrap = await executor.run(read_bootstrap, files, directory)
+        stored_generation = await executor.run(read_generation, files, directory, metadata_log)
+        self.generation = NodeGeneration(metadata_log, stored_generation, lambda: self.loader.image)
         self.peer_errors = PeerErrorLog(logger, clock.monotonic)
         quorum_config = _quorum_config(config, cluster_id, directory_id, endpoints)
         self.reachability = Reachability(
@@ -151,6 +158,7 @@ class QuorumMember:
             environment.random,
             self.reachability.attempted,
             self._security,
+            self.generation,
         )
         self.raft = RaftDriver(
             quorum_config,
@@ -203,6 +211,7 @@ class QuorumMember:
             config.request_timeout_ms / 1000,
             self.reachability.attempted,
             self._security,
+            self.generation,
         )
         self.loader.add_leader_listener(lambda leader_id, epoch: self.channel.on_change())
         self.snapshots = SnapshotGenerator(
@@ -232,6 +241,15 @@ class QuorumMember:
     async def start(self) -> None:
         await self.raft.start()
         self.raft.register(self.loader)
+
+    def check_generation(self, connection: Connection) -> None:
+        """Raises CloseConnectionError if the connection is from a node of another restore."""
+        try:
+            check_generation(self.generation(), connection.generation)
+        except OtherGenerationError as error:
+            subject = f"the node at {connection.client_host}"
+            self.peer_errors.report(("generation", subject), subject, str(error), detail=REMEDY, log_after_s=0.0)
+            raise CloseConnectionError(f"{subject} {error}") from None
 
     def install_last_publishers(self) -> None:
         """Installs the final publishers, so that the controller responds only after the rest of this node has the
@@ -348,6 +366,7 @@ def _quorum_config(
         request_timeout_ms=config.controller_quorum_request_timeout_ms,
         retry_backoff_ms=config.controller_quorum_retry_backoff_ms,
         auto_join=config.controller_quorum_auto_join_enable,
+        may_create_cluster=not config.barnabas_backup_url or is_single_node(config),  # A single node restores itself.
     )
 
 

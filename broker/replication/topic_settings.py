@@ -70,7 +70,7 @@ def topic_settings(layers: ConfigLayers, overrides: Mapping[str, str]) -> TopicS
     """Resolves the settings of a topic that sets `overrides`, and leaves all else as the node's configuration has
     it."""
     values = layers.topic_values(overrides)
-    if layers.effective.barnabas_retention_paused:
+    if layers.effective.barnabas_retention_paused or layers.effective.barnabas_read_only:
         values |= {name: KEEPING_VALUES[name] for name in _PAUSED_KEYS}
     if is_tiered_and_compacted(values):
         # Compaction would remove local tombstones while the records that they delete stay in the store.

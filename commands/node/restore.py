@@ -25,7 +25,8 @@ Kafka's own format. The node's settings come from FILE, the environment, --data 
 If the command is interrupted, run it again: it continues.
 
 For a cluster, run it once for each node with that node's FILE, on any machine. The first run chooses the point and the
-brokers, and the others join it.
+brokers, and the others join it. One lost node of a running cluster needs no restore: format it, and it copies the data
+from the other nodes.
 
 The restored cluster replaces the original, and takes over its backup. Unless the backup ends with a clean stop, the
 original may still run, so that needs --force. A copy (--fork or --read-only) has its own cluster id, and never writes

@@ -138,6 +138,8 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """The number of the latest point without stale partitions, which may be this one; 0 if there is none."""
     restore: bytes = b""
     """The plan of the restore that wrote this point."""
+    is_automatic_restore: bool = False
+    """Whether a node wrote this point when it restored the one before by itself."""
 
     @property
     def is_full(self) -> bool:

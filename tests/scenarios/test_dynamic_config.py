@@ -64,6 +64,7 @@ NOT_SHOWN = {
     "follower.fetch.last.tiered.offset.enable": "is read whenever a follower starts after the remote segments",
     "barnabas.tiered.failed.copy.delete.delay.ms": "is read in each round of deletions",
     "barnabas.backup.generation": "is set by a restore: tests/unit/restore",
+    "barnabas.backup.take.over": "is tested in tests/unit/restore/test_generations.py",
     "barnabas.retention.paused": "is tested in tests/unit/broker/tiering/test_missing_evidence.py",
     "barnabas.read.only": "is set by a restore: tests/unit/restore",
     "barnabas.compatible.release": "is for clusters from ZooKeeper: tests/unit/zookeeper/migration/test_old_cluster.py",

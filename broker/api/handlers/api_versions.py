@@ -40,8 +40,11 @@ def handle(request: ApiVersionsRequest, context: AnyContext) -> ApiVersionsRespo
         if meant != found:
             raise ApiError(ErrorCode.REBOOTSTRAP_REQUIRED)
     levels, epoch = node.metadata.finalized_features()
-    is_backup = node.backup is not None and context.client_id == apis.BACKUP_CLIENT_ID
-    served = (*node.apis, BACKUP_API.advertised) if is_backup else node.apis
+    if isinstance(node, NodeServices):
+        has_private_api = node.backup is not None and context.client_id == apis.BACKUP_CLIENT_ID
+    else:
+        has_private_api = request.client_software_name == apis.NODE_SOFTWARE
+    served = (*node.apis, BACKUP_API.advertised) if has_private_api else node.apis
     content = version, served, getattr(node, "telemetry", None) is not None, tuple(levels.items()), epoch
     # The throttle time is in the middle of this response, where it cannot be set after encoding.
     return _encoded_response(*content) if context.charges is None else _response(*content)

@@ -82,6 +82,8 @@ def _replica(topic: str, partition: int, context: RequestContext) -> Replica:
         raise ApiError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
     if is_internal(topic):
         raise ApiError(ErrorCode.INVALID_TOPIC_EXCEPTION)
+    if context.node.config.barnabas_read_only:
+        raise ApiError(ErrorCode.POLICY_VIOLATION)
     return context.node.replicas.replica(topic, partition)
 
 

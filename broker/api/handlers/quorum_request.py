@@ -14,4 +14,5 @@ from protocol.schema import Message
 
 
 def handle(request: Message, context: ControllerContext) -> asyncio.Future[Any]:
+    context.node.check_generation(context.connection)
     return context.node.requests.handle_raft(request, context.api_version, context.origin)

@@ -67,7 +67,8 @@ def test_only_the_cluster_that_replaces_the_original_changes_its_objects(mode):
                 await cluster.produce("events", value)
             await asyncio.sleep(5)
             assert await read_all(client, "events", 0) == VALUES * 2
-        assert await delete(client, "events") == ErrorCode.NONE
+        expected = ErrorCode.POLICY_VIOLATION if mode is Mode.READ_ONLY else ErrorCode.NONE
+        assert await delete(client, "events") == expected
         if mode is Mode.REPLACE:
             await cluster.until(lambda: not list(bucket.list("tiered/events")), 7200)
         else:

@@ -1,0 +1,23 @@
+"""BarnabasBackup on a controller's listener: another node names its generation, and gets this one's."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from typing import Final
+
+from broker.api.handlers.context import ControllerContext
+from broker.network.server.outcome import CloseConnectionError
+from protocol.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
+from protocol.errors import ApiError, ErrorCode
+
+GENERATION_BYTES_MAX: Final = 64
+
+
+def handle(request: BarnabasBackupRequest, context: ControllerContext) -> BarnabasBackupResponse:
+    text = bytes(request.call).decode("ascii", "replace")
+    if len(text) > GENERATION_BYTES_MAX or not text.isprintable():
+        raise ApiError(ErrorCode.INVALID_REQUEST)
+    context.connection.generation = text
+    with suppress(CloseConnectionError):  # The other node needs the response to say why it is rejected.
+        context.node.check_generation(context.connection)
+    return BarnabasBackupResponse(reply=context.node.generation().encode())

@@ -1,0 +1,38 @@
+"""Keeps nodes of different restores apart.
+
+A restore keeps the cluster id, and begins a new generation with far higher Raft epochs. So one restored node would win
+the next election of the original cluster, and roll it back. On each connection to a controller, both sides therefore
+name their generation in the private API. They reject each other only if both know theirs: Apache Kafka, earlier
+releases and a newly formatted node name none.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Final
+
+ORIGINAL: Final = "original"
+"""The generation of a cluster that was never restored."""
+UNKNOWN: Final = ""
+
+REMEDY: Final = (
+    ". Nodes of different restores never work together. If the cluster still runs, one lost node needs no restore: "
+    "empty the restored node's directories and format them, and it copies the data from the others. Otherwise restore "
+    "all nodes"
+)
+
+OwnGeneration = Callable[[], str]
+
+
+class OtherGenerationError(ConnectionError):
+    """The message follows the peer's name."""
+
+
+def check_generation(own: str, theirs: str) -> None:
+    """Raises OtherGenerationError."""
+    if own != theirs and UNKNOWN not in (own, theirs):
+        raise OtherGenerationError(f"has the data of {_describe(theirs)}, and this node that of {_describe(own)}")
+
+
+def _describe(generation: str) -> str:
+    return "the original cluster" if generation == ORIGINAL else f"the restore {generation}"

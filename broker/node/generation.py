@@ -1,0 +1,46 @@
+"""Finds out which restore a node's data comes from, before the node talks to others (`network/generations.py`)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from broker.metadata.image import MetadataImage
+from broker.metadata.raft_log import KafkaMetadataLog
+from broker.network.generations import ORIGINAL, UNKNOWN
+from config.restore_keys import GENERATION, METADATA_OFFSET_GAP
+from protocol.metadata.configs import ConfigRecord
+from raft.snapshots import LoadedSnapshot, read_all
+from storage.checkpoints import RESTORE_GENERATION
+from storage.files import Files
+
+
+class NodeGeneration:
+    def __init__(self, log: KafkaMetadataLog, stored: str, image: Callable[[], MetadataImage]) -> None:
+        """`stored` is the result of `read_generation`."""
+        self._log = log
+        self._known = stored
+        self._image = image
+
+    def __call__(self) -> str:
+        """A node that had no metadata adopts the generation of the first that it receives."""
+        if self._known == UNKNOWN and self._log.end_offset > 0:
+            # Beyond the gap, a missing setting proves nothing: Apache Kafka drops the settings that it does not know.
+            is_original = self._log.end_offset < METADATA_OFFSET_GAP
+            self._known = ORIGINAL if is_original else self._image().configs.of_cluster().get(GENERATION, UNKNOWN)
+        return self._known
+
+
+def read_generation(files: Files, directory: str, log: KafkaMetadataLog) -> str:
+    """Returns the id of the restore that the directory comes from, or UNKNOWN. Waits for the disk."""
+    path = f"{directory}/{RESTORE_GENERATION}"
+    if log.end_offset == 0:
+        return files.read_bytes(path).decode("ascii", "replace").strip() if files.exists(path) else UNKNOWN
+    snapshot_id = log.latest_snapshot_id
+    raw = None if snapshot_id is None or snapshot_id.offset < METADATA_OFFSET_GAP else log.open_snapshot(snapshot_id)
+    if raw is None:
+        return UNKNOWN
+    for batch in LoadedSnapshot(raw.snapshot_id, read_all(raw)).batches:
+        for record, _ in batch:
+            if isinstance(record, ConfigRecord) and record.name == GENERATION and not record.resource_name:
+                return record.value or UNKNOWN
+    return UNKNOWN

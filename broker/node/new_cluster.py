@@ -1,0 +1,56 @@
+"""Keeps controllers that have all lost their disks from creating an empty cluster in place of one that has a backup.
+
+A controller without metadata still votes, and follows a leader, so that one lost disk of a running cluster needs no
+restore. It starts an election only once it has seen that there is no backup.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import TYPE_CHECKING, Final
+
+from broker.backup.jobs import ReadLatest
+from broker.environment.environment import Environment
+from broker.environment.errors import StartupError
+from broker.environment.store_clients import Lane, StoreClient
+from storage.remote.errors import InvalidLocationError, StoreError
+from storage.remote.location import StoreLocation, parse_url
+
+if TYPE_CHECKING:
+    from broker.node.quorum_member import QuorumMember
+
+CHECK_INTERVAL_S: Final = 2.0
+_KEY: Final = "backup without data"
+_REMEDY: Final = (
+    ". It joins the cluster if that still runs. If all disks are lost, stop the nodes, empty their directories, and "
+    "run `barnabas restore` for each. For a new cluster, use another barnabas.backup.url"
+)
+
+
+async def allow_new_cluster_without_backup(url: str, quorum: QuorumMember, environment: Environment) -> None:
+    """Runs until the node has metadata, or may create a cluster. Raises StartupError."""
+    try:
+        location = parse_url(url)
+    except InvalidLocationError as error:
+        raise StartupError(f"barnabas.backup.url: {error}") from None
+    client = environment.new_store_client(environment)
+    try:
+        while quorum.metadata_log.end_offset == 0:
+            obstacle = await _find_obstacle(client, location)
+            if obstacle is None:
+                quorum.raft.allow_new_cluster()
+                break
+            cause = f"has no data, and creates no new cluster, because {obstacle}"
+            quorum.peer_errors.report(_KEY, "this node", cause, detail=_REMEDY, log_after_s=CHECK_INTERVAL_S)
+            await asyncio.sleep(CHECK_INTERVAL_S)
+        quorum.peer_errors.resolve(_KEY, "no longer waits for the backup")
+    finally:
+        await client.close()
+
+
+async def _find_obstacle(client: StoreClient, location: StoreLocation) -> str | None:
+    try:
+        latest = await client.run(location, ReadLatest(0), Lane.CONTROL)
+    except StoreError as error:
+        return f"{location} may have a backup, and cannot be read: {error}"
+    return None if latest is None else f"{location} has a backup for `barnabas restore`"
