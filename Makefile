@@ -184,6 +184,7 @@ bridge: setup
 docs: setup
 	$(BIN)/python -m tools.config_document
 	$(BIN)/python -m tools.acl_document
+	cp ops/prometheus/alerts.yml ops/helm/barnabas/files/alerts.yml
 	$(BIN)/python -m tests.conformance.differences
 	$(BIN)/python -m tests.kafka_suite.table
 	$(BIN)/python -m tests.conformance.table

@@ -75,6 +75,20 @@ class Kubernetes:
             )
         self.kubectl("create", "-f-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
 
+    def add_shared_volume(self, name):
+        """Creates a claim that all pods can mount, like one of NFS."""
+        path = self.directory / name
+        path.mkdir()
+        path.chmod(0o777)
+        common = {"accessModes": ["ReadWriteMany"], "storageClassName": "shared"}
+        specs = {
+            "PersistentVolume": {**common, "capacity": {"storage": "1Gi"}, "hostPath": {"path": str(path)}},
+            "PersistentVolumeClaim": {**common, "resources": {"requests": {"storage": "1Gi"}}},
+        }
+        for kind, spec in specs.items():
+            manifest = {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
+            self.kubectl("create", "-f-", stdin=json.dumps(manifest))
+
     def report(self):
         text = self.kubectl("get", "pods,events", "-o", "wide", check=False)[-6000:]
         for pod in self.kubectl("get", "pods", "-o", "name", check=False).split():

@@ -21,6 +21,7 @@ CHART = ROOT / "ops/helm/barnabas"
 EVERYTHING = (
     "tls.secretName=tls,auth.nodeSecretName=nodes,auth.usersSecretName=users,auth.acls=true,external.enabled=true,"
     "console.enabled=true,registry.enabled=true,metrics.podMonitor.enabled=true,spread.rackFromZone=true,"
+    "networkPolicy.enabled=true,commonLabels.team=data,serviceAccount.annotations.role=backup,"
     "config.log\\.retention\\.bytes=10737418240"
 )
 
@@ -109,9 +110,82 @@ def test_a_pod_with_an_empty_volume_responds_in_both_address_families(host, scri
         connection.close()
 
 
-def test_more_brokers_restart_no_pod():
-    three, five = (render(f"{EVERYTHING},brokers.replicas={count}")["StatefulSet", "kafka"]["spec"] for count in (3, 5))
-    assert three["template"] == five["template"]
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ("brokers.replicas=3", "brokers.replicas=5"),
+        ("layout=dedicated,brokers.replicas=1", "layout=dedicated,brokers.replicas=3"),
+        ("restore.enabled=true", "upgrade.allowUnhealthy=true"),
+    ],
+)
+def test_scaling_and_restore_values_restart_no_pod(before, after):
+    def templates(values):
+        return {key: each["spec"]["template"] for key, each in render(values).items() if key[0] == "StatefulSet"}
+
+    assert templates(f"{EVERYTHING},{before}") == templates(f"{EVERYTHING},{after}")
+
+
+def test_the_values_of_the_first_release_suffice():
+    """`helm upgrade --reuse-values` ignores the defaults of values that were added later."""
+    added = ("restore", "upgrade", "networkPolicy", "serviceAccount", "commonLabels", "extraVolumes", "image.digest")
+    removed = ",".join(f"{each}=null" for each in (*added, "extraVolumeMounts", "metrics.prometheusRule"))
+    manifests = render(removed)
+    assert manifests.keys() == render("layout=combined").keys()
+    assert json.loads(manifests["ConfigMap", "kafka"]["data"]["restore.json"]) == {}
+
+
+def test_common_values_reach_their_objects():
+    digest = "sha256:" + "ab" * 32
+    volumes = "extraVolumes[0].name=backup,extraVolumeMounts[0].name=backup,extraVolumeMounts[0].mountPath=/backup"
+    manifests = render(f"{EVERYTHING},image.digest={digest},metrics.prometheusRule.enabled=true,{volumes}")
+    pods = [each["spec"]["template"] for each in manifests.values() if "template" in each.get("spec", ())]
+    assert {each["metadata"]["labels"]["team"] for each in (*manifests.values(), *pods)} == {"data"}
+    assert {each["image"].partition("@")[2] for pod in pods for each in pod["spec"]["containers"]} == {digest}
+    assert manifests["ServiceAccount", "kafka"]["metadata"]["annotations"] == {"role": "backup"}
+    node = manifests["StatefulSet", "kafka"]["spec"]["template"]["spec"]
+    assert node["volumes"][-1]["name"] == node["containers"][0]["volumeMounts"][-1]["name"] == "backup"
+    own, clients, external = manifests["NetworkPolicy", "kafka"]["spec"]["ingress"]
+    assert own["from"] == [{"podSelector": manifests["NetworkPolicy", "kafka"]["spec"]["podSelector"]}]
+    assert [each["port"] for rule in (clients, external) for each in rule["ports"]] == [9092, 8081, 8080, 9094]
+    alerts = yaml.safe_load((ROOT / "ops/prometheus/alerts.yml").read_text())
+    assert manifests["PrometheusRule", "kafka"]["spec"] == alerts, "run `make docs`"
+
+
+IDENTITIES = {
+    "empty": {"cluster_id": None},
+    "restored": {"cluster_id": None, "is_restored": True},
+    "down": None,
+    "A": {"cluster_id": "A"},
+    "B": {"cluster_id": "B"},
+}
+
+
+def pods_with(states):
+    return {f"pod-{number}": IDENTITIES[each] for number, each in enumerate(states)}
+
+
+@pytest.mark.parametrize(
+    ("others", "is_first", "may_restore", "may_start"),
+    [
+        (("empty", "empty"), True, True, False),
+        (("empty", "empty"), False, False, False),
+        (("restored", "empty"), False, True, False),
+        (("restored", "down"), False, False, False),
+        (("restored", "restored"), False, True, True),
+        (("A", "down"), True, False, True),
+    ],
+)
+def test_the_first_controller_restores_first_and_nodes_start_last(others, is_first, may_restore, may_start, script):
+    start = script("start")
+    assert (start.why_not_restore(pods_with(others), is_first=is_first) is None) == may_restore
+    assert (start.why_not_start(pods_with(others)) is None) == may_start
+
+
+def test_only_a_url_that_is_known_to_have_no_backup_allows_a_new_cluster(script, tmp_path, monkeypatch):
+    monkeypatch.setenv("PATH", f"{sys.prefix}/bin")
+    why_no_new_cluster = script("backup").why_no_new_cluster
+    assert why_no_new_cluster(f"file://{tmp_path}") is None
+    assert "cannot be read" in why_no_new_cluster(f"file://{tmp_path}/not-mounted")
 
 
 @pytest.mark.parametrize(
@@ -122,6 +196,8 @@ def test_more_brokers_restart_no_pod():
         ("brokers.replicas=2", "layout=single"),
         ("auth.usersSecretName=users", "need auth.nodeSecretName"),
         ("external.enabled=true,external.type=LoadBalancer,external.host=one.example", "a name of its own"),
+        ("commonLabels.barnabas/node=x", "the chart sets it"),
+        ("image.digest=latest", "digest"),
         ("config.node\\.id=1", "the chart sets it"),
     ],
 )
@@ -146,12 +222,11 @@ def test_the_chart_has_the_version_of_the_package():
         (("down", "A"), True, "A"),
         (("empty", "empty", "A"), True, "A"),
         (("A", "B"), True, "wait"),
+        (("restored", "empty"), True, "wait"),
     ],
 )
 def test_a_cluster_is_created_only_if_every_volume_is_empty(others, may_create, expected, script):
-    identities = {"empty": {"cluster_id": None}, "down": None, "A": {"cluster_id": "A"}, "B": {"cluster_id": "B"}}
-    found = {f"pod-{number}": identities[each] for number, each in enumerate(others)}
-    decision = script("start").decide(found, may_create=may_create)
+    decision = script("start").decide(pods_with(others), may_create=may_create)
     assert (decision.cluster_id or ("wait" if decision.waits_for else "create")) == expected
 
 

@@ -177,6 +177,84 @@ def test_brokers_are_added_without_a_restart_and_not_removed_by_accident(kuberne
     await_healthy(kubernetes)
 
 
+def lose_all_volumes(kubernetes):
+    kubernetes.kubectl("delete", "pvc", "-l", "app.kubernetes.io/name=barnabas", "--wait=false")
+    kubernetes.kubectl("delete", "pod", "-l", "barnabas/node", "--grace-period=1")
+
+
+@pytest.mark.parametrize("layout", ["single", "combined", "dedicated"])
+def test_lost_volumes_wait_for_the_restore_and_one_value_restores_them(kubernetes, layout):
+    kubernetes.add_volumes(4)
+    kubernetes.add_shared_volume("backup")
+    first, voters = "kafka-controller-0" if layout == "dedicated" else "kafka-0", 1 if layout == "single" else 3
+    helm(
+        kubernetes,
+        f"layout={layout},restart.waitSeconds=0,config.barnabas\\.backup\\.url=file:///backup",
+        "extraVolumes[0].name=backup,extraVolumes[0].persistentVolumeClaim.claimName=backup",
+        "extraVolumeMounts[0].name=backup,extraVolumeMounts[0].mountPath=/backup",
+    )
+    cluster_id = await_healthy(kubernetes, voters)
+    barnabas(kubernetes, "topic create orders -p 3")
+    for partition in range(3):
+        barnabas(kubernetes, f"produce orders -p {partition} kept-{partition}")
+    written = kubernetes.kubectl("exec", "kafka-0", "--", "date", "+%s")
+    until(lambda: backed_up_at(kubernetes) > int(written) + 1, "a point with the records")
+
+    def check_records():
+        assert await_healthy(kubernetes, voters) == cluster_id
+        output = kubernetes.kubectl("exec", "kafka-0", "--", "barnabas", "consume", "orders", "-e")
+        assert [f"kept-{each}" in output for each in range(3)] == [True] * 3
+
+    lose_all_volumes(kubernetes)
+    until(lambda: "set restore.enabled=true" in page(kubernetes, first, "/readyz"), "the first controller waiting")
+    helm(kubernetes, "restore.enabled=true")
+    check_records()
+    until(lambda: barnabas(kubernetes, "backup status", check=False)[0]["state"] == "ok", "the backup continuing")
+    if layout != "single":
+        lose_volume(kubernetes, "kafka-1")
+        until(lambda: "joining the cluster" in kubernetes.kubectl("logs", "kafka-1", check=False), "pod 1 joining")
+        check_records()
+
+
+def backed_up_at(kubernetes):
+    now = int(kubernetes.kubectl("exec", "kafka-0", "--", "date", "+%s"))
+    (status,) = barnabas(kubernetes, "backup status", check=False)
+    return now - status["age_s"] if status["state"] == "ok" else 0
+
+
+def test_hooks_refuse_a_rollback_that_loses_replicas_and_an_upgrade_of_an_unhealthy_cluster(kubernetes):
+    def rollback():
+        return kubernetes.run("helm", "rollback", "kafka", "1", "--wait", check=False)
+
+    helm(kubernetes, "restart.waitSeconds=0")
+    await_healthy(kubernetes)
+    helm(kubernetes, "brokers.replicas=4")
+    barnabas(kubernetes, "topic create alone -r 1")
+    barnabas(kubernetes, "cluster reassign alone --brokers 3 -y")
+    assert rollback().returncode != 0
+    assert "remove the brokers 3, which have replicas" in kubernetes.kubectl("logs", "job/kafka-check-rollback")
+    assert len(addresses(kubernetes)) == 4
+    barnabas(kubernetes, "cluster decommission 3 -y")
+    assert rollback().returncode == 0
+    until(lambda: barnabas(kubernetes, "cluster unregister 3 -y", check=False), "broker 3 being fenced")
+
+    kubernetes.kubectl("scale", "statefulset", "kafka", "--replicas=2")
+    until(lambda: len(addresses(kubernetes)) == 2, "the end of pod 2")
+    assert helm(kubernetes, "podAnnotations.a=b", check=False).returncode != 0
+    assert "no node runs in kafka-2" in kubernetes.kubectl("logs", "job/kafka-check-upgrade")
+    assert "a" not in kubernetes.get("statefulset", "kafka")["spec"]["template"]["metadata"]["annotations"]
+    kubernetes.kubectl("scale", "statefulset", "kafka", "--replicas=3")
+    kubernetes.kubectl("delete", "pod", "kafka-1", "--wait=false")
+    helm(kubernetes, "upgrade.allowUnhealthy=true")
+    await_healthy(kubernetes)
+
+
+def test_the_value_apply_creates_topics_before_the_pods_are_ready(kubernetes):
+    helm(kubernetes, "apply.topics.orders.partitions=6")
+    (topic,) = barnabas(kubernetes, "topic describe orders")
+    assert [len(each["replicas"]) for each in topic["partitions"]] == [3] * 6
+
+
 def test_the_api_server_accepts_every_field(kubernetes):
     balancers = (
         "external.type=LoadBalancer,external.host=k{ordinal}.example,external.loadBalancerSourceRanges={10.0.0.0/8}"

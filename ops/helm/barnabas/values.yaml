@@ -10,6 +10,8 @@ image:
   repository: barnabas
   # The default is the chart's appVersion.
   tag: ""
+  # Such as sha256:0123...; it takes precedence over the tag.
+  digest: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
@@ -23,6 +25,16 @@ config: {}
 # Topics, schemas, users, ACLs and quotas, which the brokers apply when they start: the content of a file for
 # `barnabas apply`. Give schemas as `text`, and the variables of `password-env` in extraEnv.
 apply: {}
+
+restore:
+  # If the volumes of all pods are empty, restores the backup at barnabas.backup.url, and takes it over.
+  enabled: false
+  # More options of `barnabas restore`, such as ["--at=2026-01-31T09:30Z"].
+  options: []
+
+upgrade:
+  # Lets `helm upgrade` begin although a pod is down or `barnabas cluster health` fails.
+  allowUnhealthy: false
 
 brokers:
   # Ignored in the single layout.
@@ -118,12 +130,33 @@ metrics:
     enabled: false
     interval: 30s
     labels: {}
+  prometheusRule:
+    # The alerts of docs/metrics.md. Needs the Prometheus Operator.
+    enabled: false
+    labels: {}
 
+networkPolicy:
+  # Lets only the release's own pods reach the ports between nodes.
+  enabled: false
+  # Who may reach Kafka, the registry and the console, as `from` of a NetworkPolicy. The default is the namespace.
+  clients: []
+  # Who may reach the metrics port, such as Prometheus.
+  metrics: []
+
+serviceAccount:
+  # For example a cloud role, which gives the nodes access to a bucket.
+  annotations: {}
+
+# Labels of all objects and pods.
+commonLabels: {}
 podAnnotations: {}
 podLabels: {}
 priorityClassName: ""
 # Additional environment variables of the nodes. KAFKA_ variables are settings, and can come from Secrets.
 extraEnv: []
+# Additional volumes of the nodes, such as the folder of a backup.
+extraVolumes: []
+extraVolumeMounts: []
 
 # On OpenShift, set runAsUser, runAsGroup and fsGroup to null.
 podSecurityContext:

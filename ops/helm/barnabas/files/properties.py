@@ -36,6 +36,10 @@ def is_broker(pod: str, settings: Settings) -> bool:
     return not (settings["is_dedicated"] and pod in settings["controllers"])
 
 
+def node_id_of(pod: str, settings: Settings) -> int:
+    return int(pod.rpartition("-")[2]) + (0 if is_broker(pod, settings) else FIRST_CONTROLLER_ID)
+
+
 def read_password(settings: Settings) -> str:
     if not has_sasl(settings):
         return ""
@@ -55,7 +59,7 @@ def node_properties(pod: str, settings: Settings, password: str, host_ip: str) -
     replicas = settings["replication_factor"]
     min_isr = max(1, replicas - 1)
     found: Properties = {
-        "node.id": ordinal if "broker" in roles else FIRST_CONTROLLER_ID + ordinal,
+        "node.id": node_id_of(pod, settings),
         "process.roles": ",".join(roles),
         "listeners": ",".join(f"{name}://:{PORTS[name]}" for name in advertised),
         "advertised.listeners": ",".join(f"{name}://{address}" for name, address in advertised.items()),

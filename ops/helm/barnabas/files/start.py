@@ -3,8 +3,12 @@
 An empty volume may be new or lost, and only the other pods can tell which. So a pod with an empty volume asks them:
 
 - If one has a cluster id, the pod joins that cluster, and a controller regains its vote through auto-join.
-- If all others respond that their volumes are empty too, the first controller creates a cluster with a random id.
+- If all others respond that their volumes are empty too, the first controller creates a cluster with a random id,
+  unless there is a backup. With `restore.enabled` it restores that, and then the others do.
 - Otherwise it waits. A pod that does not respond may have the cluster's data.
+
+A restored pod starts its node only when all pods are restored. So a running node always means that an empty volume was
+lost later, and needs no restore.
 """
 
 from __future__ import annotations
@@ -18,13 +22,14 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from http.client import HTTPSConnection
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from backup import backup_url, read_restore_values, restore_command, why_no_new_cluster
 from pod import CHART, METRICS_PORT, host_of, identities, other_hosts, read_settings
 from properties import (
     LOG_DIR,
@@ -39,6 +44,9 @@ from properties import (
 )
 
 RETRY_S = 1.0
+STORE_RETRY_S = 5.0
+RESTORING = LOG_DIR.parent / "restoring"
+"""Exists from the start of this pod's restore until all pods are restored."""
 SERVICE_ACCOUNT = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 ZONE_LABEL = "topology.kubernetes.io/zone"
 
@@ -57,12 +65,32 @@ def decide(others: Mapping[str, Mapping[str, Any] | None], *, may_create: bool) 
         return Decision(waits_for=f"the other pods have volumes of different clusters: {', '.join(ids)}")
     if ids:
         return Decision(cluster_id=ids[0])
-    silent = [host.partition(".")[0] for host, each in others.items() if each is None]
-    if silent:
-        return Decision(
-            waits_for=f"no response from {', '.join(silent)}, which may have the data of an existing cluster"
-        )
+    if silent := why_not_restore(others, is_first=True):
+        return Decision(waits_for=silent)
+    if restored := _names(host for host, each in others.items() if each and each.get("is_restored")):
+        return Decision(waits_for=f"the backup is restored on {restored}: set restore.enabled=true to finish that")
     return Decision() if may_create else Decision(waits_for="the first controller has not created the cluster yet")
+
+
+def why_not_restore(others: Mapping[str, Mapping[str, Any] | None], *, is_first: bool) -> str | None:
+    """For a pod that no running node has responded to. The first one chooses the point, and the others join it."""
+    if silent := _names(host for host, each in others.items() if each is None):
+        return f"no response from {silent}, which may have the data of an existing cluster"
+    if is_first or any(each and each.get("is_restored") for each in others.values()):
+        return None
+    return "the first controller has not restored its volume yet"
+
+
+def why_not_start(others: Mapping[str, Mapping[str, Any] | None]) -> str | None:
+    """For a pod that is restored."""
+    if any(each and each["cluster_id"] for each in others.values()):
+        return None
+    missing = _names(host for host, each in others.items() if not (each and each.get("is_restored")))
+    return f"the restore is not finished on {missing}" if missing else None
+
+
+def _names(hosts: Iterable[str]) -> str:
+    return ", ".join(host.partition(".")[0] for host in hosts)
 
 
 def main() -> None:
@@ -79,24 +107,59 @@ def main() -> None:
     )
     write_properties("registry.properties", registry_properties(settings, password))
     file = str(write_properties("server.properties", properties))
-    if not (LOG_DIR / "meta.properties").exists():
-        _format(pod, settings, file)
+    if RESTORING.exists() or not (LOG_DIR / "meta.properties").exists():
+        # Formatting leaves only the bootstrap snapshot if it is interrupted.
+        if not RESTORING.exists() and any(LOG_DIR.glob("*/*.log")):
+            sys.exit(f"{LOG_DIR} has data but no meta.properties: repair it with `barnabas fsck`, or delete the volume")
+        with _serving_status(host_of(pod, settings)) as server:
+            while (reason := _prepare_volume(pod, settings, file, backup_url(properties), server)) is not None:
+                if server.reason != reason:
+                    server.reason = reason
+                    print(f"Waiting: {reason}", flush=True)
+                time.sleep(RETRY_S)
     os.execvp("barnabas", ["barnabas", "serve", file])
 
 
-def _format(pod: str, settings: dict[str, Any], file: str) -> None:
-    # Formatting leaves only the bootstrap snapshot if it is interrupted.
-    if any(LOG_DIR.glob("*/*.log")):
-        sys.exit(f"{LOG_DIR} has data but no meta.properties: repair it with `barnabas fsck`, or delete the volume")
-    with _serving_status(host_of(pod, settings)) as server:
-        while True:
-            decision = decide(identities(other_hosts(pod, settings)), may_create=pod == settings["controllers"][0])
-            if decision.waits_for is None:
-                break
-            if server.reason != decision.waits_for:
-                server.reason = decision.waits_for
-                print(f"The volume is empty; waiting: {decision.waits_for}", flush=True)
-            time.sleep(RETRY_S)
+def _prepare_volume(pod: str, settings: dict[str, Any], file: str, url: str, server: _StatusServer) -> str | None:
+    """Takes the next step. Returns what the pod waits for, or None if its node can start."""
+    server.is_restored = (LOG_DIR / "meta.properties").exists() and not (LOG_DIR / "restore-in-progress").exists()
+    others, is_first = identities(other_hosts(pod, settings)), pod == settings["controllers"][0]
+    if server.is_restored:
+        reason = why_not_start(others)
+        if reason is None:
+            RESTORING.unlink()
+        return reason
+    values, is_running = read_restore_values(), any(each and each["cluster_id"] for each in others.values())
+    if values.get("enabled") and not is_running:
+        if not url:
+            return "restore.enabled needs barnabas.backup.url in config"
+        command = restore_command(url, file, pod, settings, values)
+        return why_not_restore(others, is_first=is_first) or _restore(command, server)
+    if (LOG_DIR / "restore-in-progress").exists():
+        return "the volume has an unfinished restore: set restore.enabled=true, or delete the volume"
+    decision = decide(others, may_create=is_first)
+    if decision.waits_for is not None:
+        return decision.waits_for
+    if decision.cluster_id is None and (reason := why_no_new_cluster(url)) is not None:
+        time.sleep(STORE_RETRY_S)
+        return reason
+    RESTORING.unlink(missing_ok=True)
+    _format(pod, settings, file, decision)
+    return None
+
+
+def _restore(command: list[str], server: _StatusServer) -> str:
+    server.reason = "restoring the backup"
+    RESTORING.touch()
+    os.sync()
+    done = subprocess.run(command, stderr=subprocess.PIPE, text=True, check=False)
+    if done.returncode == 0:
+        return "the volume is restored"
+    time.sleep(STORE_RETRY_S)
+    return done.stderr.strip()
+
+
+def _format(pod: str, settings: dict[str, Any], file: str, decision: Decision) -> None:
     if decision.cluster_id is None:
         cluster_id, flags = _run("barnabas", "random-uuid"), ["--standalone"]
         print(f"The volumes of all pods are empty: creating the cluster {cluster_id}", flush=True)
@@ -110,6 +173,7 @@ class _StatusServer(ThreadingHTTPServer):
     """Responds to the probes and the other pods in place of the node."""
 
     host = ""
+    is_restored = False
     reason = "asking the other pods"
     address_family = socket.AF_INET6 if socket.has_dualstack_ipv6() else socket.AF_INET
 
@@ -124,10 +188,9 @@ class _StatusHandler(BaseHTTPRequestHandler):
     timeout = 10
 
     def do_GET(self) -> None:
-        status, text = {
-            "/healthz": (200, "ok"),
-            "/identity": (200, json.dumps({"cluster_id": None, "hosts": [self.server.host]})),
-        }.get(self.path, (503, f"the volume is empty; {self.server.reason}"))
+        identity = {"cluster_id": None, "hosts": [self.server.host], "is_restored": self.server.is_restored}
+        routes = {"/healthz": (200, "ok"), "/identity": (200, json.dumps(identity))}
+        status, text = routes.get(self.path, (503, f"the node has not started; {self.server.reason}"))
         self.send_response(status)
         self.end_headers()
         self.wfile.write(f"{text}\n".encode())

@@ -3,7 +3,7 @@
 {{- end }}
 
 {{- define "barnabas.image" -}}
-{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ with .Values.image.digest }}@{{ . }}{{ end }}
 {{- end }}
 
 {{/* Selectors are immutable, so they have no version. */}}
@@ -16,6 +16,25 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{ include "barnabas.selector" . }}
 app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
+{{- with .Values.commonLabels }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
+{{/* Jobs do not get podLabels, which may inject a sidecar that never ends. */}}
+{{- define "barnabas.jobLabels" -}}
+{{ include "barnabas.selector" . }}
+{{- with .Values.commonLabels }}
+{{ toYaml . }}
+{{- end }}
+{{- end }}
+
+{{/* Pods have no label with the chart's version, which would restart them. */}}
+{{- define "barnabas.podLabels" -}}
+{{ include "barnabas.selector" . }}
+{{- with merge dict (.Values.podLabels | default dict) (.Values.commonLabels | default dict) }}
+{{ toYaml . }}
+{{- end }}
 {{- end }}
 
 {{/* The DNS domain of the nodes. */}}
@@ -45,7 +64,7 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
 {{- toJson $pools }}
 {{- end }}
 
-{{/* The input of the scripts in files/. A change restarts the pods, so it does not depend on the number of brokers. */}}
+{{/* The input of the scripts in files/. A change restarts the pods, except that of replication_factor. */}}
 {{- define "barnabas.settings" -}}
 {{- $name := include "barnabas.name" . }}
 {{- $isDedicated := eq .Values.layout "dedicated" }}
@@ -94,6 +113,10 @@ securityContext: {{ toJson .Values.securityContext }}
 {{/* The volumes and mounts of the containers that run the scripts. */}}
 {{- define "barnabas.volumes" -}}
 - {name: chart, configMap: {name: {{ include "barnabas.name" . }}}}
+{{ include "barnabas.scriptVolumes" . }}
+{{- end }}
+
+{{- define "barnabas.scriptVolumes" -}}
 - {name: run, emptyDir: {medium: Memory, sizeLimit: 8Mi}}
 - {name: tmp, emptyDir: {}}
 {{- with .Values.tls.secretName }}

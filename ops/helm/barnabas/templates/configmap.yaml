@@ -6,6 +6,7 @@ metadata:
   labels: {{- include "barnabas.labels" . | nindent 4 }}
 data:
   settings.json: | {{- include "barnabas.settings" . | nindent 4 }}
+  restore.json: {{ .Values.restore | default dict | toJson | quote }}
   pods: |
     {{- range $pool := include "barnabas.pools" . | fromJson }}
     {{- range until (int $pool.replicas) }}

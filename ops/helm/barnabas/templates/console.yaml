@@ -15,9 +15,8 @@ spec:
       app.kubernetes.io/component: console
   template:
     metadata:
-      labels: {{- include "barnabas.selector" . | nindent 8 }}
+      labels: {{- include "barnabas.podLabels" . | nindent 8 }}
         app.kubernetes.io/component: console
-        {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
       annotations:
         barnabas/protocol: {{ include "barnabas.protocol" . }}
     spec:

@@ -4,8 +4,7 @@ kind: PodMonitor
 metadata:
   name: {{ include "barnabas.name" . }}
   namespace: {{ .Release.Namespace | quote }}
-  labels: {{- include "barnabas.labels" . | nindent 4 }}
-    {{- with .Values.metrics.podMonitor.labels }}{{ toYaml . | nindent 4 }}{{ end }}
+  labels: {{- include "barnabas.labels" . | fromYaml | merge (deepCopy .Values.metrics.podMonitor.labels) | toYaml | nindent 4 }}
 spec:
   # Gives the series job="barnabas", as in ops/prometheus.
   jobLabel: app.kubernetes.io/name

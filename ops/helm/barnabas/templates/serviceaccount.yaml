@@ -5,6 +5,9 @@ metadata:
   name: {{ $name }}
   namespace: {{ .Release.Namespace | quote }}
   labels: {{- include "barnabas.labels" . | nindent 4 }}
+  {{- with (.Values.serviceAccount | default dict).annotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 {{- if .Values.spread.rackFromZone }}
 {{- $role := printf "barnabas:%s:%s" .Release.Namespace $name }}
 ---

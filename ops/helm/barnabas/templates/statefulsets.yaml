@@ -23,13 +23,12 @@ spec:
       app.kubernetes.io/component: {{ $role }}
   template:
     metadata:
-      labels: {{- include "barnabas.selector" . | nindent 8 }}
+      labels: {{- include "barnabas.podLabels" . | nindent 8 }}
         app.kubernetes.io/component: {{ $role }}
         barnabas/node: "true"
-        {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
       annotations:
         kubectl.kubernetes.io/default-container: node
-        checksum/settings: {{ print (include "barnabas.settings" .) (.Files.Glob "files/*.{py,sh}").AsConfig | sha256sum | quote }}
+        checksum/settings: {{ print (omit (include "barnabas.settings" . | fromJson) "replication_factor" | toJson) (.Files.Glob "files/*.{py,sh}").AsConfig | sha256sum | quote }}
         {{- if .Values.metrics.annotations }}
         prometheus.io/scrape: "true"
         prometheus.io/port: "9404"
@@ -117,6 +116,7 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /var/lib/barnabas/data}
             {{- include "barnabas.volumeMounts" . | nindent 12 }}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
         {{- if .Values.tls.secretName }}
         - name: certificate
           {{- include "barnabas.container" . | nindent 10 }}
@@ -127,6 +127,7 @@ spec:
           volumeMounts: {{- include "barnabas.volumeMounts" . | nindent 12 }}
         {{- end }}
       volumes: {{- include "barnabas.volumes" . | nindent 8 }}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim

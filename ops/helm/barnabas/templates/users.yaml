@@ -12,7 +12,7 @@ spec:
   backoffLimit: 3
   template:
     metadata:
-      labels: {{- include "barnabas.selector" . | nindent 8 }}
+      labels: {{- include "barnabas.jobLabels" . | nindent 8 }}
         app.kubernetes.io/component: users
     spec:
       {{- include "barnabas.podSpec" . | nindent 6 }}

@@ -23,6 +23,11 @@
 {{- fail (printf "config cannot have %s, because the chart sets it" .) }}
 {{- end }}
 {{- end }}
+{{- range list "app.kubernetes.io/name" "app.kubernetes.io/instance" "app.kubernetes.io/component" "app.kubernetes.io/managed-by" "helm.sh/chart" "barnabas/node" }}
+{{- if hasKey ($.Values.commonLabels | default dict) . }}
+{{- fail (printf "commonLabels cannot have %s, because the chart sets it" .) }}
+{{- end }}
+{{- end }}
 
 {{- /* `lookup` finds nothing under `helm template`. */}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}

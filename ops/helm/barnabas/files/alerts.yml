@@ -1,0 +1,162 @@
+# Alerts for Barnabas. The ones that Strimzi also ships have Strimzi's names. alerts-test.yml tests each of them:
+#   promtool test rules ops/prometheus/alerts-test.yml
+#
+# A fault that several nodes report is one alert: `without` removes the labels in which nodes differ. Add your own
+# per-node labels, such as the host name, there too. Give each cluster its own job or label.
+groups:
+  - name: kafka
+    rules:
+      - alert: ScrapeProblem
+        expr: up{job="barnabas"} == 0
+        for: 3m
+        labels: {severity: major}
+        annotations:
+          summary: "Metrics of {{ $labels.instance }} cannot be read"
+          description: "Prometheus has not reached {{ $labels.instance }} for three minutes."
+      - alert: BrokerNotRunning
+        expr: kafka_server_kafkaserver_brokerstate != 3
+        for: 5m
+        labels: {severity: major}
+        annotations:
+          summary: "Broker {{ $labels.instance }} does not serve"
+          description: "Its state is {{ $value }} (1 starting, 2 recovering, 6 and 7 stopping) for five minutes."
+      - alert: UnderReplicatedPartitions
+        expr: sum without (instance, pod) (kafka_server_replicamanager_underreplicatedpartitions) > 0
+        for: 10s
+        labels: {severity: warning}
+        annotations:
+          summary: "Partitions have replicas out of sync"
+          description: "{{ $value }} partitions have replicas out of sync. `barnabas doctor` says which, and why."
+      - alert: AbnormalControllerState
+        expr: sum without (instance, pod) (kafka_controller_kafkacontroller_activecontrollercount) != 1
+        for: 10s
+        labels: {severity: warning}
+        annotations:
+          summary: "There is not exactly one active controller"
+          description: "There are {{ $value }} active controllers."
+      - alert: OfflinePartitions
+        expr: max without (instance, pod) (kafka_controller_kafkacontroller_offlinepartitionscount) > 0
+        for: 10s
+        labels: {severity: warning}
+        annotations:
+          summary: "Partitions have no leader"
+          description: "{{ $value }} partitions have no leader: they can be neither written nor read."
+      - alert: UnderMinIsrPartitionCount
+        expr: sum without (instance, pod) (kafka_server_replicamanager_underminisrpartitioncount) > 0
+        for: 10s
+        labels: {severity: warning}
+        annotations:
+          summary: "Partitions have too few in-sync replicas to be written to"
+          description: "{{ $value }} partitions have fewer than min.insync.replicas."
+      - alert: OfflineLogDirectoryCount
+        expr: kafka_log_logmanager_offlinelogdirectorycount > 0
+        for: 10s
+        labels: {severity: warning}
+        annotations:
+          summary: "Log directories have failed"
+          description: "{{ $value }} log directories of {{ $labels.instance }} are offline."
+      - alert: UncleanablePartitions
+        expr: kafka_log_logcleanermanager_uncleanable_partitions_count > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Logs cannot be compacted"
+          description: "{{ $value }} logs in {{ $labels.logDirectory }} of {{ $labels.instance }} only grow; its log says why."
+      - alert: UncleanLeaderElection
+        expr: max without (instance, pod) (increase(kafka_controller_controllerstats_uncleanleaderelections_total[5m])) > 0
+        labels: {severity: major}
+        annotations:
+          summary: "A replica that was not in sync became leader"
+          description: "Acknowledged records may be lost."
+      - alert: KafkaRunningOutOfSpace
+        expr: barnabas_log_directory_available_bytes / barnabas_log_directory_size_bytes < 0.15
+        for: 10s
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is running out of disk space"
+          description: "{{ $value | humanizePercentage }} of the disk of {{ $labels.logDirectory }} are free."
+      - alert: OpenFilesNearLimit
+        expr: process_open_fds{job="barnabas"} / process_max_fds{job="barnabas"} > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is running out of file descriptors"
+          description: "{{ $value | humanizePercentage }} of its file descriptors are in use."
+      - alert: EventLoopLag
+        expr: histogram_quantile(0.99, rate(barnabas_event_loop_lag_seconds_bucket[5m])) > 0.25
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is overloaded"
+          description: "One in a hundred times, work waits {{ $value | humanizeDuration }} for the event loop."
+      - alert: RequestExceptions
+        expr: sum without (instance, pod) (increase(barnabas_request_exceptions_total[5m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.request }} requests fail by a mistake of the broker"
+          description: "The log of the node has a traceback; please report it."
+      - alert: TieredCopyStalled
+        expr: max without (instance, pod) (barnabas_tiered_copy_stalled_seconds{topic!=""}) > 900
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Segments of {{ $labels.topic }} are not copied to remote storage"
+          description: "They stay on the disk, which will fill up; `barnabas doctor` and the leader's log name the reason."
+      - alert: TieredReadErrors
+        expr: sum without (instance, pod) (rate(kafka_server_brokertopicmetrics_remotefetcherrors_total{topic!=""}[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Remote segments of {{ $labels.topic }} cannot be read"
+          description: "Consumers of old records are waiting; the leader's log names the reason."
+      - alert: BackupTooOld
+        expr: min without (instance, pod) (barnabas_backup_age_seconds) > 300
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The backup is out of date"
+          description: "A restore would lose the last {{ $value | humanizeDuration }}; `barnabas doctor` names the reason."
+      - alert: BackupRefused
+        expr: max without (instance, pod) (barnabas_backup_state{state=~"fenced|unsupported"}) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The cluster makes no backup"
+          description: "The backup is {{ $labels.state }}, and will not recover by itself; `barnabas doctor` names the reason."
+      - alert: DataSafeguardActive
+        expr: max without (instance, pod) (barnabas_safeguards_active) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A broker keeps data because it is in doubt"
+          description: "The safeguard {{ $labels.reason }} is active; `barnabas doctor` names the command that resolves it."
+      - alert: MetricsDropped
+        expr: max without (instance, pod) (barnabas_metrics_dropped_samples) > 0
+        for: 5m
+        labels: {severity: info}
+        annotations:
+          summary: "Metrics are incomplete"
+          description: "{{ $value }} series of partitions or groups had no room on the page of a node."
+      - alert: TooLargeShareGroupLag
+        expr: max without (instance, pod, partition) (barnabas_share_group_lag) > 1000
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A queue falls behind"
+          description: "Share group {{ $labels.group }} has {{ $value }} records left in a partition of {{ $labels.topic }}."
+  - name: kafkaExporter
+    rules:
+      - alert: TooLargeConsumerGroupLag
+        expr: max without (instance, pod, partition) (kafka_consumergroup_lag) > 1000
+        for: 10s
+        labels: {severity: warning}
+        annotations:
+          summary: "A consumer group falls behind"
+          description: "Group {{ $labels.consumergroup }} is {{ $value }} records behind in a partition of {{ $labels.topic }}."
+      - alert: NoMessageForTooLong
+        expr: max without (instance, pod, partition) (changes(kafka_topic_partition_current_offset{topic!~"__.*"}[10m])) == 0
+        for: 10s
+        labels: {severity: info}
+        annotations:
+          summary: "Nothing is written to a topic"
+          description: "Nothing was written to {{ $labels.topic }} for 10 minutes."
