@@ -6,7 +6,17 @@ from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
 _PREFIX: Final = "barnabas.backup.status."
-_FIELDS: Final = ("state", "reason", "point", "point.ms", "current.ms", "age.ms", "proven.point", "proven.age.ms")
+_FIELDS: Final = (
+    "state",
+    "reason",
+    "point",
+    "point.ms",
+    "current.ms",
+    "age.ms",
+    "proven.point",
+    "proven.age.ms",
+    "unproven.ms",
+)
 STATUS_KEYS: Final = tuple(_PREFIX + each for each in _FIELDS)
 OK: Final = "ok"
 STARTING: Final = "starting"
@@ -23,6 +33,8 @@ class BackupStatus(NamedTuple):
     """The age of `current_ms` as the broker measures it, whatever its clock or ours says. Older brokers have none."""
     proven_point: int | None = None
     proven_age_ms: int | None = None
+    unproven_ms: int | None = None
+    """The same, or the age of the broker's process if no check has succeeded."""
 
     def age_s(self, now_ms: int) -> float | None:
         if self.age_ms is not None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from broker.backup.clock import PointClock
 from broker.backup.ownership import BatchAt
@@ -16,6 +17,9 @@ from broker.replication.replica_manager import ReplicaManager
 from config.node_config import NodeConfig
 from protocol.ids import Uuid
 
+if TYPE_CHECKING:
+    from broker.tiering.store_settings import StoreSettings
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BackupContext:
@@ -25,6 +29,8 @@ class BackupContext:
     environment: Environment
     point_clock: PointClock
     store: BackupStore
+    tiered: StoreSettings | None
+    """Those of tiered storage, if it is enabled."""
     replicas: ReplicaManager
     image: Callable[[], MetadataImage]
     refresh_metadata: Callable[[], Awaitable[bool]]

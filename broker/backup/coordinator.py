@@ -14,16 +14,18 @@ Two brokers may both act as coordinator for a moment. That is safe, because only
 
 from __future__ import annotations
 
+import math
 from collections.abc import Generator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from broker.backup.brokers import Brokers, gather
+from broker.backup.checker import Checker
 from broker.backup.clock import Instant
-from broker.backup.consolidation import choose_spans
 from broker.backup.context import BackupContext
 from broker.backup.draft import is_final
+from broker.backup.maintenance import Maintenance
 from broker.backup.messages import Call, Pause, Poll, Position, Reply, Resume, Span, Task, Upload, Uploaded
 from broker.backup.participant import PAUSE_MS_MAX
 from broker.backup.status import BackupError, RetryError
@@ -68,8 +70,14 @@ class Coordinator:
         self._stale_since_s: float | None = None
         self._expiry_s = self._clock.monotonic() + writer.expiry_period_s
         self._has_written = False
-        self._needs_full = False
-        self._consolidate_before: int | None = None
+        self._erased_expiry_s = math.inf
+        self._maintenance = Maintenance(writer.erasure)
+        self.checker = Checker(context, writer, self._maintenance)
+        self.gaps = ""
+        """Describes the gaps of the latest point; empty if it has none."""
+        self._last_cut_s: float | None = None
+        self._new_bytes = 0
+        """The bytes per interval that producers added before the last cut."""
 
     async def back_up(self) -> None:
         """Brings the backup up to date. Raises BackupError or StoreError."""
@@ -82,8 +90,8 @@ class Coordinator:
             # A broker that has stopped may have written a point.
             self._members, self._digests = incarnations, {}
             writer.doubt()
-        is_expiry_due = self._clock.monotonic() >= self._expiry_s
-        is_idle = _digests(polled) == self._digests and not is_expiry_due and not writer.is_proof_deleted
+        is_expiry_due = now.monotonic_s >= min(self._expiry_s, self._erased_expiry_s)
+        is_idle = _digests(polled) == self._digests and not is_expiry_due and not self._has_work(now)
         if is_idle and await writer.has_metadata(image):
             self._note_current(now)
             return
@@ -91,12 +99,20 @@ class Coordinator:
         if not writer.is_in_sync or writer.is_full_due or is_expiry_due or self._stale_since_s is not None:
             await writer.sync()
         if is_expiry_due:
-            self._needs_full = await writer.plan_expiry()
+            writer.needs_full |= await writer.plan_expiry()
+            if now.monotonic_s >= self._erased_expiry_s:
+                self._erased_expiry_s = math.inf
             self._expiry_s = self._clock.monotonic() + writer.expiry_period_s
         cut = await self._take_cut(broker_ids)
         await self._make_point(cut)
         self._digests = _digests(cut.replies)
         self._note_current(cut.time)
+
+    def _has_work(self, now: Instant) -> bool:
+        """Whether a point may be needed although nothing has changed."""
+        writer, maintenance = self._writer, self._maintenance
+        is_rewriting = maintenance.is_repairing or maintenance.is_erasing or self._is_erasure_due(now)
+        return is_rewriting or writer.needs_full or writer.is_proof_deleted
 
     def _note_current(self, time: Instant) -> None:
         if self._writer.latest is not None and self._writer.latest.header.is_complete:
@@ -127,12 +143,25 @@ class Coordinator:
         known = {} if writer.latest is None else writer.latest.partitions
         partitions = {key: writer.draft.partitions[key] for key in positions.valid}
         partitions.update((key, known[key]) for key in positions.others if key in known)
-        if self._needs_full or writer.is_proof_deleted or await self._differs(partitions, positions.stale, image):
-            await writer.write(partitions, image, cut.time.wall_ms, positions.stale, is_full=self._needs_full)
-            self._needs_full = False
+        await writer.note_deletions(partitions)
+        self._measure_rate(cut)
+        gaps = await compute_in_slices(_describe_gaps(partitions, image), self._clock)
+        if writer.needs_full or writer.is_proof_deleted or await self._differs(partitions, positions.stale, image):
+            await writer.write(partitions, image, cut.time.wall_ms, positions.stale)
             if not self._has_written:
                 # A coordinator may never last for a whole period.
                 self._has_written, self._expiry_s = True, self._first_expiry_s()
+        if bool(gaps) != bool(self.gaps):
+            self.checker.drop_proof()
+        self.gaps = gaps
+
+    def _measure_rate(self, cut: Cut) -> None:
+        """A point that was slow has more records, and must not make the next one slower still."""
+        draft, interval_s = self._writer.draft, self._context.interval_s
+        if self._last_cut_s is not None:
+            elapsed_s = max(cut.time.monotonic_s - self._last_cut_s, interval_s)
+            self._new_bytes = int(draft.new_bytes * interval_s / elapsed_s)
+        self._last_cut_s, draft.new_bytes = cut.time.monotonic_s, 0
 
     def _first_expiry_s(self) -> float:
         overdue_ms = (self._context.window_s + self._writer.expiry_period_s) * 1000
@@ -170,7 +199,7 @@ class Coordinator:
 
     async def _upload(self, cut: Cut, positions: _Positions) -> None:
         draft = self._writer.draft
-        optional, is_consolidated = await self._consolidation(positions.valid)
+        optional = await self._optional_spans(cut, positions)
         await in_slices(draft.plan(positions.valid, optional), self._clock)
         tasks = group_by(draft.tasks(), lambda task: positions.leaders[task.key])
         results = await gather({broker: self._upload_on(broker, cut, some) for broker, some in tasks.items()})
@@ -182,19 +211,22 @@ class Coordinator:
         if draft.unfinished:
             problem = next((each.problem for each in results.values() if each.problem), None)
             raise RetryError(problem or f"{len(draft.unfinished)} partitions are still being uploaded")
-        if is_consolidated:
-            self._consolidate_before = None
+        if await compute_in_slices(self._maintenance.advance(draft, has_stale=bool(positions.stale)), self._clock):
+            # The deleted records leave the store when the points before this one expire.
+            self._writer.needs_full, self._erased_expiry_s = True, cut.time.monotonic_s + self._context.window_s
 
-    async def _consolidation(
-        self, positions: Mapping[PartitionKey, Position]
-    ) -> tuple[dict[PartitionKey, list[Span]], bool]:
-        writer = self._writer
-        if writer.is_full_due or self._needs_full:
-            self._consolidate_before = writer.next_number
-        if self._consolidate_before is None:
-            return {}, True
-        steps = choose_spans(writer.draft.partitions, writer.draft.object_sizes, positions, self._consolidate_before)
-        return await compute_in_slices(steps, self._clock)
+    async def _optional_spans(self, cut: Cut, positions: _Positions) -> dict[PartitionKey, list[Span]]:
+        maintenance, draft = self._maintenance, self._writer.draft
+        if self._writer.is_full_due:
+            await in_slices(maintenance.begin_consolidation(draft), self._clock)
+        if self._is_erasure_due(cut.time):
+            await in_slices(maintenance.begin_erasure(draft, cut.time.wall_ms), self._clock)
+        return await compute_in_slices(maintenance.plan(draft, positions.valid, self._new_bytes), self._clock)
+
+    def _is_erasure_due(self, now: Instant) -> bool:
+        """The first cut shows which logs compaction has changed."""
+        is_due = self._writer.erasure.is_due(now.wall_ms, self._context.config.barnabas_backup_window_ms)
+        return is_due and self._last_cut_s is not None and not self._maintenance.is_erasing
 
     async def _upload_on(self, broker_id: int, cut: Cut, tasks: list[Task]) -> Uploaded:
         call = Upload(cut.id, self._writer.next_number, self._writer.backup_id, tasks)
@@ -232,9 +264,26 @@ def _digests(replies: Mapping[int, Reply]) -> dict[int, bytes]:
     return {broker_id: reply.digest for broker_id, reply in replies.items()}
 
 
+def _name_of(key: PartitionKey, image: MetadataImage) -> str:
+    topic = image.topics.by_id.get(key[0])
+    return "a deleted partition" if topic is None else f"{topic.name}-{key[1]}"
+
+
+def _describe_gaps(
+    partitions: Mapping[PartitionKey, PartitionBackup], image: MetadataImage
+) -> Generator[None, None, str]:
+    found = []
+    for key, partition in partitions.items():
+        found += [(key, each) for each in partition.gaps]
+        yield
+    if not found:
+        return ""
+    (key, gap), others = found[0], f", and {len(found) - 1} more ranges of offsets" if len(found) > 1 else ""
+    offsets = f"offsets {gap.start_offset} to {gap.end_offset - 1} of {_name_of(key, image)}"
+    return f"it lacks {offsets}{others}, which are damaged on the leader's disk"
+
+
 def describe_stale(stale: Sequence[PartitionKey], image: MetadataImage) -> str:
-    topic_id, index = stale[0]
-    topic = image.topics.by_id.get(topic_id)
-    name = "a deleted partition" if topic is None else f"{topic.name}-{index}"
+    name = _name_of(stale[0], image)
     others = f" and {len(stale) - 1} more" if len(stale) > 1 else ""
     return f"no leader has reported the committed records of {name}{others}"

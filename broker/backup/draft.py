@@ -14,18 +14,24 @@ from storage.backup.state import BackupState
 class Draft:
     """Its long methods yield wherever they can be interrupted."""
 
-    def __init__(self, latest: BackupState | None) -> None:
+    def __init__(self, latest: BackupState | None, previous: Draft | None = None) -> None:
         self.partitions: dict[PartitionKey, PartitionBackup] = {} if latest is None else dict(latest.partitions)
         self.object_sizes: dict[str, int] = {} if latest is None else dict(latest.object_sizes)
         self.unfinished: dict[PartitionKey, tuple[Position, Plan]] = {}
         """The partitions that are not at the cut yet."""
+        self.positions: Mapping[PartitionKey, Position] = {}
+        self.new_bytes = 0
+        """The size of the uploads that are not optional."""
+        self._damaged_logs: dict[PartitionKey, int] = {} if previous is None else previous._damaged_logs
+        """The leader epochs of the compacted logs that must not replace their backups."""
 
     def plan(
         self, positions: Mapping[PartitionKey, Position], optional: Mapping[PartitionKey, Sequence[Span]]
     ) -> Iterator[None]:
-        self.unfinished = {}
+        self.unfinished, self.positions = {}, positions
         for key, position in positions.items():
-            planned = plan(self.partitions.get(key), position, optional.get(key, ()))
+            is_damaged = self._damaged_logs.get(key) == position.leader_epoch
+            planned = plan(self.partitions.get(key), position, optional.get(key, ()), is_log_damaged=is_damaged)
             if planned.task is None:
                 self.partitions[key] = planned.target
             else:
@@ -39,7 +45,13 @@ class Draft:
         self.object_sizes.update(uploaded.object_sizes)
         for result in uploaded.tasks:
             key = result.key
-            self.partitions[key], is_at_cut = apply(self.partitions.get(key), *self.unfinished[key], result)
+            position, planned = self.unfinished[key]
+            self.partitions[key], is_at_cut, is_log_damaged = apply(self.partitions.get(key), position, planned, result)
+            assert planned.task is not None
+            for span, each in zip(planned.task.spans, result.spans, strict=True):
+                self.new_bytes += 0 if span.is_optional else sum(one.size for one in each.ranges)
+            if is_log_damaged:
+                self._damaged_logs[key] = position.leader_epoch
             if is_at_cut:
                 del self.unfinished[key]
             yield

@@ -62,6 +62,7 @@ async def write_final_point(context: BackupContext, writer: PointWriter, uploade
     # A cluster without topics is stopped only when its last broker is.
     is_clean_stop = not stale and (bool(partitions) or not _has_other_brokers(context, image))
     if partitions != known or is_clean_stop:
+        await writer.note_deletions(partitions)
         time_ms = context.point_clock.wall_ms()
         await writer.write(partitions, image, time_ms, list(dict.fromkeys(stale)), is_clean_stop=is_clean_stop)
 

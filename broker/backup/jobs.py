@@ -2,78 +2,73 @@
 
 from __future__ import annotations
 
-import struct
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
+from broker.backup.batches import check_batches
 from protocol.ids import Uuid
-from protocol.wire import Buffer
 from storage.backup.chain import Chain
 from storage.backup.data_objects import DataObjectEncoder
 from storage.backup.encoding import BackupFormatError, decode_backup_id, encode_backup_id, encode_point
-from storage.backup.points import BACKUP_ID, DATA, METADATA, POINTS, PointHeader, number_of, point_key
-from storage.backup.state import full_point
+from storage.backup.points import BACKUP_ID, DATA, METADATA, POINTS, Gap, PointHeader, number_of, point_key
+from storage.backup.state import BackupState, full_point
 from storage.backup.times import time_of
 from storage.files import File
 from storage.remote.errors import CorruptObjectError, ObjectExistsError, ObjectNotFoundError
 from storage.remote.jobs import read_range
 from storage.remote.object_store import ObjectStore
 
-_BATCH: Final = struct.Struct(">qi4xb6xi30xi")
-"""Base offset, length, magic, last offset delta and record count."""
-_LENGTH_END: Final = 12
+_POINTS_SEARCHED: Final = 250
 
 
 class RangeSource(NamedTuple):
     start_offset: int
     end_offset: int
-    needs_all_records: bool
     parts: tuple[tuple[int, int, int], ...]
     """The index of the file, the position and the size of each part."""
 
 
+class UploadedRange(NamedTuple):
+    entry: tuple[int, int, int] | None
+    """The position, size and checksum; None if no batch is intact."""
+    gaps: list[Gap]
+    has_all_records: bool
+
+
 class UploadedObject(NamedTuple):
     size: int
-    entries: list[tuple[int, int, int]]
-    """The position, size and checksum of each range."""
-    compacted: set[int]
-    """The indexes of the ranges that need all their records, and lack some."""
+    ranges: list[UploadedRange]
 
 
 @dataclass(frozen=True, slots=True)
 class UploadRanges:
+    """Uploads the intact batches of the ranges."""
+
     key: str
     sources: list[RangeSource]
 
     def run(self, store: ObjectStore, files: Sequence[File]) -> UploadedObject:
-        compacted: set[int] = set()
+        found: list[tuple[bool, list[Gap], bool]] = []
 
-        def chunks(index: int, source: RangeSource) -> Iterator[Buffer]:
-            read = (chunk for file, position, size in source.parts for chunk in read_range(files[file], position, size))
-            if not source.needs_all_records:
-                return read
-            data = b"".join(read)
-            if not has_all_records(data, source.start_offset, source.end_offset):
-                compacted.add(index)
-            return iter((data,))
+        def contents() -> Iterator[tuple[bytes]]:
+            for source in self.sources:
+                parts = (b"".join(read_range(files[file], at, size, size)) for file, at, size in source.parts)
+                data, gaps, has_all_records = check_batches(parts, source.start_offset, source.end_offset)
+                found.append((bool(data), gaps, has_all_records))
+                if data:
+                    yield (data,)
 
         encoder = DataObjectEncoder()
-        store.put(self.key, encoder.encode(chunks(index, source) for index, source in enumerate(self.sources)))
-        return UploadedObject(encoder.size, encoder.entries, compacted)
-
-
-def has_all_records(batches: bytes, start_offset: int, end_offset: int) -> bool:
-    """Whether the batches have a record for every offset."""
-    position, next_offset = 0, start_offset
-    while position + _BATCH.size <= len(batches):
-        base_offset, length, magic, last_offset_delta, count = _BATCH.unpack_from(batches, position)
-        if magic < 2 or length <= 0 or base_offset > next_offset or count != last_offset_delta + 1:
-            return False
-        next_offset = base_offset + count
-        position += _LENGTH_END + length
-    return next_offset == end_offset
+        store.put(self.key, encoder.encode(contents()))
+        entries = iter(encoder.entries)
+        ranges = [
+            UploadedRange(next(entries) if is_stored else None, gaps, is_all) for is_stored, gaps, is_all in found
+        ]
+        return UploadedObject(encoder.size, ranges)
 
 
 @contextmanager
@@ -89,10 +84,26 @@ class ReadLatest:
     """Returns the header of the latest point with a number above `after`."""
 
     after: int
+    known: PointHeader | None = None
+    """It is returned if its point is the latest one, and damaged."""
 
     def run(self, store: ObjectStore, files: Sequence[File]) -> PointHeader | None:
         with _chain_of(store) as chain:
-            return chain.latest(self.after)
+            try:
+                return chain.latest(self.after)
+            except BackupFormatError:
+                if self.known is None or chain.latest(self.known.number) is not None:
+                    raise
+                return self.known
+
+
+class LoadedState(NamedTuple):
+    data: bytes
+    """The state as an encoded full point, which is much faster than pickling it."""
+    oldest_ms: int
+    """The time of the oldest point; -1 if it cannot be read."""
+    problem: str
+    """If not empty, a point before the latest is damaged, and the state is only a basis for the next point."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,15 +127,28 @@ class CompareWithRestored:
 
 @dataclass(frozen=True, slots=True)
 class ReadState:
-    """Returns the state as an encoded full point, which is much faster than pickling it, and the time of the oldest
-    point."""
-
     header: PointHeader
 
-    def run(self, store: ObjectStore, files: Sequence[File]) -> tuple[bytes, int]:
-        with _chain_of(store) as chain:
-            state = chain.state(self.header.number)
-            return encode_point(full_point(state)), time_of(chain.point(self.header.oldest).header, self.header)
+    def run(self, store: ObjectStore, files: Sequence[File]) -> LoadedState:
+        chain, header, oldest_ms, problem = Chain(store), self.header, -1, ""
+        try:
+            state = chain.state(header.number)
+        except BackupFormatError as error:
+            state, problem = _state_before_damage(chain, header), str(error)
+        with suppress(BackupFormatError):
+            oldest_ms = time_of(chain.point(header.oldest).header, header)
+        return LoadedState(encode_point(full_point(state)), oldest_ms, problem)
+
+
+def _state_before_damage(chain: Chain, latest: PointHeader) -> BackupState:
+    """Returns the ranges of an earlier full point, so that not everything has to be uploaded again."""
+    for number in range(latest.base, max(latest.oldest, latest.generation_start) - 1, -1)[:_POINTS_SEARCHED]:
+        with suppress(BackupFormatError):
+            if (point := chain.point(number)).header.is_full:
+                # No leader has the epoch -1, so each compares its log with these ranges.
+                partitions = {each.key: replace(each, leader_epoch=-1, is_final=False) for each in point.partitions}
+                return BackupState(latest, partitions, point.object_sizes)
+    return BackupState(latest, {}, {})
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,7 +175,11 @@ class PrepareStore:
     new_id: Uuid
 
     def run(self, store: ObjectStore, files: Sequence[File]) -> tuple[Uuid, bool]:
-        backup_id = ReadBackupId().run(store, files)
+        try:
+            backup_id = ReadBackupId().run(store, files)
+        except CorruptObjectError:
+            backup_id = self.new_id
+            store.put(BACKUP_ID, (encode_backup_id(backup_id),))
         if backup_id is None:
             try:
                 store.create(BACKUP_ID, encode_backup_id(self.new_id))

@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from typing import NamedTuple
 
 import msgspec
 
 from broker.backup.messages import Position
 from broker.replication.replica import Replica
+from protocol.errors import ApiError
 from storage.backup.data_objects import RANGE_BYTES_MAX
 from storage.backup.points import PartitionKey
+from storage.batch_search import BatchLocation
 from storage.files import File
 from storage.log import Log
 from storage.readable_log import floor_of
@@ -55,13 +59,24 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
 
     def position(self) -> Position:
         log, local_start = self.log, max(self.log_start_offset, self.segments[0].base_offset)
-        start_offset, tiered_end, clean_offset, size = local_start, -1, -1, 0
+        start_offset, tiered_end, clean_offset, size, committed = local_start, -1, -1, 0, -1
         if self.tiered_end_offset >= 0:
             start_offset = self.log_start_offset
             tiered_end = min(max(self.tiered_end_offset, local_start), self.end_offset)
         if log.config.is_compacted or log.first_dirty_offset is not None:
             clean_offset, size = log.first_dirty_offset or 0, sum(each.size for each in self.segments)
-        return Position(self.key, self.leader_epoch, start_offset, self.end_offset, tiered_end, clean_offset, size)
+            with suppress(OSError, ApiError):
+                committed = self._bytes_before(self.end_offset) - self._bytes_before(local_start)
+        offsets = start_offset, self.end_offset, tiered_end, clean_offset
+        return Position(self.key, self.leader_epoch, *offsets, size, committed)
+
+    def _bytes_before(self, offset: int) -> int:
+        """Raises BlockingIOError instead of waiting for the disk."""
+        number = floor_of(self.segments, offset)
+        segment, size = self.segments[number], sum(each.size for each in self.segments[:number])
+        if offset <= segment.base_offset:
+            return size
+        return size + (segment.size if offset == self.log.log_end_offset else segment.position_of(offset, wait=False))
 
     @property
     def is_valid(self) -> bool:
@@ -81,21 +96,51 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
         return max(min(self.log.end_offset_for_epoch(last_epoch).offset, last_offset, end_offset), 0)
 
     def pieces(self, start_offset: int, end_offset: int) -> Iterator[Piece]:
-        """Yields pieces of whole batches, none of them empty. It blocks, and raises OSError or ApiError."""
+        """Yields pieces of whole batches, none of them empty. It blocks, and raises OSError."""
         segments = self.segments
         for number in range(floor_of(segments, start_offset), len(segments)):
             segment = segments[number]
             if segment.base_offset >= end_offset:
                 return
             following = segments[number + 1].base_offset if number + 1 < len(segments) else end_offset + 1
-            position = segment.position_of(start_offset) if start_offset > segment.base_offset else 0
-            end = segment.size if following <= end_offset else segment.position_of(end_offset)
-            while end - position > RANGE_BYTES_MAX:
-                offset = segment.offset_index.upper_bound_offset(position + RANGE_BYTES_MAX)
-                batch = None if offset is None else segment.find(offset)
-                if batch is None or not position < batch.position < end:
-                    break
+            position = _start_of(segment, start_offset) if start_offset > segment.base_offset else 0
+            end = segment.size if following <= end_offset else _end_of(segment, end_offset)
+            while (batch := _split_of(segment, position, end)) is not None and batch.base_offset < end_offset:
                 yield Piece(batch.base_offset, segment.file(), position, batch.position - position)
                 position = batch.position
             if position < end:
                 yield Piece(min(following, end_offset), segment.file(), position, end - position)
+
+
+# A damaged header misleads a search. These then go by the index, and batches.py drops what is too much.
+
+
+def _start_of(segment: Segment, offset: int) -> int:
+    try:
+        return segment.position_of(offset)
+    except ApiError:
+        return segment.offset_index.lookup(offset)
+
+
+def _end_of(segment: Segment, offset: int) -> int:
+    size = segment.size
+    with suppress(ApiError):
+        batch = segment.find(offset)
+        if batch is None or batch.base_offset == offset:
+            return size if batch is None else batch.position
+    index = segment.offset_index
+    slot = bisect_left(index.relative_offsets, offset - index.base_offset)
+    return min(index.positions[slot], size) if slot < len(index) else size
+
+
+def _split_of(segment: Segment, position: int, end: int) -> BatchLocation | None:
+    """Returns the batch with which the next piece begins."""
+    at = position + RANGE_BYTES_MAX
+    while at < end and (offset := segment.offset_index.upper_bound_offset(at)) is not None:
+        at = segment.offset_index.lookup(offset)
+        with suppress(ApiError):
+            batch = segment.find(offset)
+            if batch is not None and position < batch.position < end and batch.last_offset == offset:
+                return batch
+        at += 1
+    return None

@@ -11,7 +11,7 @@ import msgspec
 
 from broker.backup.status import BackupStatus
 from protocol.ids import Uuid
-from storage.backup.points import PartitionKey, Range
+from storage.backup.points import Gap, PartitionKey, Range
 
 
 class Position(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -27,6 +27,8 @@ class Position(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """-1 unless the log is compacted. Otherwise this broker has compacted it up to here."""
     compacted_bytes: int = 0
     """The size of a compacted log."""
+    committed_bytes: int = -1
+    """The size of its batches between the offsets; -1 if that is unknown."""
 
     @property
     def is_compacted(self) -> bool:
@@ -44,6 +46,10 @@ class Span(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Whether it is of no use if compaction has removed a record from it."""
     is_optional: bool = False
     """Whether the backup has these offsets already."""
+    size: int = -1
+    """Unless -1, it is of no use with another size."""
+    is_repair: bool = False
+    """Whether the backup's copy is damaged, so that even one with gaps is better."""
 
 
 class Task(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -59,13 +65,14 @@ class Outcome(enum.IntEnum):
     DONE = 0
     UNFINISHED = 1
     COMPACTED = 2
-    """A span that needs all records lacks some."""
+    """A span that needs all records lacks some, or one has another size than it must."""
 
 
 class SpanResult(msgspec.Struct, array_like=True):
     outcome: Outcome = Outcome.UNFINISHED
     ranges: list[Range] = []
     """Consecutive ranges from the start of the span."""
+    gaps: list[Gap] = []
 
 
 class TaskResult(msgspec.Struct, array_like=True):

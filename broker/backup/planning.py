@@ -7,6 +7,8 @@ last offset with its own log, as it does for a follower, and the backup drops th
 A compacted log must not mix old ranges with newer ones that compaction has thinned out: without its tombstone or abort
 marker, an old record would come back. So a part of such a log is uploaded only if it reaches the end and still has all
 its records. Otherwise the whole log is uploaded, from one list of segments.
+
+Damaged batches are left out, and recorded as gaps. An upload with a new gap does not replace intact ranges.
 """
 
 from __future__ import annotations
@@ -18,8 +20,8 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from broker.backup.messages import Outcome, Position, Span, Task, TaskResult
-from storage.backup.points import PartitionBackup, Range
+from broker.backup.messages import Outcome, Position, Span, SpanResult, Task, TaskResult
+from storage.backup.points import Gap, PartitionBackup, Range
 
 _START: Final = attrgetter("start_offset")
 _END: Final = attrgetter("end_offset")
@@ -31,22 +33,34 @@ class Plan(NamedTuple):
     target: PartitionBackup
     """The backup at the cut, with only the ranges that it has already."""
     task: Task | None
+    replaces_intact: bool = False
+    """Whether the whole log is uploaded, although the backup could continue without that."""
 
 
 class Applied(NamedTuple):
     backup: PartitionBackup
     is_at_cut: bool
     """If not, `backup` is only the basis of the next plan."""
+    is_log_damaged: bool = False
+    """Whether the whole log was uploaded in vain, because the backup has batches that are damaged in it."""
 
 
-def plan(old: PartitionBackup | None, position: Position, optional: Sequence[Span] = ()) -> Plan:
-    """`optional` are spans that consolidation wants uploaded again."""
+def plan(
+    old: PartitionBackup | None, position: Position, optional: Sequence[Span] = (), *, is_log_damaged: bool = False
+) -> Plan:
+    """`optional` are spans to upload again (rewriting.py). In a compacted log, one without a size means all of it."""
     target = _target(old, position)
     start, end, ranges = target.start_offset, target.end_offset, target.ranges
-    if old is None or not ranges or _needs_whole_log(target, position, optional):
-        target = replace(target, ranges=(), tiered_end_offset=max(position.tiered_end_offset, 0))
-        whole = Span(target.start_offset, end, is_divisible=not position.is_compacted)
-        return Plan(target, Task(position.key, (whole,)) if whole.start_offset < end else None)
+    if old is None or not ranges:
+        return _whole_log(target, position)
+    if not optional and old.leader_epoch != position.leader_epoch:
+        optional = _spans_with_gaps(target)  # This log may be another replica, or repaired.
+    if position.is_compacted:
+        if start < ranges[0].start_offset or any(span.is_repair and span.size < 0 for span in optional):
+            return _whole_log(target, position)
+        if not is_log_damaged and _needs_whole_log(target, position, optional):
+            return _whole_log(target, position)._replace(replaces_intact=True)
+        optional = [span for span in optional if span.size >= 0]
     spans = []
     if start < ranges[0].start_offset:
         spans.append(Span(start, ranges[0].start_offset))
@@ -60,12 +74,29 @@ def plan(old: PartitionBackup | None, position: Position, optional: Sequence[Spa
     return Plan(target, Task(position.key, tuple(spans)) if spans else None)
 
 
+def _whole_log(target: PartitionBackup, position: Position) -> Plan:
+    target = replace(target, ranges=(), gaps=(), tiered_end_offset=max(position.tiered_end_offset, 0))
+    whole = Span(target.start_offset, target.end_offset, is_divisible=not position.is_compacted)
+    return Plan(target, Task(position.key, (whole,)) if whole.start_offset < whole.end_offset else None)
+
+
+def _spans_with_gaps(backup: PartitionBackup) -> list[Span]:
+    """Returns the ranges that have a gap, each with the offsets between it and the previous one."""
+    spans, start = [], backup.ranges[0].start_offset
+    for each in backup.ranges if backup.gaps else ():
+        if any(gap.start_offset < each.end_offset and start < gap.end_offset for gap in backup.gaps):
+            spans.append(Span(start, each.end_offset, is_optional=True))
+        start = each.end_offset
+    return spans
+
+
 def _target(old: PartitionBackup | None, position: Position) -> PartitionBackup:
     tiered_end = max(position.tiered_end_offset, 0)
     if old is not None and position.tiered_end_offset >= 0 and old.tiered_end_offset <= position.end_offset:
         # A new leader knows less until it has loaded the metadata of the remote segments.
         tiered_end = max(tiered_end, old.tiered_end_offset)
-    ranges = () if old is None else old.ranges
+    ranges, gaps = ((), ()) if old is None else (old.ranges, old.gaps)
+    start_offset = max(position.log_start_offset, tiered_end)
     return PartitionBackup(
         topic_id=position.key[0],
         partition=position.key[1],
@@ -73,16 +104,14 @@ def _target(old: PartitionBackup | None, position: Position) -> PartitionBackup:
         log_start_offset=position.log_start_offset,
         tiered_end_offset=tiered_end,
         end_offset=position.end_offset,
-        ranges=ranges[bisect_right(ranges, max(position.log_start_offset, tiered_end), key=_END) :],
+        ranges=ranges[bisect_right(ranges, start_offset, key=_END) :],
+        gaps=gaps and tuple(each for each in gaps if each.end_offset > start_offset),
     )
 
 
 def _needs_whole_log(target: PartitionBackup, position: Position, optional: Sequence[Span]) -> bool:
-    if not position.is_compacted:
-        return False
     return (
-        target.start_offset < target.ranges[0].start_offset
-        or any(not span.needs_all_records for span in optional)
+        any(span.size < 0 for span in optional)
         # The first range may begin before the log does.
         or sum(each.size for each in target.ranges if each.start_offset >= target.start_offset)
         > COMPACTED_SIZE_RATIO * position.compacted_bytes
@@ -90,34 +119,70 @@ def _needs_whole_log(target: PartitionBackup, position: Position, optional: Sequ
 
 
 def apply(old: PartitionBackup | None, position: Position, planned: Plan, result: TaskResult) -> Applied:
-    target, task = planned
+    target, task, replaces_intact = planned
     assert task is not None
-    ranges, is_at_cut = target.ranges, True
+    ranges, gaps, is_at_cut = target.ranges, target.gaps, True
     if result.diverges_at >= 0:
         # Compaction may have removed records from the common part in favour of records that are now lost.
         kept = () if position.is_compacted else ranges[: bisect_right(ranges, result.diverges_at, key=_END)]
-        return Applied(_unfinished(replace(target, tiered_end_offset=0), kept), is_at_cut=False)
+        return Applied(_unfinished(replace(target, tiered_end_offset=0), kept, gaps), is_at_cut=False)
+    if replaces_intact and old is not None and _loses_batches(old, result.spans[0]):
+        return Applied(old, is_at_cut=False, is_log_damaged=True)
     for span, uploaded in zip(task.spans, result.spans, strict=True):
-        if uploaded.outcome is Outcome.DONE:
-            ranges = _replace_span(ranges, span, uploaded.ranges)
-        elif span.is_optional:
+        if span.is_optional and not _can_replace(target, span, uploaded):
             continue
+        if uploaded.outcome is Outcome.DONE:
+            ranges, gaps = _replace_span(ranges, span, uploaded.ranges), _replace_gaps(gaps, span, uploaded.gaps)
         elif uploaded.outcome is Outcome.COMPACTED:
-            return Applied(_unfinished(target, ()), is_at_cut=False)
+            return Applied(_unfinished(target, (), ()), is_at_cut=False)
         else:
             is_at_cut = False
             if span.is_divisible:
-                ranges += tuple(uploaded.ranges)
+                ranges, gaps = (*ranges, *uploaded.ranges), _replace_gaps(gaps, span, uploaded.gaps)
     if is_at_cut:
-        return Applied(replace(target, ranges=ranges), is_at_cut=True)
+        return Applied(replace(target, ranges=ranges, gaps=gaps), is_at_cut=True)
     if old is not None and not ranges:
         return Applied(old, is_at_cut=False)
-    return Applied(_unfinished(target, ranges), is_at_cut=False)
+    return Applied(_unfinished(target, ranges, gaps), is_at_cut=False)
 
 
-def _unfinished(target: PartitionBackup, ranges: tuple[Range, ...]) -> PartitionBackup:
+def _can_replace(backup: PartitionBackup, span: Span, uploaded: SpanResult) -> bool:
+    if uploaded.outcome is not Outcome.DONE:
+        return False
+    if uploaded.gaps and span.is_repair:
+        return True
+    return not _loses_batches(backup, uploaded) and span.size in (-1, sum(each.size for each in uploaded.ranges))
+
+
+def _loses_batches(backup: PartitionBackup, uploaded: SpanResult) -> bool:
+    """Whether the upload lacks batches that the backup has."""
+    return any(
+        new.start_offset < backup.end_offset
+        and not any(
+            old.start_offset <= new.start_offset and min(new.end_offset, backup.end_offset) <= old.end_offset
+            for old in backup.gaps
+        )
+        for new in uploaded.gaps
+    )
+
+
+def _unfinished(target: PartitionBackup, ranges: tuple[Range, ...], gaps: tuple[Gap, ...]) -> PartitionBackup:
     """The epoch of -1 makes the next plan compare the backup with the log again."""
-    return replace(target, leader_epoch=-1, ranges=ranges)
+    kept = tuple(each for each in gaps if ranges and each.start_offset < ranges[-1].end_offset)
+    return replace(target, leader_epoch=-1, ranges=ranges, gaps=kept)
+
+
+def _replace_gaps(gaps: tuple[Gap, ...], span: Span, new: list[Gap]) -> tuple[Gap, ...]:
+    if not gaps and not new:
+        return ()
+    start, end = span.start_offset, span.end_offset
+    before = [Gap(each.start_offset, min(each.end_offset, start)) for each in gaps if each.start_offset < start]
+    after = [Gap(max(each.start_offset, end), each.end_offset) for each in gaps if each.end_offset > end]
+    joined: list[Gap] = []
+    for each in (*before, *new, *after):
+        is_adjacent = joined and joined[-1].end_offset == each.start_offset
+        joined.append(Gap(joined.pop().start_offset, each.end_offset) if is_adjacent else each)
+    return tuple(joined)
 
 
 def _replace_span(ranges: tuple[Range, ...], span: Span, new: list[Range]) -> tuple[Range, ...]:

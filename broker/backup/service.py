@@ -55,7 +55,7 @@ class BackupService:
     @property
     def status(self) -> BackupStatus:
         """A store that hangs raises no error, so a lack of progress counts as a failure too."""
-        status, now_s = self._status, self._clock.monotonic()
+        status, now_s = replace(self._status, unproven_ms=int(self.proven_age_s * 1000)), self._clock.monotonic()
         if (current := self._current) is not None:
             status = replace(status, current_ms=current.wall_ms, age_ms=int((now_s - current.monotonic_s) * 1000))
         if (proven := self._proven) is not None:
@@ -111,6 +111,12 @@ class BackupService:
         return await self._participant.handle(call)
 
     def start(self) -> None:
+        tiered = self._context.tiered
+        if tiered is not None and tiered.format.key_pair is not None:
+            location = self._context.store.location
+            logger.warning(
+                "Tiered storage is encrypted, but the backup in %s is not: use the store's encryption", location
+            )
         self._task = asyncio.create_task(self._run())
 
     async def _run(self) -> None:
@@ -143,23 +149,37 @@ class BackupService:
             await self._coordinate()
             return
         if self._coordinator is not None:
-            self._writer.close()
-            self._coordinator, self._writer = None, PointWriter(self._context)
+            self._stop_coordinating()
         status = (await self._brokers.call(coordinator_id, GetStatus())).status
         assert status is not None
         self._status = status
         self._current = _later(self._current, _instant(now, status.current_ms, status.age_ms))
         self._proven = _later(self._proven, _instant(now, status.proven_ms, status.proven_age_ms))
 
+    def _stop_coordinating(self) -> None:
+        if self._coordinator is not None:
+            self._coordinator.checker.close()
+        self._writer.close()
+        self._coordinator, self._writer = None, PointWriter(self._context)
+
     async def _coordinate(self) -> None:
         if self._coordinator is None:
             self._coordinator = Coordinator(self._context, self._brokers, self._writer)
+        self._coordinator.checker.finish_if_done()
+        if (damage := self._damage()) and self._status.state in (State.OK, State.STARTING):
+            self._report(State.DAMAGED, damage)  # The repair may take long.
         await self._coordinator.back_up()
+        self._coordinator.checker.start_if_due()
         latest = self._writer.latest
-        if latest is not None and latest.header.stale:
+        if damage := self._damage():
+            self._report(State.DAMAGED, damage)
+        elif latest is not None and latest.header.stale:
             self._report(State.INCOMPLETE, describe_stale(latest.header.stale, self._context.image()))
         else:
             self._report(State.OK, "")
+
+    def _damage(self) -> str:
+        return "" if self._coordinator is None else self._coordinator.checker.damage or self._coordinator.gaps
 
     def _failed(self, error: Exception) -> None:
         if isinstance(error, FencedError):
@@ -178,8 +198,7 @@ class BackupService:
             if self._warnings.is_due(type(error).__name__, self._clock.monotonic()):
                 logger.error("The backup failed unexpectedly", exc_info=error)
             # The draft may be half updated.
-            self._writer.close()
-            self._coordinator, self._writer = None, PointWriter(self._context)
+            self._stop_coordinating()
             self._report(State.FAILING, f"an internal error: {error!r}")
 
     def _report(self, state: State, reason: str) -> None:
@@ -188,6 +207,9 @@ class BackupService:
         if self._coordinator is not None:
             self._current = _later(self._current, self._coordinator.current)
             self._status = replace(self._status, is_owner=writer.is_owner and not self._is_fenced)
+            if (proof := self._coordinator.checker.proof) is not None:
+                self._proven = _later(self._proven, proof.time)
+            self._status = replace(self._status, proven_point=0 if proof is None else proof.point)
         if writer.latest is not None:
             header = writer.latest.header
             self._status = replace(
@@ -197,7 +219,7 @@ class BackupService:
             if before.state is not State.OK:
                 logger.info("The backup in %s is up to date, at point %d", location, self.status.point)
         elif state is not State.STARTING and self._warnings.is_due(state, self._clock.monotonic()):
-            level = logging.ERROR if state is State.FENCED else logging.WARNING
+            level = logging.ERROR if state in (State.FENCED, State.DAMAGED) else logging.WARNING
             logger.log(level, "The backup in %s is %s: %s", location, state, reason)
 
     async def stop(self, *, is_clean: bool) -> None:
@@ -206,6 +228,8 @@ class BackupService:
             return
         self._task.cancel()
         await asyncio.wait((self._task,))
+        if self._coordinator is not None:
+            self._coordinator.checker.close()
         self._participant.drop_cut()
         self._brokers.close()
         try:

@@ -12,6 +12,7 @@ class State(enum.StrEnum):
     STARTING = "starting"
     OK = "ok"
     INCOMPLETE = "incomplete"
+    DAMAGED = "damaged"
     FAILING = "failing"
     FENCED = "fenced"
     UNSUPPORTED = "unsupported"
@@ -38,6 +39,8 @@ class BackupStatus(msgspec.Struct, frozen=True):
     age_ms: int = -1
     proven_age_ms: int = -1
     """The ages of `current_ms` and `proven_ms` by the monotonic clock, which a wrong time does not change."""
+    unproven_ms: int = -1
+    """`proven_age_ms`, or the age of this process if no check has succeeded."""
 
     def as_entries(self) -> dict[str, str]:
         """Returns the status as DescribeConfigs shows it."""
@@ -50,6 +53,7 @@ class BackupStatus(msgspec.Struct, frozen=True):
             "age.ms": self.age_ms,
             "proven.point": self.proven_point,
             "proven.age.ms": self.proven_age_ms,
+            "unproven.ms": self.unproven_ms,
         }
         return {f"barnabas.backup.status.{name}": str(value) for name, value in values.items()}
 

@@ -22,6 +22,9 @@ class BackupStore:
         self._client = client
         self.location = location
 
+    def at(self, location: StoreLocation) -> BackupStore:
+        return BackupStore(self._client, location)
+
     async def run(self, job: StoreJob[T], files: Sequence[File] = ()) -> T:
         """Raises StoreError. The job must be idempotent."""
         lane = Lane.BACKUP if files else Lane.CONTROL

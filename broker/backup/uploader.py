@@ -6,11 +6,13 @@ retention, compaction or truncation changes meanwhile stays unfinished, and does
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
-from broker.backup.jobs import RangeSource, UploadedObject, UploadRanges
+from msgspec.structs import replace
+
+from broker.backup.jobs import RangeSource, UploadedObject, UploadedRange, UploadRanges
 from broker.backup.log_snapshot import LogSnapshot, Piece
 from broker.backup.messages import Outcome, Span, SpanResult, Task, TaskResult, Uploaded
 from broker.backup.store import BackupStore
@@ -92,18 +94,28 @@ class Uploader:
         for each in ranges:
             parts = tuple((len(files) + index, piece.position, piece.size) for index, piece in enumerate(each.pieces))
             files += [piece.file for piece in each.pieces]
-            sources.append(RangeSource(each.start_offset, each.end_offset, each.upload.span.needs_all_records, parts))
+            sources.append(RangeSource(each.start_offset, each.end_offset, parts))
         key = object_key(DATA, number, self._environment.random.uuid())
         stored: UploadedObject = await self._store.run(UploadRanges(key, sources), files)
         uploaded.object_sizes[key] = stored.size
         self.uploaded_bytes += stored.size
-        for index, (each, entry) in enumerate(zip(ranges, stored.entries, strict=True)):
-            upload = each.upload
-            upload.open_ranges -= 1
-            if index in stored.compacted:
-                upload.result.outcome = Outcome.COMPACTED
-            last_epoch = upload.snapshot.epoch_at(each.end_offset - 1)
-            upload.result.ranges.append(Range(each.start_offset, each.end_offset, last_epoch, key, *entry))
+        for each, result in zip(ranges, stored.ranges, strict=True):
+            _add_result(each, key, result)
+
+
+def _add_result(planned: _PlannedRange, key: str, uploaded: UploadedRange) -> None:
+    """The offsets of a range without an intact batch become part of a neighbour."""
+    upload, end_offset = planned.upload, planned.end_offset
+    ranges, last_epoch = upload.result.ranges, upload.snapshot.epoch_at(end_offset - 1)
+    upload.open_ranges -= 1
+    upload.result.gaps += uploaded.gaps
+    if upload.span.needs_all_records and not uploaded.has_all_records:
+        upload.result.outcome = Outcome.COMPACTED
+    if uploaded.entry is not None:
+        start_offset = ranges[-1].end_offset if ranges else upload.span.start_offset
+        ranges.append(Range(start_offset, end_offset, last_epoch, key, *uploaded.entry))
+    elif ranges:
+        ranges[-1] = replace(ranges[-1], end_offset=end_offset, last_epoch=last_epoch)
 
 
 def _objects(ranges: Iterator[_PlannedRange]) -> Iterator[list[_PlannedRange]]:
@@ -143,7 +155,13 @@ def _ranges_of(upload: _SpanUpload) -> Iterator[_PlannedRange]:
     """Yields ranges that cover the span without gaps, or none if it has no batch."""
     span = upload.span
     current = _PlannedRange(upload, span.start_offset, span.start_offset)
-    for piece in upload.snapshot.pieces(span.start_offset, span.end_offset):
+    pieces: Iterable[Piece] = upload.snapshot.pieces(span.start_offset, span.end_offset)
+    if span.size >= 0:
+        pieces = list(pieces)
+        if sum(each.size for each in pieces) < span.size:
+            upload.result.outcome = Outcome.COMPACTED
+            return
+    for piece in pieces:
         if current.pieces and (current.size + piece.size > RANGE_BYTES_MAX or len(current.pieces) >= SCARCE_FILES_MAX):
             yield current
             current = _PlannedRange(upload, current.end_offset, current.end_offset)

@@ -15,12 +15,14 @@ from msgspec.structs import replace
 
 from broker.backup.context import BackupContext
 from broker.backup.draft import Draft
+from broker.backup.erasure import Erasure
 from broker.backup.jobs import AppendPoint, DeleteExpired, FindOldest, PrepareStore, ReadLatest, ReadState
 from broker.backup.metadata import MetadataDigest, encode_image
 from broker.backup.ownership import TakenOverError, check_ownership, generation_of
 from broker.backup.status import BackupError, RetryError, UnsupportedError
 from broker.backup.take_over import adopt, may_take_over
 from broker.environment.retention_clock import TRUSTED_AFTER_S
+from broker.environment.time_slicing import in_slices
 from broker.metadata.image import MetadataImage
 from protocol.ids import ZERO_UUID
 from protocol.safeguards import Reason
@@ -54,6 +56,8 @@ class PointWriter:
         self._executor = context.environment.executor.lane("backup")
         self.latest: BackupState | None = None
         self.draft = Draft(None)
+        self.erasure = Erasure()
+        self.needs_full = False
         self.backup_id = ZERO_UUID
         self.oldest_ms = -1
         self.is_owner = False
@@ -64,6 +68,9 @@ class PointWriter:
         """The last point of the generation that this cluster takes the backup from."""
         self._next_oldest: PointHeader | None = None
         self._deletion: asyncio.Task[None] | None = None
+        self._lost_metadata_key: str | None = None
+        self._lost_generation_start = 0
+        self._first_present = FIRST_NUMBER
         self._jumps: int | None = None
         """Those of the clock when `latest` was written; None if another writer made it."""
         self._found: tuple[int, float] | None = None
@@ -79,7 +86,7 @@ class PointWriter:
 
     @property
     def is_full_due(self) -> bool:
-        if self.latest is None or self._is_taking_over:
+        if self.latest is None or self.needs_full or self._is_taking_over:
             return True
         return self.next_number - self.latest.header.base >= POINTS_PER_FULL
 
@@ -101,12 +108,26 @@ class PointWriter:
         """Notes that another broker may have written a point."""
         self._in_sync_s = None
 
+    def replace_metadata(self, key: str) -> None:
+        """Makes the next point name another metadata object than this one."""
+        self._lost_metadata_key = key
+
+    def replace_generation_start(self, number: int) -> None:
+        """Makes the next point the first of its generation instead of this one, which every restore reads."""
+        self._lost_generation_start, self.needs_full = number, True
+
+    def give_up_lost_points(self, oldest: PointHeader) -> None:
+        """Makes the next point name this one as the oldest. Unlike expiry, it deletes nothing."""
+        if self.latest is not None and self.latest.header.oldest < oldest.number <= self.latest.header.base:
+            logger.error("The backup points before %d have disappeared from %s", oldest.number, self._store.location)
+            self._first_present, self.needs_full = oldest.number, True
+
     async def sync(self, *, refresh_metadata: bool = True) -> None:
         """Makes `latest` the store's latest point. Raises BackupError or StoreError."""
         context, begun_s = self._context, self._clock.monotonic()
         self._in_sync_s = None
         known = None if self.latest is None else self._replaced if self._is_taking_over else self.latest.header
-        header = await self._store.run(ReadLatest(0 if known is None else known.number - 1))
+        header = await self._store.run(ReadLatest(0 if known is None else known.number - 1, known))
         if header is None and known is not None:
             logger.error("Backup point %d has disappeared from %s", known.number, self._store.location)
             header = await self._store.run(ReadLatest(0))
@@ -141,9 +162,14 @@ class PointWriter:
     async def _load(self, header: PointHeader | None) -> None:
         state, oldest_ms = None, -1
         if header is not None:
-            data, oldest_ms = await self._store.run(ReadState(header))
+            data, oldest_ms, problem = await self._store.run(ReadState(header))
+            if problem:
+                logger.error("The backup continues from an earlier point: %s", problem)
+                self.needs_full = True
             state = await self._executor.run(lambda: replay([decode_point(point_key(header.number), data)]))
             state = replace(state, header=header)
+            self.erasure.note(header.number if header.deleted_through < 0 else header.deleted_through)
+            self.erasure.erased_ms = header.erased_ms
             self._found = self._found or (header.time_ms, self._clock.monotonic())
             if header.generation != (own := generation_of(self._context.image(), self._context.cluster_id)):
                 state, self._replaced = adopt(state, own), header
@@ -152,7 +178,15 @@ class PointWriter:
 
     async def has_metadata(self, image: MetadataImage) -> bool:
         """Whether the latest point's metadata object is as good as one of this image."""
-        return self.latest is not None and self.latest.header.metadata_digest == await self._digest.of(image)
+        if self.latest is None or self.latest.header.metadata_key == self._lost_metadata_key:
+            return False
+        return self.latest.header.metadata_digest == await self._digest.of(image)
+
+    async def note_deletions(self, partitions: Mapping[PartitionKey, PartitionBackup]) -> None:
+        """Must be called at each cut, whether or not a point follows."""
+        known = {} if self.latest is None else self.latest.partitions
+        steps = self.erasure.note_deletions(known, partitions, self.draft.positions, self.next_number)
+        await in_slices(steps, self._clock)
 
     async def write(
         self,
@@ -162,20 +196,19 @@ class PointWriter:
         stale: Sequence[PartitionKey],
         *,
         is_clean_stop: bool = False,
-        is_full: bool = False,
     ) -> None:
         """Appends a point, whose ranges are those of `latest` or `draft`. Raises RetryError if the number is taken."""
         before, begun_s = self.latest, self._clock.monotonic()
         header = await self._header(image, time_ms, tuple(stale), is_clean_stop)
         state = BackupState(header, partitions, self.draft.object_sizes)
-        is_full = is_full or self.is_full_due
-        state, data = await self._executor.run(_encode, None if is_full else before, state)
+        state, data = await self._executor.run(_encode, None if self.is_full_due else before, state)
         self._in_sync_s = None
         try:
             await self._store.run(AppendPoint(header.number, data))
         except ObjectExistsError:
             raise RetryError(f"another writer has made point {header.number}") from None
-        self.latest, self.draft, self._in_sync_s = state, Draft(state), begun_s
+        self.latest, self.draft, self._in_sync_s = state, Draft(state, self.draft), begun_s
+        self.needs_full = False
         self._jumps = self._context.point_clock.jumps
         if before is None:
             self.oldest_ms = header.time_ms
@@ -201,16 +234,20 @@ class PointWriter:
                 metadata_timestamp_ms=image.provenance.append_timestamp_ms,
                 incarnations=tuple(broker.incarnation_id for broker in image.cluster.brokers.values()),
             )
+        is_start_lost = header.generation_start == self._lost_generation_start
         highest_epoch = await self._executor.run(_highest_leader_epoch, image)
         return replace(
             self._dated(header, time_ms),
             number=number,
-            oldest=header.oldest if self._next_oldest is None else self._next_oldest.number,
+            oldest=max(self._first_present, header.oldest if self._next_oldest is None else self._next_oldest.number),
+            generation_start=number if is_start_lost else header.generation_start,
             highest_leader_epoch=max(header.highest_leader_epoch, highest_epoch),
             next_producer_id=max(header.next_producer_id, image.producer_ids.next_producer_id),
             is_clean_stop=is_clean_stop,
             stale=stale,
             last_complete=header.last_complete if stale else number,
+            deleted_through=max(self.erasure.deleted_through, self.erasure.in_progress),
+            erased_ms=self.erasure.erased_ms,
             restore=b"",
             is_automatic_restore=False,
         )

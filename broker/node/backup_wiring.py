@@ -24,6 +24,7 @@ from storage.remote.location import parse_url
 
 if TYPE_CHECKING:
     from broker.node.broker_role import Quorum
+    from broker.tiering.store_settings import StoreSettings
 
 
 def new_backup_service(
@@ -63,6 +64,7 @@ def new_backup_service(
         environment=environment,
         point_clock=PointClock(environment.clock),
         store=BackupStore(store_client, location),
+        tiered=_tiered_settings(config),
         replicas=replicas,
         image=lambda: quorum.cache.image,
         refresh_metadata=freshness.is_known,
@@ -71,3 +73,11 @@ def new_backup_service(
         connect=links.connect,
     )
     return BackupService(context)
+
+
+def _tiered_settings(config: NodeConfig) -> StoreSettings | None:
+    if not config.is_tiering_enabled:
+        return None
+    from broker.tiering.store_settings import store_settings
+
+    return store_settings(config)

@@ -34,6 +34,8 @@ _OF_CLUSTER: Final = (
     Column("point"),
     Column("time"),
     Column("age_s", "age", text=duration_text),
+    Column("proven_point"),
+    Column("proven_age_s", "proven age", text=duration_text),
 )
 _OF_STORE: Final = (
     Column("cluster_id"),
@@ -152,6 +154,8 @@ def _status_of_cluster(options: argparse.Namespace) -> int:
         "point": status.point,
         "time": time_text(status.point_ms),
         "age_s": status.age_s(_now_ms()),
+        "proven_point": status.proven_point,
+        "proven_age_s": None if status.proven_age_ms is None else status.proven_age_ms / 1000,
     }
     show_details([row], _OF_CLUSTER, {}, output_format(options))
     return OK if status.state == STATE_OK else FAILED

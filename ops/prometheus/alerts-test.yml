@@ -28,6 +28,8 @@ tests:
       - {series: 'barnabas_request_exceptions_total{job="barnabas", instance="n1", request="Fetch"}', values: "0x20 1x20"}
       - {series: 'barnabas_backup_age_seconds{job="barnabas", instance="n1"}', values: "5x20 600x20"}
       - {series: 'barnabas_backup_state{job="barnabas", instance="n1", state="fenced"}', values: "0x20 1x20"}
+      - {series: 'barnabas_backup_state{job="barnabas", instance="n1", state="damaged"}', values: "0x20 1x20"}
+      - {series: 'barnabas_backup_proven_age_seconds{job="barnabas", instance="n1"}', values: "600x20 14400x20"}
       - {series: 'barnabas_metrics_dropped_samples{job="barnabas", instance="n1"}', values: "0x20 7x20"}
       - {series: 'kafka_consumergroup_lag{job="barnabas", instance="n1", consumergroup="g", topic="t", partition="0"}', values: "10x20 2000x20"}
       - {series: 'barnabas_share_group_lag{job="barnabas", instance="n1", group="g", topic="t", partition="0"}', values: "10x20 2000x20"}
@@ -154,6 +156,22 @@ tests:
             exp_annotations:
               summary: "The cluster makes no backup"
               description: "The backup is fenced, and will not recover by itself; `barnabas doctor` names the reason."
+      - {eval_time: 19m, alertname: BackupDamaged}
+      - eval_time: 36m
+        alertname: BackupDamaged
+        exp_alerts:
+          - exp_labels: {severity: critical, job: barnabas, state: damaged}
+            exp_annotations:
+              summary: "The backup is damaged"
+              description: "The cluster has not been able to repair it yet; `barnabas doctor` names the damage."
+      - {eval_time: 19m, alertname: BackupNotProven}
+      - eval_time: 36m
+        alertname: BackupNotProven
+        exp_alerts:
+          - exp_labels: {severity: warning, job: barnabas}
+            exp_annotations:
+              summary: "The backup is not known to be restorable"
+              description: "No check has succeeded for 4h 0m 0s; see `barnabas doctor`."
       - {eval_time: 19m, alertname: MetricsDropped}
       - eval_time: 36m
         alertname: MetricsDropped

@@ -25,6 +25,8 @@ OBJECT_BYTES_MAX: Final = 64 << 20
 _DATA: Final = b"D"
 _ENTRY: Final = struct.Struct(">II")
 _COUNT: Final = struct.Struct(">I")
+ENTRY_BYTES: Final = _ENTRY.size
+EMPTY_OBJECT_BYTES: Final = HEADER.size + _COUNT.size + CHECKSUM.size
 
 
 class DataObjectEncoder:

@@ -136,6 +136,10 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """The partitions that had no leader to report them, and are as in an earlier point."""
     last_complete: int = 0
     """The number of the latest point without stale partitions, which may be this one; 0 if there is none."""
+    deleted_through: int = -1
+    """Live data objects up to this number may hold deleted records; -1 if that is unknown. Only for the writer."""
+    erased_ms: int = 0
+    """When the writer last began to rewrite such objects."""
     restore: bytes = b""
     """The plan of the restore that wrote this point."""
     is_automatic_restore: bool = False

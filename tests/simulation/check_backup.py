@@ -41,7 +41,8 @@ SMALL_LIMITS: Final = {
     "broker.backup.consolidation.TINY_RANGE_BYTES": 300,
     "broker.backup.consolidation.TINY_OBJECT_BYTES": 2_000,
     "broker.backup.consolidation.BYTES_PER_POINT": 30_000,
-    "broker.backup.consolidation.COMPACTED_BYTES_MAX": 6_000,
+    "broker.backup.rewriting.RANGE_BYTES_MAX": 8_000,
+    "broker.backup.rewriting.COMPACTED_BYTES_MAX": 6_000,
 }
 """So that a run of a few seconds reaches them all."""
 

@@ -10,6 +10,7 @@ from unittest.mock import patch
 from msgspec.structs import replace
 
 from broker.backup import writer
+from broker.backup.batches import check_batches
 from broker.backup.jobs import FindOldest
 from broker.replication.replica_manager import ReplicaManager
 from storage.backup.state import BackupState
@@ -27,16 +28,16 @@ def _no_pause() -> AbstractContextManager[Any]:
 @contextmanager
 def _compacted_range_alone() -> Iterator[None]:
     with (
-        patch("broker.backup.jobs.has_all_records", lambda *_: True),
+        patch("broker.backup.jobs.check_batches", lambda *given: check_batches(*given)._replace(has_all_records=True)),
         patch("broker.backup.planning._needs_whole_log", lambda *_: False),
-        patch("broker.backup.coordinator.Coordinator._consolidation", _no_consolidation),
+        patch("broker.backup.coordinator.Coordinator._optional_spans", _no_consolidation),
         patch.dict("tests.simulation.world.DELETIONS_STAY_MS", {False: 500}),
     ):
         yield
 
 
 async def _no_consolidation(*_: Any) -> Any:
-    return {}, True
+    return {}
 
 
 def _expired_within_the_window() -> AbstractContextManager[Any]:

@@ -14,10 +14,14 @@ from admin.quantities import duration_text
 INTERVAL: Final = "barnabas.backup.interval.ms"
 LATE_S: Final = 60.0
 """How long after its interval a backup point counts as missing."""
+UNPROVEN_S: Final = 3 * 3600.0
+"""A cluster checks its backup at least every hour."""
 
 _REMEDIES: Final = {
     "failing": "check the store, its credentials and the brokers' logs; the backup continues by itself afterwards",
     "incomplete": "start the missing brokers, so that all partitions have a leader",
+    "damaged": "the cluster uploads again what the store has lost. For offsets that are damaged on a disk, let another "
+    "replica lead, or run `barnabas fsck`. For tiered storage, run `barnabas topic verify`",
     "fenced": "another cluster owns this backup. Stop this one if it was replaced by a restore; otherwise give it a "
     "barnabas.backup.url of its own",
     "unsupported": "a backup needs Barnabas on all brokers, and a store with conditional writes",
@@ -35,6 +39,12 @@ def age_text(snapshot: Snapshot) -> str | None:
     return None if age_s is None else duration_text(round(age_s))
 
 
+def proven_age_text(snapshot: Snapshot) -> str | None:
+    """Returns the time since a check last found the backup restorable; None if none has."""
+    status = status_of(snapshot)
+    return None if status is None or status.proven_age_ms is None else duration_text(round(status.proven_age_ms / 1000))
+
+
 def find(snapshot: Snapshot) -> Iterator[Finding]:
     status = status_of(snapshot)
     if status is None:
@@ -43,6 +53,13 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
     interval_s = max(int(each.configs.get(INTERVAL, 0)) for each in snapshot.brokers) / 1000
     is_late = age_s is None or age_s > interval_s + LATE_S
     if status.state in (OK, STARTING) and not is_late:
+        if status.unproven_ms is not None and status.unproven_ms / 1000 > UNPROVEN_S + 2 * interval_s:
+            yield Finding(
+                "backup-not-proven",
+                Severity.WARNING,
+                f"no check has found the backup restorable for {duration_text(round(status.unproven_ms / 1000))}",
+                "the brokers must be allowed to list and read the store; their logs name the reason",
+            )
         return
     age = "there is no backup point yet" if age_s is None else f"the backup is {age_text(snapshot)} old"
     reason = f": {status.reason}" if status.reason else ""
@@ -52,7 +69,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
     else:
         yield Finding(
             f"backup-{status.state}",
-            Severity.CRITICAL if is_late or status.state == "fenced" else Severity.WARNING,
+            Severity.CRITICAL if is_late or status.state in ("fenced", "damaged") else Severity.WARNING,
             f"{age}, and its state is {status.state}{reason}",
             _REMEDIES.get(status.state, "check the brokers' logs"),
         )

@@ -514,8 +514,10 @@ barnabas_safeguards_active | gauge | reason | Barnabas
 # Backup
 barnabas_backup_age_seconds | gauge | | Barnabas
     Seconds since the backup last had all committed records; it stays low in an idle cluster. Only with barnabas.backup.url.
+barnabas_backup_proven_age_seconds | gauge | | Barnabas
+    Seconds since a check last found everything that a restore of the newest point reads; before the first, since the start.
 barnabas_backup_state | gauge | state | Barnabas
-    1 for the state of the backup: starting, ok, incomplete, failing, fenced or unsupported.
+    1 for the state of the backup: starting, ok, incomplete, damaged, failing, fenced or unsupported.
 barnabas_backup_point | gauge | | Barnabas
     The number of the latest backup point; 0 if there is none.
 barnabas_backup_uploaded_bytes_total | counter | | Barnabas

@@ -123,6 +123,20 @@ groups:
         annotations:
           summary: "The cluster makes no backup"
           description: "The backup is {{ $labels.state }}, and will not recover by itself; `barnabas doctor` names the reason."
+      - alert: BackupDamaged
+        expr: max without (instance, pod) (barnabas_backup_state{state="damaged"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The backup is damaged"
+          description: "The cluster has not been able to repair it yet; `barnabas doctor` names the damage."
+      - alert: BackupNotProven
+        expr: min without (instance, pod) (barnabas_backup_proven_age_seconds) > 3 * 3600
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup is not known to be restorable"
+          description: "No check has succeeded for {{ $value | humanizeDuration }}; see `barnabas doctor`."
       - alert: DataSafeguardActive
         expr: max without (instance, pod) (barnabas_safeguards_active) > 0
         for: 15m

@@ -6,18 +6,18 @@ import pytest
 
 from admin.backup_status import STATUS_KEYS
 from admin.diagnosis.findings import findings
-from admin.diagnosis.findings.backup import INTERVAL, age_text
+from admin.diagnosis.findings.backup import INTERVAL, age_text, proven_age_text
 from gateway.console.doctor import Doctor
 from tests.unit.admin.diagnosis.healthy import NOW_MS, healthy
 
 
-def with_backup(state, age_s, interval_s=5):
+def with_backup(state, age_s, interval_s=5, proven_ms=-1, unproven_ms=-1):
     """The last point is a day older than the age, as in an idle cluster. The first broker has just started."""
     snapshot = healthy()
     times = (-1, -1) if age_s is None else (NOW_MS - 86_400_000, NOW_MS - 1000 * age_s)
     for number, broker in enumerate(snapshot.brokers):
         values = (state, "the reason", 7, *times) if number else ("starting", "", 0, -1, -1)
-        values += (-1, 0, -1)
+        values += (-1, 0, proven_ms, unproven_ms)
         broker.configs |= dict(zip((*STATUS_KEYS, INTERVAL), map(str, (*values, 1000 * interval_s)), strict=True))
     return snapshot
 
@@ -30,6 +30,7 @@ def with_backup(state, age_s, interval_s=5):
         ("starting", None, [("backup-behind", "warning", "there is no backup point yet")]),
         ("failing", 20, [("backup-failing", "warning", "the backup is 20s old, and its state is failing: the reason")]),
         ("failing", 600, [("backup-failing", "critical", "the backup is 10m old")]),
+        ("damaged", 1, [("backup-damaged", "critical", "the backup is 1s old, and its state is damaged: the reason")]),
         ("fenced", 1, [("backup-fenced", "critical", "the backup is 1s old")]),
         ("unsupported", None, [("backup-unsupported", "critical", "there is no backup point yet, and its state")]),
     ],
@@ -38,6 +39,13 @@ def test_the_state_and_the_age_decide(state, age_s, expected):
     found = findings(with_backup(state, age_s))
     assert [(each.kind, each.severity.value) for each in found] == [each[:2] for each in expected]
     assert all(each.text.startswith(text) for each, (*_, text) in zip(found, expected, strict=True))
+
+
+def test_a_backup_that_no_check_finds_restorable_is_reported():
+    proven = with_backup("ok", 4, proven_ms=600_000, unproven_ms=600_000)
+    assert (findings(proven), proven_age_text(proven)) == ([], "10m")
+    (found,) = findings(with_backup("ok", 4, unproven_ms=4 * 3_600_000))
+    assert found.text == "no check has found the backup restorable for 4h"
 
 
 def test_a_long_interval_is_no_delay():

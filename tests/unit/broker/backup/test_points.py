@@ -1,8 +1,12 @@
 """The contents of the backup follow the logs."""
 
 import asyncio
+from itertools import islice
 
-from broker.backup import uploader, writer
+import pytest
+
+from bench import backup_growth
+from broker.backup import consolidation, uploader, writer
 from protocol.messages.delete_records import DeleteRecordsRequest, DeleteRecordsResponse
 from restore.verification import verify
 from tests.support import requests_in_memory as requests
@@ -46,6 +50,7 @@ def test_the_requests_do_not_depend_on_the_number_of_partitions(monkeypatch):
             while not cluster.chain.latest().is_full:
                 await cluster.produce("orders", b"value")
                 await cluster.until_backed_up()
+            await cluster.until(lambda: cluster.status().proven_point)
             cluster.store.counts.clear()
             for _ in range(3):
                 await cluster.produce("orders", b"value", range(partitions))
@@ -276,3 +281,12 @@ async def test_a_damaged_old_point_stops_no_new_points(cluster):
     assert [each.reason for each in cluster.machines[0].node.broker.replicas.safeguards.listed()] == [
         "backup-expiry-stopped"
     ]
+
+
+@pytest.mark.parametrize("bytes_per_s", [20_000_000, 200_000])
+def test_consolidation_keeps_up_with_producers_on_every_partition(bytes_per_s):
+    partitions = 100 if bytes_per_s > 1_000_000 else 10
+    *_, (state, _) = islice(backup_growth.simulate(partitions, bytes_per_s, None), 4 * writer.POINTS_PER_FULL)
+    for each in state.partitions.values():
+        large_count = sum(one.size for one in each.ranges) // consolidation.SMALL_RANGE_BYTES
+        assert len(each.ranges) <= large_count // 2 + writer.POINTS_PER_FULL

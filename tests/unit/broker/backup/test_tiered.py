@@ -41,3 +41,25 @@ async def test_remote_segments_replace_ranges_and_outlive_the_points_that_need_t
         assert sorted(tiered.list("events")) == objects
         await asyncio.sleep(1)
     await cluster.until(lambda: not list(tiered.list("events")), 300)
+
+
+@run(
+    barnabas_tiered_url="s3://bucket/tiered",
+    barnabas_backup_interval_ms=200,
+    remote_log_manager_task_interval_ms=1000,
+    log_initial_task_delay_ms=0,
+    rlmm_config_remote_log_metadata_topic_num_partitions=1,
+)
+async def test_the_backup_is_not_proven_while_a_remote_segment_is_missing(cluster):
+    await cluster.create("events", config=TOPIC)
+    for number in range(9):
+        await cluster.produce("events", b"value %d" % number)
+    await cluster.until(lambda: cluster.log("events").tiered_end_offset == 8)
+    await cluster.until_backed_up()
+    point = cluster.status().point
+    await cluster.until(lambda: cluster.status().proven_point >= point)
+    cluster.store.tamper(min(each for each in cluster.store.objects if each.endswith(".log")), None)
+    status = await cluster.until_state("damaged")
+    assert "offset 0 of events-0 is missing" in status.reason and status.proven_point == 0
+    cluster.store.restore_objects()
+    assert (await cluster.until_state("ok")).proven_point >= point

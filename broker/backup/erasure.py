@@ -1,0 +1,98 @@
+"""Finds the objects that still hold deleted records, so that their other ranges are moved and they can expire. Pure.
+
+A record is deleted by retention, a trim, compaction, or with its topic. It may then be in a range that the backup still
+needs, or in bytes that no range names. Such bytes are also left by consolidation, and no point says whose they were.
+But a record only ever moves to a newer object. So it is enough to know the newest object that a deleted record was in.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Generator, Iterable, Mapping
+from itertools import takewhile
+
+from broker.backup.messages import Position
+from storage.backup.data_objects import EMPTY_OBJECT_BYTES, ENTRY_BYTES
+from storage.backup.points import PartitionBackup, PartitionKey, Range, number_of
+
+Partitions = Mapping[PartitionKey, PartitionBackup]
+
+
+class Erasure:
+    """Its long methods yield wherever they can be interrupted."""
+
+    def __init__(self) -> None:
+        self.deleted_through = 0
+        """The number of the newest object that may hold a record which was deleted since the last pass began."""
+        self.in_progress = 0
+        """The same for the pass that has not ended yet."""
+        self.erased_ms = 0
+        """When the last pass that has ended began."""
+        self.cleaned: dict[PartitionKey, int] = {}
+        """The compacted logs that differed from their backups at the last cut, with their clean offsets."""
+
+    def is_due(self, now_ms: int, window_ms: int) -> bool:
+        return self.deleted_through > 0 and not 0 <= now_ms - self.erased_ms < window_ms
+
+    def note_deletions(
+        self, before: Partitions, after: Partitions, positions: Mapping[PartitionKey, Position], number: int
+    ) -> Generator[None, None, None]:
+        """Compares the latest point with the partitions at the cut for the point with this number."""
+        cleaned = {}
+        for key, old in before.items():
+            self.note(_deleted_through(old, after.get(key), number))
+            yield
+        for key, position in positions.items():
+            if position.is_compacted and (new := after.get(key)) is not None and new.ranges:
+                earlier = before[key].ranges if key in before else ()
+                if _differs(new, position):
+                    cleaned[key] = position.clean_offset
+                    self.note(_newest(_below(new.ranges, position.clean_offset)))
+                if earlier and earlier[0] != new.ranges[0]:
+                    self.note(_newest(_below(earlier, position.clean_offset)))
+            yield
+        self.cleaned = cleaned
+
+    def note(self, number: int) -> None:
+        self.deleted_through = max(self.deleted_through, number)
+
+    def find_objects(self, partitions: Partitions, object_sizes: Mapping[str, int]) -> Generator[None, None, set[str]]:
+        """Returns the live objects that may hold the deleted records of `in_progress`."""
+        found: set[str] = set()
+        live: Counter[str] = Counter()
+        for key, partition in partitions.items():
+            for each in partition.ranges:
+                live[each.key] += each.size + ENTRY_BYTES
+            offset = max(partition.log_start_offset, self.cleaned.get(key, 0))
+            found.update(each.key for each in _below(partition.ranges, offset))
+            yield
+        for name, size in live.items():
+            if size + EMPTY_OBJECT_BYTES < object_sizes[name] and (number_of(name) or 0) <= self.in_progress:
+                found.add(name)
+            yield
+        return found
+
+
+def _differs(backup: PartitionBackup, position: Position) -> bool:
+    if position.committed_bytes < 0:
+        return position.clean_offset > backup.start_offset
+    return position.committed_bytes != sum(each.size for each in backup.ranges)
+
+
+def _deleted_through(old: PartitionBackup, new: PartitionBackup | None, number: int) -> int:
+    if new is None or new.log_start_offset > old.log_start_offset:
+        # Records that were tiered, or that only a failed attempt has uploaded, can be in any object.
+        if old.tiered_end_offset > old.log_start_offset or (new is not None and new.log_start_offset > old.end_offset):
+            return number
+        return _newest(old.ranges if new is None else _below(old.ranges, new.log_start_offset))
+    if new.leader_epoch != old.leader_epoch and old.ranges and old.ranges[-1] not in reversed(new.ranges):
+        return _newest(old.ranges)  # The new leader may lack them.
+    return 0
+
+
+def _below(ranges: Iterable[Range], offset: int) -> Iterable[Range]:
+    return takewhile(lambda each: each.start_offset < offset, ranges)
+
+
+def _newest(ranges: Iterable[Range]) -> int:
+    return number_of(max((each.key for each in ranges), default="")) or 0

@@ -1,0 +1,101 @@
+"""Decides which ranges each point uploads again: for repair, consolidation and erasure, in this order."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Generator, Mapping
+from typing import Final
+
+from broker.backup.consolidation import begin_consolidation, budget_for
+from broker.backup.draft import Draft
+from broker.backup.erasure import Erasure
+from broker.backup.messages import Position, Span
+from broker.backup.rewriting import Logs, RewritePass, runs_of
+from storage.backup.points import PartitionKey, Range
+
+REPAIR_BYTES_PER_POINT: Final = 1 << 30
+ERASURE_ROUNDS: Final = 3
+"""A span can fail for an ordinary reason, such as the deletion of a segment."""
+
+logger = logging.getLogger(__name__)
+
+
+class Maintenance:
+    """Its long methods yield wherever they can be interrupted."""
+
+    def __init__(self, erasure: Erasure) -> None:
+        self._erasure = erasure
+        self._repair: RewritePass | None = None
+        self._consolidation: RewritePass | None = None
+        self._erasing: RewritePass | None = None
+        self._erased_keys: set[str] = set()
+        self._erasure_ms = self._erasure_round = 0
+
+    @property
+    def is_repairing(self) -> bool:
+        return self._repair is not None
+
+    @property
+    def is_erasing(self) -> bool:
+        return self._erasing is not None
+
+    def begin_repair(self, draft: Draft, is_damaged: Callable[[Range], bool]) -> None:
+        self._repair = RewritePass(draft.partitions, runs_of(is_damaged), is_required=True, is_repair=True)
+
+    def begin_consolidation(self, draft: Draft) -> Generator[None, None, None]:
+        if self._consolidation is None:
+            self._consolidation = yield from begin_consolidation(draft.partitions, draft.object_sizes)
+
+    def begin_erasure(self, draft: Draft, now_ms: int) -> Generator[None, None, None]:
+        erasure = self._erasure
+        erasure.in_progress, erasure.deleted_through = max(erasure.in_progress, erasure.deleted_through), 0
+        self._erased_keys = yield from erasure.find_objects(draft.partitions, draft.object_sizes)
+        self._erasure_ms, self._erasure_round = now_ms, 0
+        if self._erased_keys:
+            self._begin_erasure_round(draft)
+        else:
+            erasure.in_progress = 0
+
+    def _begin_erasure_round(self, draft: Draft) -> None:
+        keys = self._erased_keys
+        self._erasing = RewritePass(draft.partitions, runs_of(lambda each: each.key in keys), is_required=True)
+        self._erasure_round += 1
+
+    def plan(
+        self, draft: Draft, positions: Mapping[PartitionKey, Position], new_bytes: int
+    ) -> Generator[None, None, dict[PartitionKey, list[Span]]]:
+        """`new_bytes` is what producers add in an interval."""
+        logs, budget = Logs(draft.partitions, positions, self._erasure.cleaned), budget_for(new_bytes)
+        chosen: dict[PartitionKey, list[Span]] = {}
+        passes = (self._repair, REPAIR_BYTES_PER_POINT), (self._consolidation, budget), (self._erasing, budget)
+        for each, limit in passes:
+            if each is not None:
+                yield from each.plan(logs, limit, chosen)
+        return chosen
+
+    def advance(self, draft: Draft, *, has_stale: bool) -> Generator[None, None, bool]:
+        """Notes that the planned uploads are done. Returns whether that has ended an erasure."""
+        if self._repair is not None and self._repair.advance():
+            self._repair = None
+        if self._consolidation is not None and self._consolidation.advance():
+            self._consolidation = None
+        if self._erasing is None or not self._erasing.advance():
+            return False
+        left: set[str] = set()
+        for key in draft.positions:
+            left.update(each.key for each in draft.partitions[key].ranges if each.key in self._erased_keys)
+            yield
+        if left and self._erasure_round < ERASURE_ROUNDS:
+            self._begin_erasure_round(draft)
+            return False
+        erasure = self._erasure
+        if left:
+            logger.warning(
+                "%d objects of the backup keep deleted records for another window, because their other records "
+                "cannot be read from the logs; `barnabas fsck` finds damaged logs",
+                len(left),
+            )
+        if left or has_stale:
+            erasure.note(erasure.in_progress)
+        self._erasing, self._erased_keys, erasure.in_progress, erasure.erased_ms = None, set(), 0, self._erasure_ms
+        return True

@@ -1,0 +1,101 @@
+"""Spreads the upload of ranges that the backup has already over many points. Pure.
+
+Consolidation, erasure and repair each make passes over all partitions. A pass continues where the previous point left
+it, and so reaches the last partition however much there is to do.
+
+A part of a compacted log may replace ranges only if it has their size, which shows that compaction has not changed it.
+Otherwise the whole log is uploaded; planning.py says why.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Container, Generator, Iterable, Iterator, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from broker.backup.messages import Position, Span
+from storage.backup.data_objects import RANGE_BYTES_MAX
+from storage.backup.points import PartitionBackup, PartitionKey, Range
+
+COMPACTED_BYTES_MAX: Final = 16 << 20
+"""Consolidation uploads a whole compacted log only up to this size."""
+
+ChooseGroups = Callable[[Sequence[Range]], Iterable[Sequence[Range]]]
+"""Returns the runs of a partition's ranges that are to be uploaded as one, in ascending order."""
+
+
+class Logs(NamedTuple):
+    backups: Mapping[PartitionKey, PartitionBackup]
+    positions: Mapping[PartitionKey, Position]
+    cleaned: Container[PartitionKey]
+    """The compacted logs that differ from their backups."""
+
+
+class RewritePass:
+    def __init__(
+        self, keys: Iterable[PartitionKey], choose: ChooseGroups, *, is_required: bool = False, is_repair: bool = False
+    ) -> None:
+        """With `is_required`, a compacted log of any size is uploaded whole if there is no other way."""
+        self._keys = list(keys)
+        self._choose = choose
+        self._is_required = is_required
+        self._is_repair = is_repair
+        self._done = self._planned = (0, 0)
+        """The index of a partition, and an offset in it."""
+
+    def plan(self, logs: Logs, budget: int, chosen: dict[PartitionKey, list[Span]]) -> Generator[None, None, None]:
+        """Adds the next spans of about `budget` bytes. It yields wherever it can be interrupted."""
+        index, offset = self._planned = self._done
+        while index < len(self._keys) and (key := self._keys[index]) not in chosen:
+            for span, size in self._spans(key, logs):
+                if span.end_offset <= offset:
+                    continue
+                if budget <= 0:
+                    return
+                chosen.setdefault(key, []).append(span)
+                budget -= size
+                self._planned = index, span.end_offset
+            index, offset = self._planned = index + 1, 0
+            yield
+
+    def advance(self) -> bool:
+        """Notes that the planned spans were uploaded, as far as they can be. Returns whether the pass has ended."""
+        self._done = self._planned
+        return self._done[0] == len(self._keys)
+
+    def _spans(self, key: PartitionKey, logs: Logs) -> Iterator[tuple[Span, int]]:
+        backup, position = logs.backups.get(key), logs.positions.get(key)
+        if backup is None or position is None:
+            return
+        is_whole = key in logs.cleaned and (self._is_required or position.compacted_bytes <= COMPACTED_BYTES_MAX)
+        for group in self._choose(backup.ranges):
+            span = Span(group[0].start_offset, group[-1].end_offset, is_optional=True, is_repair=self._is_repair)
+            size = sum(each.size for each in group)
+            if not position.is_compacted:
+                yield span, size
+            elif is_whole and (self._is_required or span.start_offset < position.clean_offset):
+                yield replace(span, start_offset=0, end_offset=backup.end_offset), position.compacted_bytes
+                return
+            else:
+                yield replace(span, size=size), size
+
+
+def runs_of(is_chosen: Callable[[Range], bool]) -> ChooseGroups:
+    """Chooses certain ranges, and joins those that are neighbours."""
+
+    def choose(ranges: Sequence[Range]) -> Iterator[list[Range]]:
+        group: list[Range] = []
+        size = 0
+        for each in ranges:
+            is_next = is_chosen(each)
+            if group and (not is_next or size + each.size > RANGE_BYTES_MAX):
+                yield group
+                group, size = [], 0
+            if is_next:
+                group.append(each)
+                size += each.size
+        if group:
+            yield group
+
+    return choose

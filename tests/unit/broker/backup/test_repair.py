@@ -1,0 +1,171 @@
+"""The backup finds damage in the logs and in the store, says so, and repairs what it can."""
+
+import asyncio
+
+import pytest
+
+from broker.backup import check_jobs, writer
+from storage.backup.points import Gap, point_key
+from tests.unit.broker.backup.cluster import run
+from tests.unit.broker.backup.test_points import check_intact
+from tests.unit.restore.backups import restore_node
+
+ROOT = "bucket/backup/"
+OFTEN = {"barnabas_backup_interval_ms": 200}
+VALUES = [b"value %d" % each for each in range(6)]
+
+
+def flipped(data, position):
+    return data[:position] + bytes([data[position] ^ 16]) + data[position + 1 :]
+
+
+def damage_log(log, offset, position):
+    segment = next(each for each in reversed(log.segments) if each.base_offset <= offset)
+    position += segment.position_of(offset)
+    segment.file().pwritev([flipped(segment.file().pread(1, position), 0)], position)
+
+
+async def fill(cluster, config=None):
+    await cluster.create("orders", config=config)
+    for value in VALUES:
+        await cluster.produce("orders", value, key=value)
+        await cluster.until_backed_up()
+
+
+async def until_proven(cluster):
+    now_ms = cluster.running[0].node.broker.backup._clock.wall_ms()
+    await cluster.until(lambda: cluster.status().proven_ms > now_ms + 1000 and cluster.status().state == "ok")
+    assert cluster.status().proven_point
+
+
+def lose(prefix, count=None):
+    def damage(cluster):
+        for key in cluster.keys(prefix)[::-1][:count]:
+            cluster.store.tamper(ROOT + key, None)
+
+    return damage
+
+
+def flip(choose):
+    def damage(cluster):
+        name = ROOT + choose(cluster)
+        cluster.store.tamper(name, flipped(cluster.store.objects[name], 20))
+
+    return damage
+
+
+STORE_DAMAGE = {
+    "everything": lose(""),
+    "all data": lose("data/"),
+    "the metadata": lose("metadata/"),
+    "the newest points": lose("points/", 2),
+    "a bit of data": flip(lambda cluster: cluster.backup_of("orders").ranges[1].key),
+    "a bit of the full point": flip(lambda cluster: point_key(1)),
+    "a bit of the newest point": flip(lambda cluster: cluster.keys("points/")[-1]),
+}
+
+
+@pytest.mark.parametrize(
+    ("damage", "policy"), [*((each, "delete") for each in STORE_DAMAGE), ("a bit of data", "compact")]
+)
+def test_damage_in_the_store_of_an_idle_cluster_is_reported_and_repaired(damage, policy):
+    @run(**OFTEN)
+    async def scenario(cluster):
+        await fill(cluster, {"cleanup.policy": policy})
+        STORE_DAMAGE[damage](cluster)
+        assert (await cluster.until_state("damaged")).proven_point == 0
+        await until_proven(cluster)
+        assert cluster.values("orders") == VALUES
+        restore_node(cluster.view, force=True)
+
+    scenario()
+
+
+@run(**OFTEN)
+async def test_points_after_the_store_was_emptied_do_not_name_the_lost_ones(cluster):
+    await fill(cluster)
+    lose("")(cluster)
+    await cluster.produce("orders", b"later")
+    await cluster.until_state("damaged")
+    await until_proven(cluster)
+    await cluster.until_backed_up()
+    latest = cluster.chain.latest()
+    assert cluster.keys("backup-id") and cluster.chain.point(latest.oldest).header.is_full
+    assert cluster.values("orders") == [*VALUES, b"later"]
+
+
+@run(**OFTEN)
+async def test_a_damaged_point_does_not_stop_the_backup_after_a_restart(cluster):
+    await fill(cluster)
+    await cluster.stop(*cluster.machines)
+    flip(lambda _: point_key(3))(cluster)
+    flip(lambda _: "backup-id")(cluster)
+    await cluster.start(*cluster.machines)
+    await until_proven(cluster)
+    assert cluster.values("orders") == VALUES
+
+
+def test_bounded_reads_reach_every_object(monkeypatch):
+    monkeypatch.setattr(check_jobs, "READ_OBJECTS", 1)
+
+    @run(barnabas_backup_interval_ms=100)
+    async def scenario(cluster):
+        await fill(cluster)
+        STORE_DAMAGE["a bit of data"](cluster)
+        await cluster.until(lambda: cluster.status().state == "damaged", 12.5 * len(VALUES))
+
+    scenario()
+
+
+@pytest.mark.parametrize("position", [3, 7, 9, 11, 13, 16, 24, 70])
+@pytest.mark.parametrize("policy", ["delete", "compact"])
+def test_a_damaged_batch_becomes_a_gap_and_stops_no_points(position, policy):
+    @run()
+    async def scenario(cluster):
+        await cluster.create("orders", config={"cleanup.policy": policy})
+        await cluster.until_backed_up()
+        for value in VALUES:
+            await cluster.produce("orders", value, key=value)
+        damage_log(cluster.log("orders"), 2, position)
+        assert "offsets 2 to 2 of orders-0" in (await cluster.until_state("damaged")).reason
+        await cluster.produce("orders", b"later", key=b"later")
+        await cluster.until_backed_up()
+        assert cluster.values("orders") == [*VALUES[:2], *VALUES[3:], b"later"]
+        assert cluster.backup_of("orders").gaps == (Gap(2, 3),)
+        assert (cluster.status().state, cluster.status().proven_point) == ("damaged", 0)
+
+    scenario()
+
+
+@run(2)
+async def test_another_replica_fills_a_gap(cluster):
+    await cluster.create("orders")
+    await cluster.until_backed_up()
+    for value in VALUES:
+        await cluster.produce("orders", value)
+    damage_log(cluster.log("orders"), 2, 70)
+    await cluster.until_state("damaged")
+    leader = cluster.leader("orders")
+    await cluster.stop(leader)
+    await cluster.start(leader)
+    await until_proven(cluster)
+    assert cluster.values("orders") == VALUES
+
+
+@pytest.mark.parametrize("policy", ["delete", "compact"])
+def test_a_damaged_batch_never_replaces_its_intact_copy(monkeypatch, policy):
+    monkeypatch.setattr(writer, "POINTS_PER_FULL", 8)
+
+    @run(**OFTEN)
+    async def scenario(cluster):
+        await fill(cluster, {"cleanup.policy": policy})
+        damage_log(cluster.log("orders"), 5, 70)
+        for _ in range(10):
+            await cluster.produce("orders", b"later", key=b"later")
+            await asyncio.sleep(0.3)
+        await cluster.until_backed_up()
+        assert cluster.values("orders") == [*VALUES, *[b"later"] * 10]
+        assert cluster.status().state == "ok"
+        check_intact(cluster)
+
+    scenario()
