@@ -7,7 +7,8 @@ from typing import Final
 
 GENERATION: Final = "barnabas.backup.generation"
 READ_ONLY: Final = "barnabas.read.only"
-RESTORE_KEYS: Final = frozenset({GENERATION, READ_ONLY})
+RESTORE_EPOCH: Final = "barnabas.restore.leader.epoch"
+RESTORE_KEYS: Final = frozenset({GENERATION, READ_ONLY, RESTORE_EPOCH})
 TAKE_OVER: Final = "barnabas.backup.take.over"
 """The operator sets this one."""
 

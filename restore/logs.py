@@ -86,6 +86,8 @@ def build_log(
             )
         _end_transactions(log, plan)
         _append_records(log, plan, _closing_records(log, plan, stale_ends))
+        if plan.resets_sequences:
+            _reset_sequences(log)
         log.close(plan.time_ms)
     finally:
         log.close_files()
@@ -129,6 +131,15 @@ def _end_transactions(log: Log, plan: RestorePlan) -> None:
             partition_leader_epoch=plan.leader_epoch,
         )
         log.append_as_follower(batch, leader_epoch=plan.leader_epoch, now_ms=plan.time_ms)
+
+
+def _reset_sequences(log: Log) -> None:
+    """A surviving idempotent producer continues with a sequence beyond the restored ones. A broker accepts that only
+    from a producer that it does not know. Other replicas forget the producers when they become leaders."""
+    state = log.producer_state
+    if state.producers:
+        state.remove_idempotent_before(log.log_end_offset)
+        state.snapshots.write(log.log_end_offset, state.producers.values(), sync=True)
 
 
 def _closing_records(log: Log, plan: RestorePlan, stale_ends: Mapping[TopicIdPartition, int]) -> list[_ClosingRecord]:

@@ -26,7 +26,7 @@ from broker.metadata.image import (
 )
 from broker.metadata.partitions import NO_LEADER, PartitionRegistration
 from broker.metadata.registrations import MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY, BrokerRegistration
-from config.restore_keys import GENERATION, READ_ONLY, TAKE_OVER
+from config.restore_keys import GENERATION, READ_ONLY, RESTORE_EPOCH, TAKE_OVER
 from protocol.features import supported_features
 from protocol.ids import Uuid, derived_id
 from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
@@ -151,6 +151,8 @@ def _configs(image: MetadataImage, plan: RestorePlan, topics: Collection[str]) -
         Mode.READ_ONLY: {READ_ONLY: "true"},
         Mode.FORK: {GENERATION: plan.generation},
     }
+    if plan.resets_sequences:
+        added[plan.mode][RESTORE_EPOCH] = str(plan.leader_epoch)
     resources[CLUSTER_DEFAULT] = {**resources.get(CLUSTER_DEFAULT, {}), **added[plan.mode]}
     return ConfigsImage({resource: values for resource, values in resources.items() if values})
 

@@ -162,6 +162,7 @@ class Planner:
             stale=decode_plan(header.restore).stale if header.restore else header.stale,
             commits=prepared_commits(point.records(TRANSACTION_STATE_TOPIC)),
             highest_schema_ids=self._highest_schema_ids(point),
+            resets_sequences=not is_copy and not (header.is_clean_stop and header.number == self._latest.number),
         )
         if max(plan.leader_epoch, plan.raft_epoch) > _EPOCH_MAX - EPOCH_GAP:
             raise RestoreError("the leader epochs of this backup are used up")

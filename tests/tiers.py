@@ -69,6 +69,7 @@ EXCEPT = (
     "registry/test_multiple_registries.py*",
     "released/test_backups.py*",
     "restore/test_serve.py*",
+    "restore/test_surviving_producers.py*",
     "rest/test_lossless.py*",
     "rest/test_isolation.py*",
     "sql/test_csv_round_trip.py::test_random_*",

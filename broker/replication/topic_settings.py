@@ -47,6 +47,8 @@ class TopicSettings(msgspec.Struct, frozen=True, kw_only=True):
     min_insync_replicas: int
     is_synced: bool
     """Whether flush.messages is 1. Then nothing counts before it is on disk."""
+    restore_epoch: int = 0
+    """The first leader epoch after a restore that may have lost records; 0 if there was none."""
 
 
 def effective_overrides(topic: str, overrides: Mapping[str, str]) -> Mapping[str, str]:
@@ -84,6 +86,7 @@ def topic_settings(layers: ConfigLayers, overrides: Mapping[str, str]) -> TopicS
         rules_on_loop=msgspec.structs.replace(rules, max_decompressed_bytes=on_loop),
         min_insync_replicas=as_int(values["min.insync.replicas"]),
         is_synced=log_config.flush_messages == 1,
+        restore_epoch=layers.effective.barnabas_restore_leader_epoch,
     )
 
 

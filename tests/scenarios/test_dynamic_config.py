@@ -66,6 +66,7 @@ NOT_SHOWN = {
     "barnabas.backup.generation": "is set by a restore: tests/unit/restore",
     "barnabas.backup.take.over": "is tested in tests/unit/restore/test_generations.py",
     "barnabas.retention.paused": "is tested in tests/unit/broker/tiering/test_missing_evidence.py",
+    "barnabas.restore.leader.epoch": "is set by a restore: tests/unit/restore",
     "barnabas.read.only": "is set by a restore: tests/unit/restore",
     "barnabas.compatible.release": "is for clusters from ZooKeeper: tests/unit/zookeeper/migration/test_old_cluster.py",
     "log.cleaner.backoff.ms": "how soon compaction begins shows in time alone",
