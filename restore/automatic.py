@@ -12,8 +12,9 @@ from restore.directories import NodeDirectories
 from restore.errors import RestoreError
 from restore.plan import Mode
 from restore.planning import RestoreOptions
+from restore.point_run import MapFunction
 from restore.restoring import restore
-from restore.source import MapFunction, read_image
+from restore.source import read_image
 from restore.tiered import OpenStore
 from storage.backup.chain import Chain
 from storage.backup.encoding import BackupFormatError

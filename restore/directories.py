@@ -32,9 +32,11 @@ from raft.quorum_state import FILE_NAME as QUORUM_STATE
 from raft.quorum_state import ElectionState, QuorumStateFile
 from raft.snapshots import MembershipAt, SnapshotWriter
 from raft.voters import VoterSet
+from restore.damage import Loss
 from restore.errors import RestoreError
 from restore.logs import BuiltLog
 from restore.plan import RestorePlan
+from restore.segments import Hole
 from storage import checkpoints
 from storage.checkpoints import LOCK, META_PROPERTIES, RESTORE_GENERATION, RESTORE_IN_PROGRESS, MetaProperties
 from storage.directory_names import parse_name
@@ -55,6 +57,9 @@ class Progress(msgspec.Struct, frozen=True):
     """The number of reads, in the order of the download, whose bytes are synced."""
     log_sizes: list[int] | None = None
     """The size of each log, once the download is complete. A later attempt must not accept a log that has shrunk."""
+    losses: tuple[Loss, ...] = ()
+    holes: dict[str, list[Hole]] = {}
+    """By the path of the downloaded file."""
 
 
 class NodeDirectories:

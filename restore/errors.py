@@ -12,4 +12,4 @@ class OriginalMayRunError(RestoreError):
 
 
 class DamagedLogError(RestoreError):
-    """Log recovery does not accept the downloaded segments."""
+    """Batches of a log are damaged or missing, in the backup or after their download."""

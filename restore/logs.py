@@ -7,7 +7,7 @@ begins by removing everything but the downloaded segments.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
@@ -16,15 +16,20 @@ from msgspec.structs import replace
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.coordinator.serde import CoordinatorRecord, encode_key, encode_value
 from protocol.coordinator.topic_id_header import headers_of
-from protocol.ids import TopicIdPartition
+from protocol.errors import ApiError
+from protocol.ids import TopicIdPartition, TopicPartition
 from protocol.records.batch import RecordBatch
 from protocol.records.builder import RecordsBuilder, build_end_transaction_marker
 from protocol.records.control import EndTransactionMarker
 from protocol.records.record import Header
+from restore.damage import Losses
 from restore.errors import DamagedLogError
 from restore.groups import lowered_offsets, lowered_share_states, membership_records
 from restore.layout import LogLayout
+from restore.lost_markers import abort_transactions_at_gaps
 from restore.plan import RestorePlan
+from restore.segments import Hole, fill_missing_offsets, write_segments
+from restore.tiered import TieredPart
 from restore.transactions import latest_values, missing_markers
 from storage.checkpoints import encode_partition_metadata
 from storage.files import Files
@@ -35,7 +40,6 @@ from storage.segment import INDEX, LOG, TIME_INDEX
 from storage.segment import file_name as segment_file_name
 
 _RECORDS_PER_BATCH: Final = 100
-_DOWNLOAD: Final = ".download"
 
 
 class _ClosingRecord(NamedTuple):
@@ -49,25 +53,39 @@ class BuiltLog(NamedTuple):
     log_end_offset: int
 
 
+class Download(NamedTuple):
+    """The downloaded files of one log."""
+
+    directory: str
+    layout: LogLayout
+    size: int
+    holes: Mapping[str, Sequence[Hole]]
+    tiered: TieredPart | None
+
+
 def build_log(
     files: Files,
-    directory: str,
-    layout: LogLayout,
-    size: int,
+    download: Download,
     config: LogConfig,
     plan: RestorePlan,
     stale_ends: Mapping[TopicIdPartition, int],
-    seed_files: Mapping[str, bytes],
+    losses: Losses,
 ) -> BuiltLog:
-    """Completes and syncs the log. Raises DamagedLogError unless recovery keeps all `size` downloaded bytes.
+    """Completes and syncs the log. Raises DamagedLogError unless recovery keeps all downloaded batches.
 
-    `stale_ends` are the ends of the logs that an incomplete point has in an older state. `seed_files` have the leader
-    epochs and producers of the part in remote storage.
+    `stale_ends` are the ends of the logs that an incomplete point has in an older state. The transactions that are
+    aborted because of lost offsets are added to `losses`.
     """
-    _keep_only_downloads(files, directory, layout.end_offset)
+    directory, layout, _, _, tiered = download
+    name = layout.name.topic_partition
+    has_losses = bool(losses.missing_offsets(name))
+    try:
+        size, aborted = _prepare_segments(files, download, config, plan, losses)
+    except ApiError:
+        raise _changed_error(name) from None
     last_segment = {segment_file_name(layout.end_offset, suffix): b"" for suffix in (LOG, INDEX, TIME_INDEX)}
-    for name, content in {**seed_files, **last_segment}.items():
-        files.write_bytes(f"{directory}/{name}", content, sync=bool(content))
+    for file_name, content in {**(tiered.seed_files if tiered else {}), **last_segment}.items():
+        files.write_bytes(f"{directory}/{file_name}", content, sync=bool(content))
     files.write_bytes(topic_id_path(directory), encode_partition_metadata(layout.name.topic_id), sync=True)
     log = Log.open(
         files,
@@ -80,13 +98,10 @@ def build_log(
     )
     try:
         if log.log_end_offset != layout.end_offset or log.size_bytes != size:
-            raise DamagedLogError(
-                f"{layout.name.topic_partition} has a damaged batch, or has lost one. If the command fails again, "
-                "`barnabas backup verify` tells whether the backup or this disk is the cause"
-            )
-        _end_transactions(log, plan)
+            raise _changed_error(name)
+        _end_transactions(log, plan, aborted)
         _append_records(log, plan, _closing_records(log, plan, stale_ends))
-        if plan.resets_sequences:
+        if plan.resets_sequences or has_losses:
             _reset_sequences(log)
         log.close(plan.time_ms)
     finally:
@@ -95,32 +110,37 @@ def build_log(
     return BuiltLog(log.log_start_offset, log.log_end_offset)
 
 
-def download_name(base_offset: int) -> str:
-    return segment_file_name(base_offset, _DOWNLOAD)
+def _prepare_segments(
+    files: Files, download: Download, config: LogConfig, plan: RestorePlan, losses: Losses
+) -> tuple[int, set[int]]:
+    """Returns the size that the log must have, and the producers whose open transactions must not be committed."""
+    directory, layout, size, holes, tiered = download
+    name = layout.name.topic_partition
+    # Offsets in front of the local log are lost from tiered storage.
+    local_start = tiered.end_offset if tiered and tiered.seed_files else 0
+    missing = [range(max(each.start, local_start), each.stop) for each in losses.missing_offsets(name)]
+    missing = [each for each in missing if each]
+    write_segments(files, directory, layout.end_offset, config, holes, missing)
+    size += fill_missing_offsets(files, directory, missing, plan.point_time_ms)
+    aborted = set()
+    if missing:
+        open_before = tiered.open_transactions if tiered else {}
+        for producer_id, loss in abort_transactions_at_gaps(files, directory, name, missing, open_before):
+            aborted.add(producer_id)
+            losses.add(loss)
+    return size - sum(hole.size for some in holes.values() for hole in some), aborted
 
 
-def downloaded_size(files: Files, directory: str) -> int:
-    return sum(files.file_size(f"{directory}/{name}") for name in files.list_dir(directory) if name.endswith(_DOWNLOAD))
+def _changed_error(name: TopicPartition) -> DamagedLogError:
+    return DamagedLogError(
+        f"{name} has a damaged batch, or has lost one, although it was intact when it was downloaded. Run the command "
+        "again; if it fails again, check this disk"
+    )
 
 
-def _keep_only_downloads(files: Files, directory: str, end_offset: int) -> None:
-    """Gives the downloaded segments their names, and removes the files of an earlier attempt to build the log."""
-    for name in files.list_dir(directory):
-        path, (stem, dot, suffix) = f"{directory}/{name}", name.partition(".")
-        if dot + suffix == _DOWNLOAD:
-            file = files.open(path)
-            try:
-                first = file.pread(8, 0)
-            finally:
-                file.close()
-            base_offset = min(int(stem), int.from_bytes(first, "big")) if first else int(stem)
-            files.rename(path, f"{directory}/{segment_file_name(base_offset, LOG)}")
-        elif dot + suffix != LOG or int(stem) >= end_offset:
-            files.remove(path)
-
-
-def _end_transactions(log: Log, plan: RestorePlan) -> None:
-    for marker in missing_markers(log.topic_partition, log.producer_state.producers.values(), plan.commits):
+def _end_transactions(log: Log, plan: RestorePlan, aborted: Collection[int]) -> None:
+    commits = (each for each in plan.commits if each.producer_id not in aborted)
+    for marker in missing_markers(log.topic_partition, log.producer_state.producers.values(), commits):
         # A coordinator's epoch is the leader epoch of its partition.
         batch = build_end_transaction_marker(
             EndTransactionMarker(marker.is_commit, plan.leader_epoch),

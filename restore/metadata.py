@@ -12,6 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from admin.name_matching import UnknownNameError, match_names
 from broker.metadata.image import (
     CLUSTER_DEFAULT,
     ClusterImage,
@@ -31,6 +32,7 @@ from protocol.features import supported_features
 from protocol.ids import Uuid, derived_id
 from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from protocol.topic_names import is_internal
+from restore.errors import RestoreError
 from restore.plan import Mode, RestorePlan
 
 _OF_OLD_PLACEMENT: Final = frozenset(
@@ -53,7 +55,7 @@ def restored_image(
         )
 
     brokers = {each: _registration(each, plan, directory_of(each)) for each in plan.brokers}
-    image = _with_schemas_topics(image, plan)
+    image = _with_schemas_topics(_with_selected_topics(image, plan), plan)
     topics = list(_placed_topics(image, plan, directory_of))
     return replace(
         image,
@@ -63,6 +65,26 @@ def restored_image(
         configs=_configs(image, plan, {each.name: None for each in topics}),
         producer_ids=ProducerIdsImage(plan.next_producer_id),
     )
+
+
+def _with_selected_topics(image: MetadataImage, plan: RestorePlan) -> MetadataImage:
+    """A partial copy also has the topics without which the selected ones cannot be read or decoded."""
+    if not plan.topics:
+        return image
+    known = image.topics.by_name
+    try:
+        names = {*match_names(plan.topics, known, "topic"), *plan.highest_schema_ids}
+    except UnknownNameError as error:
+        raise RestoreError(
+            f"--topics, at point {plan.point}: {error} (`barnabas backup list` shows when topics were deleted)"
+        ) from None
+    if any(_is_tiered(image.configs.of_topic(name)) for name in names):
+        names.add(REMOTE_LOG_METADATA_TOPIC)
+    return replace(image, topics=TopicsImage({name: topic for name, topic in known.items() if name in names}))
+
+
+def _is_tiered(values: Mapping[str, str]) -> bool:
+    return values.get("remote.storage.enable", "").strip().lower() == "true"
 
 
 def _with_schemas_topics(image: MetadataImage, plan: RestorePlan) -> MetadataImage:
@@ -161,6 +183,6 @@ def _without_retention(values: Mapping[str, str]) -> dict[str, str]:
     """A read-only copy keeps the records of its point. These settings also keep Apache Kafka from changing the tiered
     segments that the copy shares with the original."""
     kept = {name: value for name, value in values.items() if not name.startswith("local.retention.")}
-    if values.get("remote.storage.enable", "").strip().lower() == "true":
+    if _is_tiered(values):
         kept["remote.log.copy.disable"] = "true"
     return {**kept, "retention.ms": "-1", "retention.bytes": "-1"}

@@ -5,23 +5,26 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
 from broker.metadata.image import MetadataImage
-from broker.replication.topic_settings import topic_settings
+from broker.replication.topic_settings import effective_overrides, topic_settings
 from config.dynamic import ConfigLayers
 from protocol.ids import TopicIdPartition, TopicPartition
 from raft.voters import VoterSet
+from restore.damage import Losses, RangeContent
 from restore.directories import NodeDirectories, Progress
 from restore.errors import DamagedLogError, RestoreError
 from restore.layout import LogLayout, batches_from, lay_out, plan_reads
-from restore.logs import BuiltLog, build_log, download_name, downloaded_size
+from restore.log_sources import log_sources
+from restore.logs import BuiltLog, Download, build_log
 from restore.plan import RestorePlan
+from restore.segments import Hole, download_name, downloaded_size
 from restore.source import BackupPoint
 from restore.tiered import TieredPart, TieredSource
-from storage.backup.points import Range
+from storage.backup.points import PartitionKey, Range
 from storage.directory_names import log_name
 from storage.log_config import LogConfig
 
@@ -32,7 +35,11 @@ SYNC_BYTES: Final = 1 << 30
 class _Destination(NamedTuple):
     path: str
     position: int
+    size: int
     trim_offset: int | None
+    name: TopicPartition
+    start_offset: int
+    """The first offset that the log takes from the backup's ranges."""
 
 
 class _Log(NamedTuple):
@@ -59,6 +66,8 @@ class NodeRestore:
         image: MetadataImage,
         voters: VoterSet | None,
         tiered: TieredSource,
+        *,
+        skips_damage: bool,
     ) -> None:
         """`image` is the restored metadata, and `voters` is None for a static quorum. This writes nothing."""
         self.node = node
@@ -69,6 +78,8 @@ class NodeRestore:
         self._voters = voters
         self._tiered = tiered
         self.progress = Progress(plan, "", "")
+        self.losses = Losses(skips_damage=skips_damage)
+        self._holes: dict[str, list[Hole]] = {}
         self._logs = _spread(list(self._led_logs(image)), node.config.log_dirs)
         self._reads = list(plan_reads(self._destinations()))
         self.size = sum(log.size for log in self._logs)
@@ -77,24 +88,30 @@ class NodeRestore:
     def _led_logs(self, image: MetadataImage) -> Iterator[_Log]:
         node_id = self.node.config.node_id
         layers = ConfigLayers(self.node.config, image.configs.of_cluster(), image.configs.of_broker(node_id))
-        for topic in image.topics.by_id.values():
-            numbers = [number for number, each in topic.partitions.items() if each.preferred_replica == node_id]
-            if not numbers:
-                continue
-            config = topic_settings(layers, image.configs.of_topic(topic.name)).log_config
-            for number in numbers:
-                name = TopicIdPartition(topic.id, topic.name, number)
-                backup = self._point.partition(name)
-                part = self._tiered.part_of(name, backup)
-                layout = lay_out(name, backup, config.segment_bytes, 0 if part is None else part.end_offset)
-                yield _Log(layout, config, part)
+        names = [
+            TopicIdPartition(topic.id, topic.name, number)
+            for topic, number, partition in image.topics.partitions()
+            if partition.preferred_replica == node_id
+        ]
+        configs = {
+            topic: topic_settings(layers, effective_overrides(topic, image.configs.of_topic(topic))).log_config
+            for topic in {each.topic for each in names}
+        }
+        for name, backup, part in log_sources(self._point, names, self._tiered, self.losses):
+            config = configs[name.topic]
+            yield _Log(
+                lay_out(name, backup, config.segment_bytes, 0 if part is None else part.end_offset), config, part
+            )
 
     def _destinations(self) -> Iterator[tuple[Range, _Destination]]:
         for log in self._logs:
+            name = log.layout.name.topic_partition
+            start_offset = log.layout.log_start_offset if log.tiered is None else log.tiered.end_offset
             for segment in log.layout.segments:
                 path, position = f"{log.directory}/{download_name(segment.base_offset)}", 0
+                trim_offset = segment.base_offset if segment.is_trimmed else None
                 for each in segment.ranges:
-                    yield each, _Destination(path, position, segment.base_offset if segment.is_trimmed else None)
+                    yield each, _Destination(path, position, each.size, trim_offset, name, start_offset)
                     position += each.size
 
     def claim_directories(self, locks: ExitStack, interrupted: Progress | None) -> None:
@@ -113,8 +130,11 @@ class NodeRestore:
             digest.update(repr(read).encode())
         self.progress = Progress(self._plan, attempt, digest.hexdigest())
         if interrupted is not None and interrupted.plan == self._plan:
-            if interrupted.layout == self.progress.layout:
-                self.progress = interrupted
+            # A run that skips no damage begins again, because the store may have been repaired.
+            if interrupted.layout == self.progress.layout and (self.losses.skips_damage or not interrupted.losses):
+                self.progress, self._holes = interrupted, dict(interrupted.holes)
+                for loss in interrupted.losses:
+                    self.losses.add(loss)
                 return
             self.progress = replace(self.progress, attempt=interrupted.attempt)
         self.node.write_progress(replace(self.progress, layout=""))
@@ -134,49 +154,68 @@ class NodeRestore:
         for log in self._logs:
             if log.tiered is not None and log.tiered.downloads:
                 for wanted in log.tiered.downloads:
-                    self._tiered.download(wanted, self._files, log.directory, on_bytes)
+                    self._tiered.download(wanted, self._files, log.directory, self.losses, self._save_new_losses)
+                    on_bytes(wanted.segment.size)
                 self._files.sync_dir(log.directory)
-        sizes = [downloaded_size(self._files, log.directory) for log in self._logs]
-        self.progress = replace(self.progress, log_sizes=sizes)
+        self._save(log_sizes=[downloaded_size(self._files, log.directory) for log in self._logs])
+
+    def _save(self, **changes: Any) -> None:
+        self.progress = replace(self.progress, losses=tuple(self.losses), holes=self._holes, **changes)
         self.node.write_progress(self.progress)
 
+    def _save_new_losses(self) -> None:
+        if tuple(self.losses) != self.progress.losses:
+            self._save()
+
     def _download_ranges(self, on_bytes: Callable[[int], None]) -> None:
-        progress = self.progress
-        on_bytes(sum(each.size for read in self._reads[: progress.reads_done] for each, _ in read.ranges))
+        first = self.progress.reads_done
+        on_bytes(sum(each.size for read in self._reads[:first] for each, _ in read.ranges))
         unsynced: dict[str, None] = {}
         unsynced_bytes = 0
-        for done, parts in enumerate(self._point.read(self._reads[progress.reads_done :]), progress.reads_done + 1):
-            for data, destination in parts:
-                self._write(data, destination)
+        for done, parts in enumerate(self._point.read(self._reads[first:]), first + 1):
+            for content, destination in parts:
+                self._write(content, destination)
                 unsynced[destination.path] = None
-                unsynced_bytes += len(data)
-            on_bytes(sum(len(data) for data, _ in parts))
+            size = sum(destination.size for _, destination in parts)
+            unsynced_bytes += size
+            on_bytes(size)
             if unsynced_bytes >= SYNC_BYTES or done == len(self._reads):
                 for path in unsynced:
                     self._files.sync_file(path)
                 for directory in dict.fromkeys(path.rpartition("/")[0] for path in unsynced):
                     self._files.sync_dir(directory)
-                self.node.write_progress(replace(progress, reads_done=done))
+                self._save(reads_done=done)
                 unsynced, unsynced_bytes = {}, 0
 
-    def _write(self, data: memoryview, destination: _Destination) -> None:
+    def _write(self, content: RangeContent, destination: _Destination) -> None:
+        for damage in content.damage:
+            self.losses.report(destination.name, damage, destination.start_offset)
+        data, hole_size = content.data, destination.size - len(content.data)
         if destination.trim_offset is not None:
-            data = batches_from(data, destination.trim_offset)
+            data, hole_size = batches_from(data, destination.trim_offset), 0
+        if hole_size:
+            self._holes.setdefault(destination.path, []).append(Hole(destination.position + len(data), hole_size))
         file = self._files.open(destination.path, create=True)
         try:
-            file.pwritev([data], destination.position)
+            if destination.trim_offset is not None:
+                file.truncate(0)  # An earlier attempt may have written more.
+            file.pwritev([data, bytes(hole_size)] if hole_size else [data], destination.position)
         finally:
             file.close()
 
     def build_logs(self, on_bytes: Callable[[int], None]) -> None:
         stale = set(self._plan.stale)
-        stale_ends = {name: each.end_offset for name, each in self._point.partitions() if each.key in stale}
+        stale_names = (each for each in self._point.names() if (each.topic_id, each.partition) in stale)
+        stale_ends = {name: each.end_offset for name, each in self._point.partitions(stale_names)}
         built: dict[str, dict[TopicPartition, BuiltLog]] = {path: {} for path in self.node.config.log_dirs}
+        holes: dict[str, dict[str, list[Hole]]] = {}
+        for path, some in self._holes.items():
+            holes.setdefault(path.rpartition("/")[0], {})[path] = some
         for log, size in zip(self._logs, self.progress.log_sizes or (), strict=True):
-            seed_files = {} if log.tiered is None else log.tiered.seed_files
+            download = Download(log.directory, log.layout, size, holes.get(log.directory, {}), log.tiered)
             try:
                 built[log.log_dir][log.layout.name.topic_partition] = build_log(
-                    self._files, log.directory, log.layout, size, log.config, self._plan, stale_ends, seed_files
+                    self._files, download, log.config, self._plan, stale_ends, self.losses
                 )
             except DamagedLogError:
                 self.node.write_progress(replace(self.progress, layout=""))  # The next attempt downloads again.
@@ -185,6 +224,11 @@ class NodeRestore:
         if self.node.config.is_broker:
             for path, logs in built.items():
                 self.node.write_checkpoints(path, logs, self._plan)
+
+    def changed_partitions(self) -> set[PartitionKey]:
+        """Returns the partitions whose logs differ from their ranges in the backup."""
+        names = (log.layout.name for log in self._logs)
+        return {(each.topic_id, each.partition) for each in names if self.losses.missing_offsets(each.topic_partition)}
 
     def format_directories(self) -> None:
         if self.node.config.is_controller:

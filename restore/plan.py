@@ -59,6 +59,8 @@ class RestorePlan(msgspec.Struct, frozen=True, kw_only=True):
     commits: tuple[PreparedCommit, ...] = ()
     highest_schema_ids: dict[str, dict[str, int]] = {}
     """By topic and schema context."""
+    topics: tuple[str, ...] = ()
+    """The names and patterns that select the topics of a partial copy."""
     resets_sequences: bool = False
     """Whether surviving idempotent producers may have written records that the point lacks."""
 

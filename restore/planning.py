@@ -12,7 +12,8 @@ A copy writes nothing. Its plan is derived from the point, so that its nodes agr
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
+from contextlib import suppress
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -25,26 +26,30 @@ from config.single_node import is_single_node
 from protocol.coordinator.partitioning import TRANSACTION_STATE_TOPIC
 from protocol.ids import Uuid, derived_id, uuid_to_string
 from protocol.internal_topics import SCHEMAS_TOPIC
+from restore.damage import Losses
 from restore.errors import OriginalMayRunError, RestoreError
 from restore.plan import (
     EPOCH_GAP,
     PRODUCER_ID_GAP,
     Mode,
+    PreparedCommit,
     RestorePlan,
     decode_plan,
     encode_plan,
 )
-from restore.source import BackupPoint, MapFunction
+from restore.point_run import MapFunction
+from restore.source import BackupPoint
 from restore.transactions import prepared_commits
 from storage.backup.chain import Chain
 from storage.backup.encoding import BackupFormatError
-from storage.backup.points import FIRST_NUMBER, PointHeader
+from storage.backup.points import FIRST_NUMBER, PartitionKey, PointHeader
 from storage.backup.state import BackupState, full_point
 from storage.backup.times import with_next_time
 from storage.remote.errors import ObjectExistsError, ObjectNotFoundError
 from storage.remote.object_store import ObjectStore
 
 _EPOCH_MAX: Final = 2**31 - 1
+_APPEND_ATTEMPTS: Final = 20
 
 
 class RestoreOptions(NamedTuple):
@@ -61,6 +66,10 @@ class RestoreOptions(NamedTuple):
     """As for `barnabas format`."""
     schemas_topics: Sequence[str] = ()
     """The topics of schema registries, besides `_schemas`."""
+    topics: Sequence[str] = ()
+    """Names and patterns of the topics of a read-only copy; all topics if it is empty."""
+    skips_damage: bool = False
+    """Each node decides that for itself, so it is not part of the plan."""
     is_automatic: bool = False
     """Whether `barnabas serve` restores by itself."""
 
@@ -69,7 +78,13 @@ class Planner:
     """Raises RestoreError, BackupFormatError and StoreError."""
 
     def __init__(
-        self, store: ObjectStore, configs: Sequence[NodeConfig], options: RestoreOptions, map_function: MapFunction
+        self,
+        store: ObjectStore,
+        configs: Sequence[NodeConfig],
+        options: RestoreOptions,
+        map_function: MapFunction,
+        *,
+        latest: PointHeader | None = None,
     ) -> None:
         """`configs` are the nodes that are restored here."""
         self._store = store
@@ -77,11 +92,18 @@ class Planner:
         self._options = options
         self._map = map_function
         self._chain = Chain(store)
-        latest = self._chain.latest()
+        latest = latest or self._chain.latest()
         if latest is None:
             raise RestoreError("there is no backup point at this URL")
         self._latest = latest
-        self._current_plan = current_plan(self._chain, latest)
+        self.losses = Losses(skips_damage=options.skips_damage)
+        """The damage in the records that the plan is made from."""
+        try:
+            self._current_plan = current_plan(self._chain, latest)
+        except BackupFormatError as error:
+            if not options.skips_damage:
+                raise BackupFormatError(f"{error}; every restore without --skip-damage needs it") from None
+            self._current_plan = None
 
     def _open_point(self, number: int) -> BackupPoint:
         return BackupPoint(self._store, number, self._map)
@@ -121,6 +143,8 @@ class Planner:
         options = self._options
         if plan.point < self._latest.oldest or (plan.mode, plan.fork_url) != (options.mode, options.fork_url):
             return False
+        if plan.topics != self._wanted_topics():
+            return False
         if self._wanted_brokers() not in (None, plan.brokers):
             return False
         if any(each.is_broker and each.node_id not in plan.brokers for each in self._configs):
@@ -142,7 +166,10 @@ class Planner:
         brokers = self._brokers(point)
         if is_copy:
             self._check_same_point(header, brokers)
-            new_id = derived_id(options.mode.value, options.fork_url, header.generation, header.number, brokers)
+            new_id = derived_id(
+                options.mode.value, options.fork_url, header.generation, header.number, brokers, *self._wanted_topics()
+            )
+        commits, highest_schema_ids = self.read_inputs(point, self.losses)
         highest = header if is_copy else self._latest
         plan = RestorePlan(
             mode=options.mode,
@@ -160,13 +187,21 @@ class Planner:
             metadata_offset=highest.metadata_offset + METADATA_OFFSET_GAP,
             raft_epoch=highest.metadata_epoch + EPOCH_GAP,
             stale=decode_plan(header.restore).stale if header.restore else header.stale,
-            commits=prepared_commits(point.records(TRANSACTION_STATE_TOPIC)),
-            highest_schema_ids=self._highest_schema_ids(point),
+            commits=commits,
+            highest_schema_ids=highest_schema_ids,
+            topics=self._wanted_topics(),
             resets_sequences=not is_copy and not (header.is_clean_stop and header.number == self._latest.number),
         )
         if max(plan.leader_epoch, plan.raft_epoch) > _EPOCH_MAX - EPOCH_GAP:
             raise RestoreError("the leader epochs of this backup are used up")
         return plan, point
+
+    def read_inputs(
+        self, point: BackupPoint, losses: Losses
+    ) -> tuple[tuple[PreparedCommit, ...], dict[str, dict[str, int]]]:
+        """Reads all records that a plan needs. Returns the transactions to commit, and the highest schema ids."""
+        commits = prepared_commits(point.records(TRANSACTION_STATE_TOPIC, losses), losses)
+        return commits, self._highest_schema_ids(point, losses)
 
     def _why_original_may_run(self) -> str:
         return (
@@ -195,6 +230,9 @@ class Planner:
     def _wanted_brokers(self) -> tuple[int, ...] | None:
         return None if self._options.brokers is None else tuple(sorted(set(self._options.brokers)))
 
+    def _wanted_topics(self) -> tuple[str, ...]:
+        return tuple(sorted(set(self._options.topics)))
+
     def _brokers(self, point: BackupPoint) -> tuple[int, ...]:
         here = tuple(sorted(each.node_id for each in self._configs if each.is_broker))
         brokers = self._wanted_brokers()
@@ -215,24 +253,19 @@ class Planner:
                 f"all nodes of a copy must restore the same point: add `--point {header.number}`, the newest, on each"
             )
 
-    def _highest_schema_ids(self, point: BackupPoint) -> dict[str, dict[str, int]]:
+    def _highest_schema_ids(self, point: BackupPoint, losses: Losses) -> dict[str, dict[str, int]]:
         earlier = {} if self._current_plan is None else self._current_plan.highest_schema_ids
-        try:
-            newest = point if point.header.number == self._latest.number else self._open_point(self._latest.number)
-            return self._raised_schema_ids([newest] if newest is point else [point, newest], earlier)
-        except BackupFormatError:
+        points = [(point, losses)]
+        if point.header.number != self._latest.number:
             # Damage in later points may be the reason for restoring this one.
-            return self._raised_schema_ids([point], earlier)
-
-    def _raised_schema_ids(
-        self, points: Sequence[BackupPoint], earlier: dict[str, dict[str, int]]
-    ) -> dict[str, dict[str, int]]:
+            with suppress(BackupFormatError):
+                points.append((self._open_point(self._latest.number), Losses(skips_damage=True)))
         raised = {}
         for topic in sorted({SCHEMAS_TOPIC, *self._options.schemas_topics, *earlier}):
-            if topic in earlier or any(topic in each.image.topics.by_name for each in points):
+            if topic in earlier or any(topic in each.image.topics.by_name for each, _ in points):
                 from restore.schema_ids import raised_ids  # The registry is slow to import.
 
-                records = (record for each in points for record in each.records(topic))
+                records = (record for each, its_losses in points for _, record in each.records(topic, its_losses))
                 raised[topic] = raised_ids(records, earlier.get(topic, {}))
             elif topic != SCHEMAS_TOPIC:
                 raise RestoreError(f"--schemas-topic: the backup has no topic {topic}")
@@ -269,11 +302,33 @@ class Planner:
                 "again. Otherwise the original cluster still runs: stop it first, or make a copy with --fork"
             ) from None
 
-    def record_completion(self, plan: RestorePlan, node_id: int, attempt: str) -> None:
-        """`attempt` identifies the directories that the node was restored into."""
+    def request_upload(self, plan: RestorePlan, changed: Collection[PartitionKey]) -> None:
+        """Adds a point which makes the restored cluster upload these partitions again. Otherwise its backup would keep
+        their damage, and the commit markers that the restore has turned into abort markers."""
+        for _ in range(_APPEND_ATTEMPTS if changed else 0):
+            latest = self._latest_of(plan)
+            state = self._chain.state(latest.number)
+            flagged = {
+                key: replace(each, needs_upload=True) for key, each in state.partitions.items() if key in changed
+            }
+            header = replace(latest, number=latest.number + 1, is_clean_stop=False)
+            if header.is_complete:
+                header = replace(header, last_complete=header.number)
+            with suppress(ObjectExistsError):  # Another node of the restore was faster.
+                self._chain.append(full_point(BackupState(header, {**state.partitions, **flagged}, state.object_sizes)))
+                return
+        if changed:
+            raise RestoreError("other nodes keep writing points to the backup: run the command again")
+
+    def _latest_of(self, plan: RestorePlan) -> PointHeader:
         latest = self._chain.latest(after=self._latest.number) or self._latest
         if latest.generation != plan.generation:
             raise RestoreError("another restore has taken over the backup meanwhile: run the command again to join it")
+        return latest
+
+    def record_completion(self, plan: RestorePlan, node_id: int, attempt: str) -> None:
+        """`attempt` identifies the directories that the node was restored into."""
+        self._latest_of(plan)
         try:
             self._store.create(_completion_key(plan, node_id), attempt.encode())
         except ObjectExistsError:

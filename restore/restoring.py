@@ -21,14 +21,15 @@ from config.single_node import is_single_node
 from protocol.errors import DecodeError, StorageError
 from protocol.ids import uuid_to_string
 from raft.voters import VoterSet
+from restore.damage import Loss
 from restore.directories import NodeDirectories
 from restore.errors import RestoreError
 from restore.metadata import restored_image
 from restore.node_restore import NodeRestore
 from restore.plan import Mode, RestorePlan
 from restore.planning import Planner, RestoreOptions
-from restore.source import MapFunction
-from restore.tiered import OpenStore, TieredSource
+from restore.point_run import MapFunction
+from restore.tiered import OpenStore, TieredAccess, TieredSource
 from storage.backup.chain import Chain
 from storage.backup.encoding import BackupFormatError
 from storage.files import Files
@@ -44,6 +45,7 @@ class RestoreResult(NamedTuple):
     plan: RestorePlan
     partitions_count: int
     size: int
+    losses: Sequence[Loss] = ()
 
 
 def no_progress(step: str, size: int) -> AbstractContextManager[Callable[[int], None]]:
@@ -80,21 +82,22 @@ def restore(
             voters = [_voters(node.config, plan, options, random) for node in directories]
             preset = voters[0].ids if voters[0] and options.initial_controllers else ()
             image = restored_image(point.image, plan, preset_directories=preset)
-            tiered = TieredSource(point, *nodes[0], plan.mode, open_tiered_store)
+            tiered = TieredSource(point, TieredAccess(*nodes[0], open_tiered_store), plan.mode)
             restores = [
-                NodeRestore(node, plan, point, image, its_voters, tiered)
+                NodeRestore(node, plan, point, image, its_voters, tiered, skips_damage=options.skips_damage)
                 for node, its_voters in zip(directories, voters, strict=True)
             ]
             for each, earlier in zip(restores, interrupted, strict=True):
                 each.claim_directories(locks, earlier)
             if is_new and plan.mode is Mode.REPLACE:
-                planner.take_over(plan, point.state)
+                planner.take_over(plan, point.run.state())
             attempt = uuid_to_string(random.uuid())
             for each, earlier in zip(restores, interrupted, strict=True):
                 each.begin(earlier, attempt)
             _write(restores, planner, show_progress)
             partitions_count = sum(each.partitions_count for each in restores)
-            return RestoreResult(plan, partitions_count, sum(each.size for each in restores))
+            losses = sorted({*planner.losses, *(loss for each in restores for loss in each.losses)})
+            return RestoreResult(plan, partitions_count, sum(each.size for each in restores), losses)
     except (BackupFormatError, StoreError, StorageError, DecodeError, ConfigError, FormatError, OSError) as error:
         raise RestoreError(str(error)) from error
 
@@ -116,6 +119,7 @@ def _write(restores: Sequence[NodeRestore], planner: Planner, show_progress: Sho
             each.build_logs(on_bytes)
     for each in restores:
         if each.progress.plan.mode is Mode.REPLACE:
+            planner.request_upload(each.progress.plan, each.changed_partitions())
             planner.record_completion(each.progress.plan, each.node.config.node_id, each.progress.attempt)
         each.format_directories()
     # The first node is last, so its progress file tells a repeated call that the others belong to this restore.

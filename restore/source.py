@@ -1,10 +1,10 @@
-"""Reads one backup point: its metadata, its partitions, and their bytes."""
+"""Reads one backup point: its metadata, its partitions, and their bytes. `verify` reads with the same code."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from functools import partial
-from typing import Any, Protocol, TypeVar
+from typing import TypeVar
 
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import EMPTY_IMAGE, MetadataImage, MetadataProvenance
@@ -13,74 +13,89 @@ from protocol.ids import TopicIdPartition
 from protocol.metadata.serde import decode_record
 from protocol.records.batch import iter_batches
 from protocol.records.record import Record
+from restore.damage import Damage, Losses, RangeContent, checked_range, lost_range
 from restore.layout import Read, plan_reads
+from restore.point_run import MapFunction, PointRun
 from storage.backup.chain import Chain
-from storage.backup.data_objects import check_range
 from storage.backup.encoding import BackupFormatError
 from storage.backup.points import PartitionBackup, PointHeader, Range
-from storage.remote.errors import ObjectNotFoundError
+from storage.remote.errors import CorruptObjectError, ObjectNotFoundError
 from storage.remote.object_store import ObjectStore
 
 T = TypeVar("T")
 
 
-class MapFunction(Protocol):
-    """Like `map`. It may work ahead on other threads, but only by a few items."""
-
-    def __call__(self, function: Callable[[Any], T], items: Iterable[Any], /) -> Iterator[T]: ...
-
-
 class BackupPoint:
     """Raises BackupFormatError and StoreError."""
 
-    def __init__(self, store: ObjectStore, number: int, map_function: MapFunction = map) -> None:
+    def __init__(
+        self, store: ObjectStore, number: int, map_function: MapFunction = map, run: PointRun | None = None
+    ) -> None:
+        """`run` ends with the point, if the caller has read it already."""
         self._store = store
         self.map = map_function
         chain = Chain(store)
-        self.state = chain.state(number)
-        self.header = self.state.header
+        self.run = run or PointRun.read(chain, number, map_function)
+        self.header = self.run.header
         self.image = read_image(chain, self.header)
 
-    def partition(self, name: TopicIdPartition) -> PartitionBackup:
-        empty = PartitionBackup(topic_id=name.topic_id, partition=name.partition)
-        return self.state.partitions.get(empty.key, empty)
+    def names(self, topic: str | None = None) -> list[TopicIdPartition]:
+        """Returns the partitions of a topic, or of all."""
+        topics = (each for each in self.image.topics.by_id.values() if topic in (None, each.name))
+        return [TopicIdPartition(each.id, each.name, number) for each in topics for number in each.partitions]
 
-    def partitions(self) -> Iterator[tuple[TopicIdPartition, PartitionBackup]]:
-        for topic, number, _ in self.image.topics.partitions():
-            name = TopicIdPartition(topic.id, topic.name, number)
-            yield name, self.partition(name)
+    def partitions(
+        self, names: Iterable[TopicIdPartition] | None = None
+    ) -> Iterator[tuple[TopicIdPartition, PartitionBackup]]:
+        wanted = self.names() if names is None else list(names)
+        return zip(wanted, self.run.partitions((each.topic_id, each.partition) for each in wanted), strict=True)
 
-    def read(self, reads: Iterable[Read[T]]) -> Iterator[list[tuple[memoryview, T]]]:
-        """Yields for each read the verified bytes of its ranges, with their destinations."""
+    def read(self, reads: Iterable[Read[T]]) -> Iterator[list[tuple[RangeContent, T]]]:
+        """Yields for each read the checked content of its ranges, with their destinations."""
         return self.map(partial(read_ranges, self._store), reads)
 
-    def records(self, topic: str) -> Iterator[Record]:
-        """Yields the records of a topic without transactions, in no particular order."""
-        found = self.image.topics.by_name.get(topic)
-        if found is None:
-            return
-        ranges: list[tuple[Range, int]] = []
-        for number in found.partitions:
-            partition = self.partition(TopicIdPartition(found.id, topic, number))
-            ranges += ((each, partition.log_start_offset) for each in partition.ranges)
+    def records(self, topic: str, losses: Losses) -> Iterator[tuple[int, Record]]:
+        """Yields the records of a topic without transactions, with their partitions, in no particular order."""
+        ranges: list[tuple[Range, tuple[TopicIdPartition, int]]] = []
+        for name, backup in self.partitions(self.names(topic)):
+            report_gaps(name, backup, losses)
+            ranges += ((each, (name, backup.log_start_offset)) for each in backup.ranges)
         for parts in self.read(plan_reads(ranges)):
-            for data, start_offset in parts:
-                for batch in iter_batches(data):
+            for content, (name, start_offset) in parts:
+                for damage in content.damage:
+                    losses.report(name.topic_partition, damage, start_offset)
+                for batch in iter_batches(content.data):
                     if not batch.is_control:
-                        yield from (each for each in batch.records() if each.offset >= start_offset)
+                        yield from ((name.partition, each) for each in batch.records() if each.offset >= start_offset)
 
 
-def read_ranges(store: ObjectStore, read: Read[T]) -> list[tuple[memoryview, T]]:
+def report_gaps(name: TopicIdPartition, backup: PartitionBackup, losses: Losses) -> None:
+    for gap in backup.gaps:
+        offsets = f"offsets {gap.start_offset} to {gap.end_offset - 1} of {name.topic_partition}"
+        reason = f"the backup lacks {offsets}, which were damaged on the broker's disk"
+        losses.report(name.topic_partition, Damage(gap.start_offset, gap.end_offset, reason), backup.start_offset)
+
+
+def read_ranges(store: ObjectStore, read: Read[T]) -> list[tuple[RangeContent, T]]:
+    """Damage is part of the result. Raises StoreError only if the store does not work."""
     try:
         data = memoryview(store.get_range(read.key, read.position, read.size))
     except ObjectNotFoundError:
-        raise BackupFormatError(f"{read.key} is missing from the backup") from None
-    found = []
-    for each, destination in read.ranges:
-        start = each.position - read.position
-        check_range(each, part := data[start : start + each.size])
-        found.append((part, destination))
-    return found
+        return [(lost_range(each, missing_text(read.key)), destination) for each, destination in read.ranges]
+    except CorruptObjectError as error:
+        if len(read.ranges) == 1:
+            return [(lost_range(each, str(error)), destination) for each, destination in read.ranges]
+        # The object is too short, but its first ranges may be whole.
+        singles = (Read(read.key, each.position, each.size, [(each, destination)]) for each, destination in read.ranges)
+        return [part for single in singles for part in read_ranges(store, single)]
+    return [
+        (checked_range(each, data[each.position - read.position :][: each.size]), destination)
+        for each, destination in read.ranges
+    ]
+
+
+def missing_text(key: str) -> str:
+    return f"{key} is missing from the backup"
 
 
 def read_image(chain: Chain, header: PointHeader) -> MetadataImage:

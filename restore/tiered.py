@@ -8,34 +8,51 @@ the original deletes, so it downloads those segments, and its topics are no long
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from functools import cached_property, partial
-from typing import Final, NamedTuple, TypeAlias, cast
+from functools import cached_property
+from typing import Final, NamedTuple, TypeAlias
+
+from msgspec.structs import replace
 
 from broker.environment.errors import StartupError
 from config.node_config import NodeConfig
-from protocol.ids import TopicIdPartition
+from protocol.errors import DecodeError
+from protocol.ids import TopicIdPartition, TopicPartition
 from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
-from protocol.records.batch import iter_batches
+from protocol.records.batch import RecordBatch
 from protocol.wire import Buffer
+from restore.damage import Damage, Losses, intact_batches
 from restore.errors import RestoreError
-from restore.logs import download_name
 from restore.plan import Mode
+from restore.remote_reader import RemoteSegmentReader
+from restore.segments import download_name
 from restore.source import BackupPoint
 from storage.backup.points import PartitionBackup
+from storage.backup.remote_segments import last_remote_segment
 from storage.checkpoints import LEADER_EPOCH_CHECKPOINT, decode_leader_epochs
-from storage.files import File, Files
+from storage.files import Files
+from storage.producer_snapshot import SUFFIX as SNAPSHOT_SUFFIX
+from storage.producer_snapshot import decode_snapshot
+from storage.remote.errors import CorruptObjectError, DamagedCopyError
 from storage.remote.location import StoreLocation
 from storage.remote.object_store import ObjectStore
-from storage.remote.partition_state import Lineage, RemoteLogState
-from storage.remote.segment_format import KeyPair, SegmentIndexes, segment_name
-from storage.remote.segment_jobs import DownloadRange, FetchIndexes, read_manifest
+from storage.remote.opening import open_store
+from storage.remote.partition_state import Lineage, RemoteLogState, RemotePartition
+from storage.remote.segment_format import INDEXES_SUFFIX, LOG_SUFFIX, KeyPair, segment_name
+from storage.remote.segment_jobs import FetchIndexes
 from storage.remote.segment_metadata import RemoteSegment, decode_event
 from storage.segment import file_name
 
 OpenStore: TypeAlias = Callable[[StoreLocation, Files], ObjectStore]
 
-_BLOCK_BYTES: Final = 8 << 20
-_SNAPSHOT: Final = ".snapshot"
+_WRITE_BYTES: Final = 1 << 20
+
+
+class TieredAccess(NamedTuple):
+    """The original's settings for tiered storage. They are needed only if it has segments."""
+
+    config: NodeConfig
+    files: Files
+    open_store: OpenStore = open_store
 
 
 class RemoteRange(NamedTuple):
@@ -50,6 +67,8 @@ class TieredPart(NamedTuple):
     seed_files: dict[str, bytes]
     """The files that a log needs if it has only the later records, by name."""
     downloads: list[RemoteRange]
+    open_transactions: dict[int, int]
+    """The first offsets of the transactions that `seed_files` have as open, by producer id."""
 
     @property
     def download_size(self) -> int:
@@ -59,121 +78,152 @@ class TieredPart(NamedTuple):
 class TieredSource:
     """The remote segments as of a backup point. Raises RestoreError and StoreError."""
 
-    def __init__(self, point: BackupPoint, config: NodeConfig, files: Files, mode: Mode, open_store: OpenStore) -> None:
-        """`config` has the settings of the original's tiered storage. They are needed only if it has segments."""
+    def __init__(self, point: BackupPoint, access: TieredAccess | None, mode: Mode) -> None:
         self._point = point
-        self._config = config
-        self._files = files
+        self._settings = access
         self._mode = mode
-        self._open_store = open_store
+        self._state: RemoteLogState | None = None
+        self._is_state_whole = True
 
-    @cached_property
-    def _state(self) -> RemoteLogState:
-        state = RemoteLogState()
-        # All records of a segment are in one partition, so their offsets give their order.
-        for record in sorted(self._point.records(REMOTE_LOG_METADATA_TOPIC), key=lambda each: each.offset):
-            if record.value is not None and (event := decode_event(record.value)) is not None:
-                state.apply(event)
-        return state
+    def _remote_state(self, losses: Losses) -> RemoteLogState:
+        if self._state is None:
+            records = [record for _, record in self._point.records(REMOTE_LOG_METADATA_TOPIC, losses)]
+            self._state = RemoteLogState()
+            self._is_state_whole = all(each.topic != REMOTE_LOG_METADATA_TOPIC for each in losses)
+            # All records of a segment are in one partition, so their offsets give their order.
+            for record in sorted(records, key=lambda each: each.offset):
+                if record.value is not None and (event := decode_event(record.value)) is not None:
+                    self._state.apply(event)
+        return self._state
 
     @cached_property
     def _access(self) -> tuple[ObjectStore, tuple[KeyPair, ...]]:
         from broker.tiering.store_settings import store_settings
 
-        if not self._config.is_tiering_enabled:
+        access = self._settings
+        if access is None or not access.config.is_tiering_enabled:
             raise RestoreError(
-                "the backup has tiered topics, so the restore needs the original's settings for tiered storage: give "
+                "the backup has tiered topics, so the command needs the original's settings for tiered storage: give "
                 "its server.properties with -c FILE, or --override barnabas.tiered.url=URL"
             )
         try:
-            settings = store_settings(self._config)
+            settings = store_settings(access.config)
         except StartupError as error:
             raise RestoreError(str(error)) from None
-        return self._open_store(settings.location, self._files), settings.key_pairs
+        return access.open_store(settings.location, access.files), settings.key_pairs
 
-    def part_of(self, name: TopicIdPartition, backup: PartitionBackup) -> TieredPart | None:
-        """Returns None if the backup has the whole log."""
-        if backup.tiered_end_offset <= backup.log_start_offset:
+    def part_of(self, name: TopicIdPartition, backup: PartitionBackup, losses: Losses) -> TieredPart | None:
+        """Returns None if the backup has the whole log. The part ends with the last segment that can be used."""
+        start_offset = backup.log_start_offset
+        if backup.tiered_end_offset <= start_offset:
             return None
-        remote, offset = self._state.partition(name.topic_id, name.partition), backup.tiered_end_offset - 1
-        candidates = [each for each in remote.ending_from(offset) if each.start_offset <= offset]
-        # After an unclean election the segments of the former leader remain for a while, with lower epochs.
-        last = max(
-            (each for each in candidates if each.end_offset < backup.end_offset),
-            key=lambda each: (each.epoch_at(offset), -each.end_offset),
-            default=None,
-        )
-        if last is None:
-            raise RestoreError(f"no remote segment of this point has offset {offset} of {name.topic_partition}")
-        end_offset, indexes = last.end_offset + 1, self._indexes(last)
-        if self._mode is not Mode.FORK:
-            snapshot = file_name(end_offset, _SNAPSHOT)
-            seed_files = {snapshot: indexes.producer_snapshot, LEADER_EPOCH_CHECKPOINT: indexes.leader_epochs}
-            return TieredPart(end_offset, seed_files, [])
-        lineage = Lineage(decode_leader_epochs(indexes.leader_epochs), end_offset)
-        downloads, offset = [], backup.log_start_offset
-        while offset < end_offset:
-            segment = remote.find(offset, lineage)
-            if segment is None:
-                raise RestoreError(f"no remote segment of this point has offset {offset} of {name.topic_partition}")
-            downloads.append(RemoteRange(segment, offset, lineage.common_end(segment)))
-            offset = downloads[-1].end_offset
-        return TieredPart(end_offset, {}, downloads)
+        state = self._remote_state(losses)
+        remote = state.partition(*backup.key)
+        if not any(each.start_offset <= start_offset for each in remote.ending_from(start_offset)):
+            # A new leader's log may start before segments that its predecessor has deleted.
+            start_offset = max(start_offset, min(state.deleted_ends.get(backup.key, 0), backup.tiered_end_offset))
+        ranges_start = min(backup.ranges[0].start_offset, backup.tiered_end_offset) if backup.ranges else None
+        offset = backup.tiered_end_offset - 1
+        problem = _no_segment_text(name.topic_partition, offset)
+        part, lineage = TieredPart(start_offset, {}, [], {}), Lineage([], start_offset)
+        while offset >= start_offset:
+            last = last_remote_segment(remote, replace(backup, tiered_end_offset=offset + 1))
+            if last is not None:
+                try:
+                    part, lineage = self._part_up_to(last)
+                    break
+                except DamagedCopyError as error:
+                    problem = str(error)
+            offset = max((each.end_offset for each in remote.finished if each.end_offset < offset), default=-1)
+        lost_end = backup.tiered_end_offset if ranges_start is None else ranges_start
+        losses.report(name.topic_partition, Damage(part.end_offset, lost_end, problem))
+        if self._mode is Mode.FORK:
+            return TieredPart(part.end_offset, {}, _ranges(name, remote, start_offset, lineage, losses), {})
+        if not self._is_state_whole:
+            _ranges(name, remote, start_offset, lineage, losses)  # It reports the segments that are no longer known.
+        return part
 
-    def _indexes(self, segment: RemoteSegment) -> SegmentIndexes:
+    def _part_up_to(self, last: RemoteSegment) -> tuple[TieredPart, Lineage]:
         store, key_pairs = self._access
-        return FetchIndexes(segment, key_pairs).run(store, ())
+        end_offset, indexes = last.end_offset + 1, FetchIndexes(last, key_pairs).run(store, ())
+        try:
+            lineage = Lineage(decode_leader_epochs(indexes.leader_epochs), end_offset)
+            producers = decode_snapshot(indexes.producer_snapshot) if indexes.producer_snapshot else []
+        except DecodeError as error:
+            raise CorruptObjectError(f"{segment_name(last)}{INDEXES_SUFFIX} is damaged: {error}") from None
+        if lineage.epochs and not lineage.includes(last):
+            raise CorruptObjectError(f"{segment_name(last)}{INDEXES_SUFFIX} has the leader epochs of another log")
+        seed_files = {
+            file_name(end_offset, SNAPSHOT_SUFFIX): indexes.producer_snapshot,
+            LEADER_EPOCH_CHECKPOINT: indexes.leader_epochs,
+        }
+        first_offsets = {each.producer_id: each.current_txn_first_offset for each in producers}
+        open_transactions = {key: offset for key, offset in first_offsets.items() if offset is not None}
+        return TieredPart(end_offset, seed_files, [], open_transactions), lineage
 
-    def download(self, wanted: RemoteRange, files: Files, directory: str, on_bytes: Callable[[int], None]) -> None:
+    def batches(self, wanted: RemoteRange, losses: Losses) -> Iterator[RecordBatch]:
+        """Yields the intact batches of the range."""
+        (store, key_pairs), segment = self._access, wanted.segment
+        name = TopicPartition(segment.topic, segment.partition)
+        try:
+            reader = RemoteSegmentReader(store, segment, key_pairs, self._point.map)
+        except DamagedCopyError as error:
+            losses.report(name, Damage(wanted.start_offset, wanted.end_offset, str(error)))
+            return
+        offsets = range(segment.start_offset, segment.end_offset + 1)
+        for found in intact_batches(reader, segment.size, offsets, segment.last_epoch):
+            if isinstance(found, Damage):
+                reason = reader.problem or f"{segment_name(segment)}{LOG_SUFFIX} is damaged: {found.reason}"
+                damage = Damage(found.start_offset, min(found.end_offset, wanted.end_offset), reason)
+                losses.report(name, damage, wanted.start_offset)
+            elif wanted.start_offset <= found.last_offset < wanted.end_offset:
+                yield found
+
+    def download(
+        self, wanted: RemoteRange, files: Files, directory: str, losses: Losses, before_rename: Callable[[], None]
+    ) -> None:
         """Writes the batches of the range as a segment, unless an earlier attempt has done that."""
         path = f"{directory}/{download_name(wanted.start_offset)}"
         if files.exists(path):
-            on_bytes(wanted.segment.size)
             return
         file = files.open(f"{path}.tmp", create=True)
         try:
             file.truncate(0)
-            position, rest = 0, b""
-            for block in self._blocks(wanted.segment):
-                data = rest + block
-                batches = list(iter_batches(data, partial_tail=True))
-                rest = data[sum(batch.size for batch in batches) :]
-                kept = [each.buffer for each in batches if wanted.start_offset <= each.last_offset < wanted.end_offset]
-                position += file.pwritev(kept, position) if kept else 0
-                on_bytes(len(block))
-            if rest:
-                raise RestoreError(f"the remote segment {segment_name(wanted.segment)} ends within a batch")
+            position = size = 0
+            pending: list[Buffer] = []
+            for batch in self.batches(wanted, losses):
+                pending.append(batch.buffer)
+                size += batch.size
+                if size - position >= _WRITE_BYTES:
+                    file.pwritev([b"".join(pending)], position)
+                    position, pending = size, []
+            file.pwritev([b"".join(pending)], position)
             file.sync()
         finally:
             file.close()
+        before_rename()
         files.rename(f"{path}.tmp", path)
 
-    def _blocks(self, segment: RemoteSegment) -> Iterator[bytes]:
-        store, key_pairs = self._access
-        name = segment_name(segment)
-        manifest = read_manifest(store, segment)
-        step = (
-            _BLOCK_BYTES if manifest.is_plain else max(_BLOCK_BYTES // manifest.chunk_bytes, 1) * manifest.chunk_bytes
-        )
-        jobs = (
-            DownloadRange.of(name, manifest, position, min(step, manifest.size - position), key_pairs)
-            for position in range(0, manifest.size, step)
-        )
-        return self._point.map(partial(_download_block, store), jobs)
+
+def _ranges(
+    name: TopicIdPartition, remote: RemotePartition, offset: int, lineage: Lineage, losses: Losses
+) -> list[RemoteRange]:
+    """Returns the segments that have the log from the offset on."""
+    ranges = []
+    while offset < lineage.end_offset:
+        segment = remote.find(offset, lineage)
+        if segment is None:
+            starts = (each.start_offset for each in remote.ending_from(offset) if each.start_offset > offset)
+            end_offset = min(lineage.end_offset, min(starts, default=lineage.end_offset))
+            losses.report(
+                name.topic_partition, Damage(offset, end_offset, _no_segment_text(name.topic_partition, offset))
+            )
+        else:
+            end_offset = lineage.common_end(segment)
+            ranges.append(RemoteRange(segment, offset, end_offset))
+        offset = end_offset
+    return ranges
 
 
-class _BlockBuffer:
-    """Stands in for the file of a download job, which only appends to it."""
-
-    def __init__(self) -> None:
-        self.parts: list[Buffer] = []
-
-    def pwritev(self, buffers: list[Buffer], offset: int) -> int:
-        self.parts += buffers
-        return sum(map(len, buffers))
-
-
-def _download_block(store: ObjectStore, job: DownloadRange) -> bytes:
-    block = _BlockBuffer()
-    job.run(store, [cast(File, block)])
-    return b"".join(block.parts)
+def _no_segment_text(name: TopicPartition, offset: int) -> str:
+    return f"no remote segment has offset {offset} of {name}"

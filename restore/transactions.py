@@ -11,10 +11,12 @@ from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from broker.coordinator.transactions.transaction import EPOCH_MAX, TransactionState
+from protocol.coordinator.partitioning import TRANSACTION_STATE_TOPIC
 from protocol.coordinator.serde import TRANSACTION_RECORDS
 from protocol.coordinator.transaction import TransactionLogValue
 from protocol.ids import TopicPartition
 from protocol.records.record import Record
+from restore.damage import Losses
 from restore.plan import PreparedCommit
 from storage.producer_entry import ProducerStateEntry
 
@@ -35,10 +37,20 @@ def latest_values(records: Iterable[Record]) -> dict[bytes, bytes]:
     return {key: value for key, (_, value) in latest.items() if value is not None}
 
 
-def prepared_commits(records: Iterable[Record]) -> tuple[PreparedCommit, ...]:
-    """Finds the transactions to commit in the records of `__transaction_state`. Raises DecodeError."""
+def prepared_commits(records: Iterable[tuple[int, Record]], losses: Losses) -> tuple[PreparedCommit, ...]:
+    """Finds the transactions to commit in the records of `__transaction_state`, which come with their partitions.
+    Raises DecodeError."""
+    latest: dict[bytes, tuple[int, Record]] = {}
+    for partition, record in records:
+        if record.key is not None and (record.key not in latest or record.offset > latest[record.key][1].offset):
+            latest[record.key] = partition, record
+    # A decision in front of lost records may be that of an earlier transaction than the open one.
+    lost_ends = {each.partition: each.end_offset for each in losses if each.topic == TRANSACTION_STATE_TOPIC}
     commits = []
-    for key, data in sorted(latest_values(records).items()):
+    for key, (partition, record) in sorted(latest.items()):
+        data = record.value
+        if data is None or record.offset < lost_ends.get(partition, 0):
+            continue
         value = TRANSACTION_RECORDS.decode(key, data).value
         assert isinstance(value, TransactionLogValue)
         if value.transaction_status == TransactionState.PREPARE_COMMIT:

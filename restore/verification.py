@@ -1,27 +1,39 @@
 """Checks a backup without writing anything.
 
-Every retained point must follow from the one before, and the objects that it names must exist with their sizes. For one
-point, or for all, the records are read as well: checksums, offsets and leader epochs.
+Every retained point must follow from the one before, and the objects that it names must exist with their sizes. One
+point, or all, are then read with the code of a restore: what its plan needs, the ranges, and the remote segments, as a
+fork reads them. Only one full point and the points that build on it are in memory at a time.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import struct
+from collections import Counter
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
 from functools import partial
-from typing import NamedTuple
+from itertools import takewhile
+from typing import Final, NamedTuple
 
 from protocol.errors import DecodeError
-from protocol.records.batch import iter_batches
+from protocol.ids import Uuid
+from restore.damage import Losses
+from restore.errors import RestoreError
 from restore.layout import Read, plan_reads
-from restore.planning import current_plan
+from restore.log_sources import log_sources
+from restore.plan import Mode
+from restore.planning import Planner, RestoreOptions
+from restore.point_run import EncodedPoint, MapFunction, PointRun
 from restore.restoring import ShowProgress, no_progress
-from restore.source import MapFunction, read_image, read_ranges
+from restore.source import BackupPoint, missing_text, read_image, read_ranges
+from restore.tiered import TieredAccess, TieredSource
 from storage.backup.chain import Chain
 from storage.backup.encoding import BackupFormatError
-from storage.backup.points import DATA, Point, PointHeader, Range, point_key
-from storage.backup.state import BackupState, replay
-from storage.remote.errors import CorruptObjectError
+from storage.backup.points import DATA, PartitionBackup, PointHeader, Range, point_key
 from storage.remote.object_store import ObjectStore
+
+RANGES_IN_MEMORY_MAX: Final = 50_000
+_RANGE_ID: Final = struct.Struct(">II")
 
 
 class Verification(NamedTuple):
@@ -36,107 +48,187 @@ def verify(
     latest: PointHeader,
     number: int | None,
     *,
+    tiered: TieredAccess | None = None,
     map_function: MapFunction = map,
     show_progress: ShowProgress = no_progress,
 ) -> Verification:
     """Reads the records of the point with this number, or of all points. Raises StoreError."""
-    chain = Chain(store)
-    problems: dict[str, None] = {}
-    sizes: dict[str, int] = {}
-    ranges: set[Range] = set()
-    headers: dict[str, PointHeader] = {}
-    numbers = range(latest.oldest, latest.number + 1)
-    for run in _runs(map_function(partial(_point_or_problem, chain), numbers), problems):
-        for point in run:
-            sizes.update(point.object_sizes)
-            headers[point.header.metadata_key] = point.header
-            if number is None:
-                ranges.update(each for partition in point.partitions for each in partition.ranges)
-        _replayed(run, problems)
-        count = 0 if number is None else number + 1 - run[0].header.number
-        if 0 < count <= len(run) and (state := _replayed(run[:count], problems)) is not None:
-            ranges.update(each for partition in state.partitions.values() for each in partition.ranges)
-    try:
-        current_plan(chain, latest)
-    except BackupFormatError as error:
-        if latest.generation_start not in numbers:
-            problems[f"{error}; every restore needs it"] = None
-    for header in headers.values():
-        try:
-            read_image(chain, header)
-        except BackupFormatError as error:
-            problems[str(error)] = None
     stored = {each.key: each.size for each in store.list(DATA)}
-    for key, size in sizes.items():
-        if key not in stored:
-            problems[f"{key} is missing from the backup"] = None
-        elif stored[key] != size:
-            problems[f"{key} is damaged: it has {stored[key]} bytes instead of {size}"] = None
-    reads = list(plan_reads((each, each) for each in ranges if stored.get(each.key) == sizes.get(each.key)))
-    total = sum(read.size for read in reads)
-    with show_progress("reading", total) as on_bytes:
-        for read, problem in zip(reads, map_function(partial(_problem_in, store), reads), strict=True):
-            on_bytes(read.size)
-            if problem is not None:
-                problems[problem] = None
-    return Verification(len(numbers), len(sizes) + len(headers), total, list(problems))
+    with show_progress("reading", sum(stored.values())) as on_bytes:
+        return _Verifier(store, latest, stored, tiered, map_function, on_bytes).run(number)
 
 
-def _point_or_problem(chain: Chain, number: int) -> Point | str:
-    try:
-        return chain.point(number)
-    except BackupFormatError as error:
-        return f"{error}; the points from it up to the next full one cannot be restored"
+class _Verifier:
+    def __init__(
+        self,
+        store: ObjectStore,
+        latest: PointHeader,
+        stored: dict[str, int],
+        tiered: TieredAccess | None,
+        map_function: MapFunction,
+        on_bytes: Callable[[int], None],
+    ) -> None:
+        self._store = store
+        self._chain = Chain(store)
+        self._latest = latest
+        self._stored = stored
+        self._tiered = tiered
+        self._map = map_function
+        self._on_bytes = on_bytes
+        self._problems: dict[str, None] = {}
+        self._objects: dict[str, bool] = {}
+        """Whether each object that was named so far exists with its size."""
+        self._read_ranges: dict[str, bytearray] = {}
+        """The positions and checksums of the ranges that were read, and that a later point may name again."""
+        self._read_segments: set[tuple[Uuid, int]] = set()
+        self._bytes_read = 0
+
+    def run(self, number: int | None) -> Verification:
+        for numbers in self._runs():
+            self._check_run(numbers, number)
+        points_count = self._latest.number + 1 - self._latest.oldest
+        return Verification(points_count, len(self._objects), self._bytes_read, list(self._problems))
+
+    @contextmanager
+    def _reporting(self) -> Iterator[None]:
+        try:
+            yield
+        except (BackupFormatError, RestoreError, DecodeError) as error:
+            self._problems[str(error)] = None
+
+    # Points.
+
+    def _runs(self) -> list[range]:
+        """Returns the numbers from each full point to the next. An unreadable point may be left out."""
+        runs, number = [], self._latest.number
+        while number >= self._latest.oldest:
+            point = self._point_or_problem(number)
+            if isinstance(point, str):
+                self._problems[point] = None
+                number -= 1
+            else:
+                runs.append(range(point.header.base, number + 1))
+                number = point.header.base - 1
+            del point  # It may be a full one.
+        return runs[::-1]
+
+    def _point_or_problem(self, number: int) -> EncodedPoint | str:
+        try:
+            return EncodedPoint(self._chain, number)
+        except BackupFormatError as error:
+            return f"{error}; the points from it up to the next full one cannot be restored"
+
+    def _check_run(self, numbers: range, wanted: int | None) -> None:
+        found = list(self._map(self._point_or_problem, numbers))
+        self._problems.update((each, None) for each in found if isinstance(each, str))
+        readable = takewhile(lambda each: not isinstance(each, str), found)
+        points = [each for each in readable if isinstance(each, EncodedPoint)]
+        if not points:
+            return
+        for point in points:
+            self._check_objects(point)
+        with self._reporting():
+            run = PointRun(points)
+            if any(each.ranges and each.ranges[-1].end_offset > each.end_offset for each in run.partitions(run.keys())):
+                self._problems[f"{point_key(run.header.number)} has records beyond the end of a partition"] = None
+        with self._reporting():
+            if wanted is None:
+                self._check_all(points)
+            elif 0 <= wanted - numbers.start < len(points):
+                run = PointRun(points[: wanted - numbers.start + 1])
+                self._read(self._unread(lambda: run.partitions(run.keys())))
+                self._check_as_restore(run, with_plan=True)
+
+    def _check_all(self, points: list[EncodedPoint]) -> None:
+        self._read(
+            read
+            for point in points
+            for read in self._unread(partial(point.partitions, point.encoded), is_full=point.header.is_full)
+        )
+        # Remote segments outlast many points, so those of the first and the last are read, and so are all gaps.
+        gaps = None
+        for count, point in enumerate(points, 1):
+            before, gaps = gaps, [(each.key, each.gaps) for each in point.partitions(point.encoded) if each.gaps]
+            is_latest = point.header.number == self._latest.number
+            if count in (1, len(points)) or (gaps and gaps != before):
+                with self._reporting():
+                    self._check_as_restore(PointRun(points[:count]), with_plan=is_latest)
+
+    def _check_objects(self, point: EncodedPoint) -> None:
+        if point.header.metadata_key not in self._objects:
+            self._objects[point.header.metadata_key] = True
+            with self._reporting():
+                read_image(self._chain, point.header)
+        for key, size in point.object_sizes.items():
+            found = self._stored.get(key)
+            self._objects[key] = found == size
+            if found is None:
+                self._problems[missing_text(key)] = None
+            elif found != size:
+                self._problems[f"{key} is damaged: it has {found} bytes instead of {size}"] = None
+
+    # Records.
+
+    def _check_as_restore(self, run: PointRun, *, with_plan: bool) -> None:
+        """Reads what a restore reads besides the ranges."""
+        point, losses = BackupPoint(self._store, run.header.number, self._map, run), Losses(skips_damage=True)
+        try:
+            if with_plan:
+                with self._reporting():
+                    planner = Planner(self._store, [], RestoreOptions(), self._map, latest=self._latest)
+                    planner.read_inputs(point, losses)
+            tiered = TieredSource(point, self._tiered, Mode.FORK)
+            for source in log_sources(point, point.names(), tiered, losses):
+                for wanted in source.tiered.downloads if source.tiered else ():
+                    if (wanted.segment.id, wanted.end_offset) not in self._read_segments:
+                        self._read_segments.add((wanted.segment.id, wanted.end_offset))
+                        self._bytes_read += sum(each.size for each in tiered.batches(wanted, losses))
+        finally:
+            self._problems.update((each.reason, None) for each in losses)
+
+    def _unread(
+        self, partitions: Callable[[], Iterable[PartitionBackup]], *, is_full: bool = False
+    ) -> Iterator[Read[None]]:
+        """Yields the reads for the ranges that are new. If these are many, it decodes the partitions once for each
+        group of objects."""
+        before, after = self._read_ranges, dict[str, bytearray]()
+        counts: Counter[str] = Counter()
+
+        def is_new(each: Range) -> bool:
+            is_read = _RANGE_ID.pack(each.position, each.crc) in before.get(each.key, b"")
+            return not is_read and self._objects.get(each.key, True)
+
+        for each in (each for partition in partitions() for each in partition.ranges):
+            counts[each.key] += is_new(each)
+            after.setdefault(each.key, bytearray()).extend(_RANGE_ID.pack(each.position, each.crc))
+        for keys in _groups(+counts):
+            ranges = (each for partition in partitions() for each in partition.ranges if each.key in keys)
+            yield from plan_reads((each, None) for each in ranges if is_new(each))
+        if is_full:
+            self._read_ranges = after
+        else:
+            for key, ids in after.items():
+                before.setdefault(key, bytearray()).extend(ids)
+
+    def _read(self, reads: Iterable[Read[None]]) -> None:
+        for size, reasons in self._map(partial(_damage_in, self._store), reads):
+            self._bytes_read += size
+            self._on_bytes(size)
+            self._problems.update(dict.fromkeys(reasons))
 
 
-def _runs(points: Iterator[Point | str], problems: dict[str, None]) -> Iterator[list[Point]]:
-    """Yields each full point with the points that build on it, up to the first unreadable one."""
-    run: list[Point] = []
-    is_broken = False
-    for point in points:
-        if isinstance(point, str) or point.header.is_full:
-            if run:
-                yield run
-            run, is_broken = [], isinstance(point, str)
-        if isinstance(point, str):
-            problems[point] = None
-        elif not is_broken:
-            run.append(point)
-    if run:
-        yield run
+def _groups(counts: Counter[str]) -> Iterator[set[str]]:
+    keys: set[str] = set()
+    total = 0
+    for key in sorted(counts):
+        keys.add(key)
+        total += counts[key]
+        if total >= RANGES_IN_MEMORY_MAX:
+            yield keys
+            keys, total = set(), 0
+    if keys:
+        yield keys
 
 
-def _replayed(run: list[Point], problems: dict[str, None]) -> BackupState | None:
-    try:
-        state = replay(run)
-    except BackupFormatError as error:
-        problems[str(error)] = None
-        return None
-    for partition in state.partitions.values():
-        if partition.ranges and partition.ranges[-1].end_offset > partition.end_offset:
-            problems[f"{point_key(state.header.number)} has records beyond the end of a partition"] = None
-    return state
-
-
-def _problem_in(store: ObjectStore, read: Read[Range]) -> str | None:
-    try:
-        for data, expected in read_ranges(store, read):
-            _check_batches(data, expected)
-    except (BackupFormatError, CorruptObjectError) as error:
-        return str(error)
-    return None
-
-
-def _check_batches(data: memoryview, expected: Range) -> None:
-    """The checksum of a range does not show damage that the log had before the upload."""
-    next_offset, epoch = expected.start_offset, -1
-    where = f"{expected.key} has a damaged batch in the range at byte {expected.position}"
-    try:
-        for batch in iter_batches(data):
-            if not batch.is_valid_crc():
-                raise BackupFormatError(f"{where}: wrong checksum at offset {batch.base_offset}")
-            if not next_offset <= batch.last_offset < expected.end_offset or 0 <= batch.partition_leader_epoch < epoch:
-                raise BackupFormatError(f"{where}: offset {batch.base_offset} is out of order")
-            next_offset, epoch = batch.last_offset + 1, batch.partition_leader_epoch
-    except DecodeError as error:
-        raise BackupFormatError(f"{where}: {error}") from None
+def _damage_in(store: ObjectStore, read: Read[None]) -> tuple[int, list[str]]:
+    return read.size, [damage.reason for content, _ in read_ranges(store, read) for damage in content.damage]

@@ -51,7 +51,7 @@ def plan(
     """`optional` are spans to upload again (rewriting.py). In a compacted log, one without a size means all of it."""
     target = _target(old, position)
     start, end, ranges = target.start_offset, target.end_offset, target.ranges
-    if old is None or not ranges:
+    if old is None or old.needs_upload or not ranges:
         return _whole_log(target, position)
     if not optional and old.leader_epoch != position.leader_epoch:
         optional = _spans_with_gaps(target)  # This log may be another replica, or repaired.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import os
 import sys
 import time
 from collections.abc import Iterator
@@ -15,9 +16,9 @@ from admin.quantities import count_text, duration_text, size_text
 from admin.times import time_text
 from client.errors import ClientError
 from client.escaping import escape_lines
-from client.exits import FAILED, OK
+from client.exits import FAILED, OK, unusable
 from commands.clusters.arguments import add_action, add_actions, client_of, output_format, usage_error
-from commands.node.restore import add_point_options, parse_time
+from commands.node.restore import TypedTime, add_point_options, add_settings_options, parse_time, say_time_zone
 from commands.terminal.rows import Column, Row, show, show_details
 
 if TYPE_CHECKING:
@@ -58,6 +59,7 @@ _OF_POINT: Final = (
     Column("clean_stop"),
     Column("restore_of"),
     Column("generation"),
+    Column("deleted_topics"),
 )
 _OF_VERIFICATION: Final = (
     Column("intact"),
@@ -73,7 +75,13 @@ def add(parser: argparse.ArgumentParser) -> None:
     status.add_argument("url", nargs="?", metavar="URL", help=f"{_URL}; without it, the running cluster is asked")
     listing = add_action(actions, "list", _list, "list the points that can be restored, the newest last")
     listing.add_argument("url", metavar="URL", help=_URL)
-    listing.add_argument("--until", type=parse_time, metavar="TIME", help="end at this time, or age such as 15m")
+    listing.add_argument(
+        "--until",
+        type=parse_time,
+        default=TypedTime("", None),
+        metavar="TIME",
+        help="end at this time, or age such as 15m",
+    )
     count = listing.add_mutually_exclusive_group()
     count.add_argument("-n", type=int, default=LISTED_BY_DEFAULT, help=f"how many; default: {LISTED_BY_DEFAULT}")
     count.add_argument("--all", action="store_true", help="list all points")
@@ -82,6 +90,7 @@ def add(parser: argparse.ArgumentParser) -> None:
     )
     verify.add_argument("url", metavar="URL", help=_URL)
     add_point_options(verify).add_argument("--all", action="store_true", help="read the records of all points")
+    add_settings_options(verify, "a broker's server.properties; needed to read the remote segments of tiered topics")
 
 
 @contextmanager
@@ -121,7 +130,7 @@ def _status(options: argparse.Namespace) -> int:
     with _opened(options) as (store, chain, latest):
         point = BackupPoint(store, latest.number)
         oldest = chain.point(latest.oldest).header
-    partitions = [partition for _, partition in point.partitions()]
+        size = sum(each.size for _, partition in point.partitions() for each in partition.ranges)
     row = {
         **_row_of(latest),
         "cluster_id": latest.cluster_id,
@@ -130,8 +139,8 @@ def _status(options: argparse.Namespace) -> int:
         "oldest_time": time_text(oldest.time_ms),
         "brokers": sorted(point.image.cluster.brokers),
         "topics": len(point.image.topics.by_id),
-        "partitions": len(partitions),
-        "restore_bytes": sum(each.size for partition in partitions for each in partition.ranges),
+        "partitions": len(point.names()),
+        "restore_bytes": size,
     }
     show_details([row], _OF_STORE, {}, output_format(options))
     return OK if latest.is_complete else FAILED
@@ -175,27 +184,47 @@ def _row_of(header: PointHeader) -> Row:
 
 
 def _list(options: argparse.Namespace) -> int:
+    from restore.history import points_with_deleted_topics
     from restore.store_access import concurrent_map
 
     if options.n < 1:
         usage_error(options, "-n must be at least 1")
+    say_time_zone("--until", options.until)
     with _opened(options) as (_, chain, latest):
-        last = latest.number if options.until is None else chain.number_at(latest, options.until) or 0
+        last = latest.number if options.until.ms is None else chain.number_at(latest, options.until.ms) or 0
         numbers = range(latest.oldest if options.all else max(latest.oldest, last - options.n + 1), last + 1)
-        headers = concurrent_map(lambda number: chain.point(number).header, numbers)
-        show(map(_row_of, headers), _OF_POINT, output_format(options))
+        points = points_with_deleted_topics(chain, numbers, latest.oldest, concurrent_map)
+        show(
+            ({**_row_of(header), "deleted_topics": names} for header, names in points),
+            _OF_POINT,
+            output_format(options),
+        )
     return OK
 
 
 def _verify(options: argparse.Namespace) -> int:
     from commands.terminal.progress import byte_progress
+    from config.definition import ConfigError
+    from config.properties import load_node_config
     from restore.planning import find_point
-    from restore.store_access import concurrent_map
+    from restore.store_access import concurrent_map, open_retrying_store, release_large_buffers_at_once
+    from restore.tiered import TieredAccess
     from restore.verification import verify
+    from storage.files import DiskFiles
 
+    try:
+        config = load_node_config(options.config, os.environ, options.override, is_for_serving=False).config
+    except ConfigError as error:
+        if options.config or options.override:
+            return unusable("the configuration cannot be used", error)
+        tiered = None  # The environment need not be that of a node.
+    else:
+        tiered = TieredAccess(config, DiskFiles(), open_retrying_store)
+    say_time_zone("--at", options.at)
+    release_large_buffers_at_once()
     with _opened(options) as (store, chain, latest):
         number = None if options.all else find_point(chain, latest, options.point, options.at.ms)
-        result = verify(store, latest, number, map_function=concurrent_map, show_progress=byte_progress)
+        result = verify(store, latest, number, tiered=tiered, map_function=concurrent_map, show_progress=byte_progress)
     row = {
         "intact": not result.problems,
         "points": result.points_count,

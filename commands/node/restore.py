@@ -31,6 +31,8 @@ from the other nodes.
 The restored cluster replaces the original, and takes over its backup. Unless the backup ends with a clean stop, the
 original may still run, so that needs --force. A copy (--fork or --read-only) has its own cluster id, and never writes
 to the original's backup.
+
+The command stops at damaged or missing records. With --skip-damage it restores all others, and lists the lost offsets.
 """
 
 
@@ -44,15 +46,26 @@ def add(commands: Commands) -> None:
     parser.add_argument(
         "url", metavar="URL", help="the barnabas.backup.url of the original, such as s3://bucket/prefix"
     )
-    parser.add_argument("-c", "--config", type=Path, metavar="FILE", help="the node's server.properties")
+    add_settings_options(parser, "the node's server.properties")
     parser.add_argument("--data", type=data_directory, metavar="DIR", help="where to restore; the same as log.dirs=DIR")
-    parser.add_argument("--override", action="append", default=[], metavar="KEY=VALUE", help="set a key (repeatable)")
     parser.add_argument("--processes", type=int, metavar="N", help="restore for `serve --processes N`")
     add_point_options(parser)
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--force", action="store_true", help="take over the backup although it has no clean stop")
     mode.add_argument("--fork", metavar="URL", help="make an independent copy, whose own backup goes to this URL")
     mode.add_argument("--read-only", action="store_true", help="make a copy that refuses records")
+    parser.add_argument(
+        "--topics",
+        action="extend",
+        type=_patterns,
+        default=[],
+        metavar="PATTERN",
+        help="make a read-only copy of only these topics: names or patterns such as 'order*', with commas (repeatable)",
+    )
+    parser.add_argument(
+        "--skip-damage", action="store_true", help="leave out damaged or missing records, and list their offsets"
+    )
+    parser.add_argument("--json", action="store_true", help="print the result as a JSON object")
     parser.add_argument(
         "--brokers",
         type=_node_ids,
@@ -72,7 +85,12 @@ def add(commands: Commands) -> None:
         metavar="TOPIC",
         help="the topic of a schema registry, if it is not _schemas (repeatable)",
     )
-    parser.set_defaults(run=run)
+    parser.set_defaults(run=run, parser=parser)
+
+
+def add_settings_options(parser: argparse.ArgumentParser, text: str) -> None:
+    parser.add_argument("-c", "--config", type=Path, metavar="FILE", help=text)
+    parser.add_argument("--override", action="append", default=[], metavar="KEY=VALUE", help="set a key (repeatable)")
 
 
 class TypedTime(NamedTuple):
@@ -84,7 +102,7 @@ def add_point_options(parser: argparse.ArgumentParser) -> argparse._MutuallyExcl
     group = parser.add_mutually_exclusive_group()
     group.add_argument(
         "--at",
-        type=lambda text: TypedTime(text, parse_time(text)),
+        type=parse_time,
         default=TypedTime("", None),
         metavar="TIME",
         help="the last point at or before a time such as 2025-06-01T12:00Z, or an age such as 15m; default: the newest",
@@ -93,10 +111,33 @@ def add_point_options(parser: argparse.ArgumentParser) -> argparse._MutuallyExcl
     return group
 
 
-def parse_time(text: str) -> int:
+def parse_time(text: str) -> TypedTime:
     from admin.quantities import parse_timestamp
 
-    return parse_timestamp(text)
+    return TypedTime(text, parse_timestamp(text))
+
+
+def say_time_zone(option: str, time: TypedTime) -> None:
+    """Points are shown in UTC, but a time without a zone is local."""
+    from datetime import datetime
+
+    from admin.times import time_text
+
+    try:
+        typed = datetime.fromisoformat(time.text.strip())
+        local = typed.astimezone()
+    except (ValueError, OverflowError):
+        return  # An age has no time zone.
+    if typed.tzinfo is None:
+        zone = f"{local.tzname()} (UTC{local:%z})"
+        sys.stderr.write(f"barnabas: {option} uses this machine's time zone, {zone}: {time_text(time.ms)}\n")
+
+
+def _patterns(text: str) -> list[str]:
+    patterns = [each.strip() for each in text.split(",")]
+    if not all(patterns):
+        raise argparse.ArgumentTypeError("must be names or patterns of topics, such as 'orders,audit-*'")
+    return patterns
 
 
 def _node_ids(text: str) -> list[int]:
@@ -107,10 +148,9 @@ def _node_ids(text: str) -> list[int]:
 
 
 def run(options: argparse.Namespace) -> int:
-    from admin.quantities import pluralize, size_text
-    from admin.times import time_text
     from broker.environment.environment import SystemClock, SystemRandom
     from client.escaping import escape_lines
+    from commands.node.restore_report import print_result
     from commands.terminal.progress import byte_progress
     from config.definition import ConfigError
     from restore.errors import RestoreError
@@ -122,6 +162,9 @@ def run(options: argparse.Namespace) -> int:
     from storage.remote.errors import InvalidLocationError, StoreError
     from storage.remote.location import parse_url
 
+    if options.topics and (options.force or options.fork is not None):
+        options.parser.error("--topics makes a read-only copy, so it cannot be combined with --force or --fork")
+    options.read_only = options.read_only or bool(options.topics)
     try:
         location, fork = parse_url(options.url), None if options.fork is None else parse_url(options.fork)
         if fork is not None and _overlap(location, fork):
@@ -142,7 +185,10 @@ def run(options: argparse.Namespace) -> int:
         fork_url="" if fork is None else str(fork),
         initial_controllers=options.initial_controllers,
         schemas_topics=options.schemas_topic,
+        topics=options.topics,
+        skips_damage=options.skip_damage,
     )
+    say_time_zone("--at", options.at)
     release_large_buffers_at_once()
     try:
         result = restore(
@@ -159,9 +205,7 @@ def run(options: argparse.Namespace) -> int:
     except (RestoreError, StoreError) as error:
         sys.stderr.write(f"barnabas: cannot restore from {location}: {escape_lines(str(error))}\n")
         return FAILED
-    plan, size = result.plan, f"{pluralize(result.partitions_count, 'partition')} with {size_text(result.size)}"
-    print(f"Restored point {plan.point} of {time_text(plan.point_time_ms)}: {size}, in cluster {plan.cluster_id}.")
-    sys.stdout.writelines(f"{escape_lines(line)}\n" for line in _next_steps(options, configs, plan))
+    print_result(result, _next_steps(options, configs, result.plan), as_json=options.json)
     return OK
 
 

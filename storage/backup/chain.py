@@ -26,7 +26,7 @@ class Chain:
 
     def point(self, number: int) -> Point:
         key = point_key(number)
-        return decode_point(key, self._get(key))
+        return decode_point(key, self.get(key))
 
     def state(self, number: int) -> BackupState:
         """Reads the point, and all before it back to a full one."""
@@ -45,7 +45,7 @@ class Chain:
 
     def metadata_records(self, header: PointHeader) -> list[bytes]:
         """Returns the records of the point's metadata, for `protocol.metadata.serde.decode_record`."""
-        return decode_metadata(header.metadata_key, self._get(header.metadata_key))
+        return decode_metadata(header.metadata_key, self.get(header.metadata_key))
 
     def append(self, point: Point) -> None:
         """Writes the point. Raises ObjectExistsError if another point has its number. After any other error the write
@@ -61,7 +61,7 @@ class Chain:
             if self._store.get(key) != data:
                 raise
 
-    def _get(self, key: str) -> bytes:
+    def get(self, key: str) -> bytes:
         try:
             return self._store.get(key)
         except ObjectNotFoundError:

@@ -23,6 +23,7 @@ from protocol.wire import Buffer
 from storage.backup.points import BACKUP_ID, Point, number_of
 
 T = TypeVar("T")
+P = TypeVar("P", bound=Point)
 
 FORMAT_VERSION: Final = 1
 MAGIC: Final = b"BRNBK"
@@ -51,7 +52,12 @@ def encode_point(point: Point) -> bytes:
 
 
 def decode_point(key: str, data: Buffer) -> Point:
-    point = _decode(_POINT, key, data, Point)
+    return decode_point_as(key, data, Point)
+
+
+def decode_point_as(key: str, data: Buffer, point_type: type[P]) -> P:
+    """A subclass can leave fields encoded."""
+    point = _decode(_POINT, key, data, point_type)
     if point.header.number != number_of(key) or not 0 < point.header.base <= point.header.number:
         raise BackupFormatError(f"{key} contains point {point.header.number}, based on point {point.header.base}")
     return point

@@ -80,6 +80,8 @@ class PartitionBackup(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=T
     """Only in a point that is not full: the start offsets of the ranges that are gone."""
     gaps: tuple[Gap, ...] = ()
     """Ascending and disjoint. Always all that end after `start_offset`, also in a point that is not full."""
+    needs_upload: bool = False
+    """A restore has skipped damage, so the log differs from `ranges`. The next point must not build on them."""
 
     @property
     def key(self) -> PartitionKey:

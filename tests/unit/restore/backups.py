@@ -13,7 +13,7 @@ from protocol.ids import TopicPartition, derived_id
 from protocol.metadata.brokers import RegisterBrokerRecord
 from protocol.metadata.configs import ConfigRecord
 from protocol.metadata.serde import encode_record
-from protocol.metadata.topics import PartitionRecord, TopicRecord
+from protocol.metadata.topics import PartitionRecord, RemoveTopicRecord, TopicRecord
 from protocol.records.batch import iter_batches
 from protocol.records.builder import build_batch, build_end_transaction_marker
 from protocol.records.control import EndTransactionMarker
@@ -78,6 +78,10 @@ class BackupBuilder:
             self.partitions[name, number] = PartitionBackup(topic_id=topic_id(name), partition=number)
         for key, value in {"retention.ms": "-1", **(config or {})}.items():
             self._records.append((ConfigRecord(resource_type=2, resource_name=name, name=key, value=value), 0))
+
+    def delete_topic(self, name):
+        self._records.append((RemoveTopicRecord(topic_id=topic_id(name)), 0))
+        self.partitions = {key: each for key, each in self.partitions.items() if key[0] != name}
 
     def change(self, name, partition=0, **fields):
         self.partitions[name, partition] = replace(self.partitions[name, partition], **fields)
@@ -170,11 +174,28 @@ def member_config(node_id, voters=(1, 2, 3)):
 _RANDOM = SeededRandom(1)
 
 
-def restore_node(store, files=None, config=None, **options):
-    """Returns the node's disk and the plan."""
+def restore_with_result(store, files=None, config=None, **options):
     files = files or MemoryFiles()
     nodes = [(config or node_config(), files)]
-    return files, restore(store, nodes, RestoreOptions(**options), _RANDOM, START_MS + 3_600_000).plan
+    return files, restore(store, nodes, RestoreOptions(**options), _RANDOM, START_MS + 3_600_000)
+
+
+def restore_node(store, files=None, config=None, **options):
+    """Returns the node's disk and the plan."""
+    files, result = restore_with_result(store, files, config, **options)
+    return files, result.plan
+
+
+def restore_skipping_damage(store, files=None, config=None, **options):
+    """Returns the node's disk, and the topic, start offset and end offset of each loss."""
+    files, result = restore_with_result(store, files, config, force=True, skips_damage=True, **options)
+    return files, [(each.topic, each.start_offset, each.end_offset) for each in result.losses]
+
+
+def damage(store, value):
+    """Changes a bit of the value, in the one data object that has it."""
+    ((key, data),) = ((key, data) for key, data in contents(store).items() if key.startswith("data/") and value in data)
+    store.put(key, [data.replace(value, bytes([value[0] ^ 1]) + value[1:])])
 
 
 def open_log(files, name, partition=0):

@@ -7,6 +7,9 @@ import pytest
 from protocol.ids import TopicPartition, derived_id
 from restore.errors import RestoreError
 from restore.plan import Mode
+from restore.tiered import TieredAccess
+from restore.verification import verify
+from storage.backup.chain import Chain
 from storage.checkpoints import EpochEntry, encode_leader_epochs
 from storage.log import Log
 from storage.log_config import LogConfig
@@ -29,6 +32,7 @@ from tests.unit.restore.backups import (
     open_log,
     records_of,
     restore_node,
+    restore_skipping_damage,
     topic_id,
 )
 
@@ -99,7 +103,7 @@ def test_only_the_tail_is_restored_with_the_epochs_and_transactions_before_it(ti
 
 
 def test_a_fork_downloads_the_remote_segments_and_forgets_them(tiered, monkeypatch):
-    monkeypatch.setattr("restore.tiered._BLOCK_BYTES", 100)
+    monkeypatch.setattr("restore.remote_reader.BLOCK_BYTES", 100)
     backup, files, _ = tiered
     restore_node(backup.store, files, CONFIG, mode=Mode.FORK)
     log = open_log(files, "events")
@@ -116,3 +120,66 @@ def test_the_settings_of_tiered_storage_are_needed_before_the_takeover(tiered):
     with pytest.raises(RestoreError, match=r"barnabas\.tiered\.url"):
         restore_node(backup.store, files, force=True)
     assert contents(backup.store) == before
+
+
+def problems(backup, files, number=1):
+    return verify(backup.store, Chain(backup.store).latest(), number, tiered=TieredAccess(CONFIG, files)).problems
+
+
+def remote_key(store, start_offset, suffix):
+    (key,) = (key for key in contents(store) if f"/{start_offset:020d}-" in key and key.endswith(suffix))
+    return key
+
+
+@pytest.mark.parametrize("number", [1, None])
+def test_verify_needs_the_settings_and_reads_the_remote_segments(tiered, number):
+    backup, files, store = tiered
+    assert problems(backup, files, number) == []
+    (problem,) = verify(backup.store, Chain(backup.store).latest(), number).problems
+    assert "barnabas.tiered.url" in problem
+    key = remote_key(store, 0, ".log")
+    store.put(key, [store.get(key)[:-1] + b"?"])
+    (problem,) = problems(backup, files, number)
+    assert key in problem
+
+
+def test_verify_reports_every_object_without_which_a_restore_fails(tiered):
+    backup, files, store = tiered
+    failures = 0
+    for place in (backup.store, store):
+        for key, data in contents(place).items():
+            if key.startswith("points/"):
+                continue
+            place.delete([key])
+            try:
+                restore_node(backup.store, files, CONFIG, mode=Mode.FORK)
+            except RestoreError:
+                failures += 1
+                assert any(key in each for each in problems(backup, files)), key
+            files.remove_tree(DATA)
+            place.put(key, [data])
+    assert failures == 5, "two objects of the backup, the records of both remote segments, and the first manifest"
+
+
+def test_a_fork_skips_a_missing_remote_segment(tiered):
+    backup, files, store = tiered
+    store.delete([remote_key(store, 0, ".log")])
+    _, lost = restore_skipping_damage(backup.store, files, CONFIG, mode=Mode.FORK)
+    assert lost == [("events", 0, 2)]
+    assert [record.value for record in records_of(open_log(files, "events"))] == [b"2", b"aborted", b"4"]
+    assert not damage_in(files, [DATA])
+
+
+def test_the_tiered_part_ends_earlier_if_its_last_indexes_are_missing(tiered):
+    backup, files, store = tiered
+    store.delete([remote_key(store, 1, ".indexes")])
+    _, lost = restore_skipping_damage(backup.store, files, CONFIG)
+    assert lost == [], "the backup still has these records"
+    assert [record.value for record in records_of(open_log(files, "events"))] == [b"2", b"aborted", b"4"]
+
+
+@pytest.mark.parametrize("topics", [["events"], ["ev*"]])
+def test_a_partial_copy_has_the_list_of_remote_segments(tiered, topics):
+    backup, files, _ = tiered
+    restore_node(backup.store, files, CONFIG, mode=Mode.READ_ONLY, topics=topics)
+    assert len(records_of(open_log(files, METADATA))) == 4

@@ -105,3 +105,19 @@ def test_verify_and_restore_agree_about_a_damaged_point_that_has_expired(was_res
     assert bool(problems(backup.store, number)) == was_restored
     with pytest.raises(RestoreError, match="is missing") if was_restored else nullcontext():
         restore_node(backup.store, force=True)
+
+
+@pytest.mark.parametrize("ranges_max", [1, 50_000])
+def test_all_points_take_one_read_of_each_range(ranges_max, monkeypatch):
+    monkeypatch.setattr("restore.verification.RANGES_IN_MEMORY_MAX", ranges_max)
+    monkeypatch.setattr("restore.point_run.DECODED_BYTES_MAX", ranges_max)
+    backup = BackupBuilder()
+    backup.topic("orders", 3)
+    for number in range(10):
+        for partition in range(3):
+            backup.append("orders", [b"value"], partition)
+        backup.point(is_full=number % 3 == 0, oldest=4 if number > 3 else 1)
+    keys, get_range = [], backup.store.get_range
+    monkeypatch.setattr(backup.store, "get_range", lambda key, *place: keys.append(key) or get_range(key, *place))
+    assert verify(backup.store, Chain(backup.store).latest(), None) == (7, 17, 30 * 73, [])
+    assert keys == [each.key for each in backup.store.list("data/")]

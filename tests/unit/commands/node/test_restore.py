@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import json
+import time
 
 import pytest
 
 from commands.main import main
 from tests.support.files_check import assert_sound
+from tests.support.node import running_node
 from tests.unit.restore.backups import CLUSTER_ID, START_MS, BackupBuilder, contents
 
 
@@ -18,6 +20,10 @@ def url(tmp_path):
     for _ in range(3):
         backup.append("orders", [b"value"])
         backup.point()
+    return saved(backup, tmp_path)
+
+
+def saved(backup, tmp_path):
     for key, data in contents(backup.store).items():
         (tmp_path / "backup" / key).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / "backup" / key).write_bytes(data)
@@ -70,6 +76,9 @@ def test_all_nodes_of_serve_processes_are_restored_together(url, run, tmp_path):
         (["{url}", "--fork", "{url}/inside"], 2, "a place of its own"),
         (["{url}", "--force", "--point", "0"], 1, "there is no point 0: the backup has 1 to 3"),
         (["{url}", "--at", "soon"], 2, "is not a time"),
+        (["{url}", "--topics", "orders", "--force"], 2, "--topics makes a read-only copy"),
+        (["{url}", "--topics", "x*"], 1, "No topic matches x*"),
+        (["{url}", "--topics", ""], 2, "must be names or patterns"),
         (["{url}", "--brokers", "1,x"], 2, "must be node ids"),
         (["{url}", "--force", "--brokers", "2,3"], 1, "but not 1"),
         (["{url}", "--override", "node.id=x"], 2, "the configuration cannot be used"),
@@ -94,3 +103,60 @@ def test_verify_fails_on_damage(url, run, tmp_path):
     lost = min((tmp_path / "backup/data").iterdir())
     lost.unlink()
     assert run("backup", "verify", url, code=1) == f"barnabas: data/{lost.name} is missing from the backup\n"
+
+
+def test_lost_offsets_are_listed_as_text_and_as_json(url, run, tmp_path):
+    lost = max((tmp_path / "backup/data").iterdir())
+    lost.unlink()
+    reason = f"data/{lost.name} is missing from the backup"
+    assert "--skip-damage" in run("restore", url, "--read-only", "--data", tmp_path / "one", code=1)
+    text = run("restore", url, "--read-only", "--skip-damage", "--data", tmp_path / "one")
+    assert text.splitlines()[1] == f"Lost offsets 2 to 2 of orders-0: {reason}."
+    (result,) = rows(run("restore", url, "--read-only", "--skip-damage", "--json", "--data", tmp_path / "two"))
+    offsets = {"first_offset": 2, "last_offset": 2}
+    assert result["lost"] == [{"topic": "orders", "partition": 0, **offsets, "aborted": False, "reason": reason}]
+    assert_sound(tmp_path / "two")
+    with running_node(tmp_path, {"log.dirs": str(tmp_path / "two")}) as node:
+        assert run("consume", "orders", "-e", "-f", "%o,", "-b", node.bootstrap) == "0,1,", "it reaches the end"
+
+
+def test_a_deleted_topic_is_found_in_the_list_and_copied_alone(run, tmp_path):
+    backup = BackupBuilder()
+    for name in ("orders", "order-events", "debug"):
+        backup.topic(name)
+        backup.append(name, [name.encode()])
+        backup.point()
+    backup.delete_topic("orders")
+    backup.point()
+    backup.point()
+    backup.store.delete([backup.partitions["debug", 0].ranges[0].key])  # A download of it would fail.
+    url, data = saved(backup, tmp_path), tmp_path / "data"
+    assert [each["deleted_topics"] for each in rows(run("backup", "list", url, "--json"))] == [
+        [],
+        [],
+        [],
+        ["orders"],
+        [],
+    ]
+    assert rows(run("backup", "list", url, "-n", "2", "--json"))[0]["deleted_topics"] == ["orders"]
+    assert "at point 5: There is no topic orders" in run("restore", url, "--topics", "orders", "--data", data, code=1)
+    run("restore", url, "--topics", "order*", "--point", "3", "--data", data)
+    assert sorted(each.name for each in data.glob("[!_]*-0")) == ["order-events-0", "orders-0"]
+    assert_sound(data)
+    with running_node(tmp_path) as node:
+        assert [each["topic"] for each in rows(run("topic", "list", "--json", "-b", node.bootstrap))] == [
+            "order-events",
+            "orders",
+        ]
+        assert run("consume", "orders", "-e", "-f", "%v", "-b", node.bootstrap) == "orders"
+
+
+def test_a_time_without_a_zone_says_how_it_was_read(url, capsys, tmp_path, monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setenv("TZ", "CET-1")
+        time.tzset()
+        code = main(["restore", url, "--read-only", "--at", "2023-11-14T23:13:22", "--data", str(tmp_path / "data")])
+    time.tzset()
+    output = capsys.readouterr()
+    assert code == 0 and output.out.startswith("Restored point 2 ")
+    assert output.err == "barnabas: --at uses this machine's time zone, CET (UTC+0100): 2023-11-14T22:13:22.000Z\n"

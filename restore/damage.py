@@ -1,0 +1,194 @@
+"""Finds the intact batches among damaged ones, and collects what a restore loses."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple, cast
+
+import msgspec
+
+from protocol.errors import DecodeError
+from protocol.ids import TopicPartition
+from protocol.records.batch import RecordBatch, iter_batches
+from protocol.wire import Buffer
+from restore.errors import DamagedLogError
+from storage.backup.data_objects import check_range
+from storage.backup.encoding import BackupFormatError
+from storage.backup.points import Range
+from storage.batch_chain import BatchChain, DamagedRange
+from storage.files import File
+from storage.remote.jobs import PositionalReader
+
+
+class Damage(NamedTuple):
+    """Offsets of one partition that cannot be read. `end_offset` is the first one after them."""
+
+    start_offset: int
+    end_offset: int
+    reason: str
+
+
+class Loss(msgspec.Struct, frozen=True, order=True):
+    topic: str
+    partition: int
+    start_offset: int
+    end_offset: int
+    reason: str
+    is_aborted: bool = False
+    """The records are restored, but their transaction is aborted. Other producers' records between them stay valid."""
+
+
+class Losses:
+    """The one place that decides whether damage ends a restore."""
+
+    def __init__(self, *, skips_damage: bool, known: Iterable[Loss] = ()) -> None:
+        self.skips_damage = skips_damage
+        self._by_partition: dict[TopicPartition, set[Loss]] = {}
+        for loss in known:
+            self.add(loss)
+
+    def report(self, name: TopicPartition, damage: Damage, start_offset: int = 0) -> None:
+        """Raises DamagedLogError unless damage is skipped. Offsets below `start_offset` are not needed."""
+        start_offset = max(start_offset, damage.start_offset)
+        if start_offset >= damage.end_offset:
+            return
+        if not self.skips_damage:
+            raise DamagedLogError(
+                f"{name} has a damaged batch, or has lost one: {damage.reason}. `barnabas restore --skip-damage` "
+                "restores everything else, and lists the lost offsets"
+            )
+        self.add(Loss(name.topic, name.partition, start_offset, damage.end_offset, damage.reason))
+
+    def add(self, loss: Loss) -> None:
+        self._by_partition.setdefault(TopicPartition(loss.topic, loss.partition), set()).add(loss)
+
+    def __iter__(self) -> Iterator[Loss]:
+        return iter(sorted(loss for some in self._by_partition.values() for loss in some))
+
+    def missing_offsets(self, name: TopicPartition) -> list[range]:
+        """Returns the lost offsets of a partition, in ascending ranges that do not touch."""
+        merged: list[range] = []
+        for loss in sorted(each for each in self._by_partition.get(name, ()) if not each.is_aborted):
+            if merged and loss.start_offset <= merged[-1].stop:
+                merged[-1] = range(merged[-1].start, max(merged[-1].stop, loss.end_offset))
+            else:
+                merged.append(range(loss.start_offset, loss.end_offset))
+        return merged
+
+
+class RangeContent(NamedTuple):
+    data: Buffer
+    """The intact batches."""
+    damage: Sequence[Damage] = ()
+
+
+def lost_range(expected: Range, reason: str) -> RangeContent:
+    return RangeContent(b"", [Damage(expected.start_offset, expected.end_offset, reason)])
+
+
+def checked_range(expected: Range, data: memoryview) -> RangeContent:
+    """The checksum of a range does not show damage that the log had before the upload, so the batches are checked
+    too."""
+    try:
+        check_range(expected, data)
+        _check_batches(expected, data)
+    except BackupFormatError as error:
+        return _salvage(expected, bytes(data), str(error))
+    return RangeContent(data)
+
+
+def _check_batches(expected: Range, data: memoryview) -> None:
+    next_offset, epoch = 0, -1
+    where = f"{expected.key} has a damaged batch in the range at byte {expected.position}"
+    try:
+        for batch in iter_batches(data):
+            if not batch.is_valid_crc():
+                raise BackupFormatError(f"{where}: wrong checksum at offset {batch.base_offset}")
+            is_within = expected.start_offset <= batch.last_offset < expected.end_offset
+            if not is_within or batch.base_offset < next_offset or 0 <= batch.partition_leader_epoch < epoch:
+                raise BackupFormatError(f"{where}: offset {batch.base_offset} is out of order")
+            next_offset, epoch = batch.next_offset, batch.partition_leader_epoch
+    except DecodeError as error:
+        raise BackupFormatError(f"{where}: {error}") from None
+
+
+class _BytesReader(NamedTuple):
+    data: bytes
+
+    def pread(self, size: int, position: int) -> bytes:
+        return self.data[position : position + size]
+
+
+def _salvage(expected: Range, data: bytes, reason: str) -> RangeContent:
+    start_offset, end_offset = expected.start_offset, expected.end_offset
+    found = intact_batches(_BytesReader(data), len(data), range(start_offset, end_offset), expected.last_epoch)
+    batches = [each for each in found if not isinstance(each, Damage)]
+    if _has_valid_checksums(data):
+        # The damage may be in an offset or an epoch, which the checksum of a batch does not cover.
+        confirmed = list(_confirmed(batches, expected))
+        batches = confirmed if sum(each.size for each in confirmed) < len(data) else []
+    damage, position, next_offset = [], 0, start_offset
+    for batch in batches:
+        if batch.position > position:
+            damage.append(Damage(next_offset, batch.base_offset, reason))
+        position, next_offset = batch.position + batch.size, batch.next_offset
+    if position < len(data):
+        damage.append(Damage(next_offset, end_offset, reason))
+    return RangeContent(b"".join(each.buffer for each in batches), damage)
+
+
+def _has_valid_checksums(data: bytes) -> bool:
+    try:
+        return all(each.is_valid_crc() for each in iter_batches(data))
+    except DecodeError:
+        return False
+
+
+def _confirmed(batches: Sequence[RecordBatch], expected: Range) -> Iterator[RecordBatch]:
+    """Yields the batches whose offset and leader epoch agree with a neighbour's, or with the ends of the range."""
+    for number, batch in enumerate(batches):
+        neighbours = [*batches[max(number - 1, 0) : number], *batches[number + 1 : number + 2]]
+        has_offset = (
+            batch.base_offset == expected.start_offset
+            or batch.next_offset == expected.end_offset
+            or any(
+                batch.base_offset == each.next_offset or batch.next_offset == each.base_offset for each in neighbours
+            )
+        )
+        epochs = (expected.last_epoch, *(each.partition_leader_epoch for each in neighbours))
+        if has_offset and batch.partition_leader_epoch in epochs:
+            yield batch
+
+
+def intact_batches(
+    reader: PositionalReader, size: int, offsets: range, last_epoch: int
+) -> Iterator[RecordBatch | Damage]:
+    """Yields in order the batches that can be trusted, and the offsets between them that are lost. `last_epoch` is the
+    leader epoch of the last offset, or -1."""
+    start_offset, end_offset = offsets.start, offsets.stop
+    next_offset, epoch, problem = start_offset, -1, ""
+    chain = iter(BatchChain(cast(File, reader), size, start_offset, end_offset))
+    found = next(chain, None)
+    while found is not None:
+        following = next(chain, None)
+        if isinstance(found, DamagedRange):
+            problem = problem or found.problem
+        elif found.last_offset >= end_offset or not _is_epoch_in_order(epoch, found, following, last_epoch):
+            problem = problem or f"offset {found.base_offset} is out of order"
+        else:
+            if problem:
+                yield Damage(next_offset, found.base_offset, problem)
+            yield found
+            next_offset, epoch, problem = found.next_offset, max(epoch, found.partition_leader_epoch), ""
+        found = following
+    if problem:
+        yield Damage(next_offset, end_offset, problem)
+
+
+def _is_epoch_in_order(
+    before: int, batch: RecordBatch, following: RecordBatch | DamagedRange | None, last: int
+) -> bool:
+    """An epoch that is too high must not discredit all later batches."""
+    epoch = batch.partition_leader_epoch
+    after = following.partition_leader_epoch if isinstance(following, RecordBatch) else -1
+    return not (0 <= epoch < before or 0 <= before <= after < epoch or 0 <= last < epoch)

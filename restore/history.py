@@ -1,0 +1,42 @@
+"""Tells what happened between backup points, for the choice of one."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from protocol.ids import Uuid
+from restore.point_run import EncodedPoint, MapFunction
+from restore.source import read_image
+from storage.backup.chain import Chain
+from storage.backup.encoding import BackupFormatError
+from storage.backup.points import PointHeader
+
+
+def points_with_deleted_topics(
+    chain: Chain, numbers: range, oldest: int, map_function: MapFunction = map
+) -> Iterator[tuple[PointHeader, list[str] | None]]:
+    """Yields each point with the topics that the point before has, and it has not, even if their names are in use
+    again. None means that one of the two has unreadable metadata. Raises BackupFormatError and StoreError."""
+    key, topics = "", dict[Uuid, str]() if numbers.start <= oldest else None
+    if numbers and numbers.start > oldest:
+        try:
+            before = EncodedPoint(chain, numbers.start - 1).header
+        except BackupFormatError:
+            pass
+        else:
+            key, topics = before.metadata_key, _topics(chain, before)
+    for header in map_function(lambda number: EncodedPoint(chain, number).header, numbers):
+        earlier = topics
+        if header.metadata_key != key:
+            key, topics = header.metadata_key, _topics(chain, header)
+        if earlier is None or topics is None:
+            yield header, None
+        else:
+            yield header, [] if earlier is topics else sorted(earlier[each] for each in earlier.keys() - topics.keys())
+
+
+def _topics(chain: Chain, header: PointHeader) -> dict[Uuid, str] | None:
+    try:
+        return {topic_id: topic.name for topic_id, topic in read_image(chain, header).topics.by_id.items()}
+    except BackupFormatError:
+        return None

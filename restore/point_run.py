@@ -1,0 +1,104 @@
+"""A full point and the points that build on it, in little memory.
+
+A full point of a large cluster has a million ranges. They stay encoded here, and are decoded for a few partitions at a
+time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import partial
+from typing import Any, Final, Protocol, TypeVar
+
+import msgspec
+from msgspec.structs import asdict
+
+from protocol.ids import Uuid
+from storage.backup.chain import Chain
+from storage.backup.encoding import BackupFormatError, decode_point_as
+from storage.backup.points import PartitionBackup, PartitionKey, Point, point_key
+from storage.backup.state import BackupState, replay
+
+T = TypeVar("T")
+
+DECODED_BYTES_MAX: Final = 1 << 20
+"""How many encoded bytes are decoded at a time, unless one partition has more."""
+
+
+class MapFunction(Protocol):
+    """Like `map`. It may work ahead on other threads, but only by a few items."""
+
+    def __call__(self, function: Callable[[Any], T], items: Iterable[Any], /) -> Iterator[T]: ...
+
+
+class _PointWithRawPartitions(Point, frozen=True, kw_only=True):
+    partitions: tuple[msgspec.Raw, ...] = ()  # type: ignore[assignment]
+
+
+class _Key(msgspec.Struct, gc=False):
+    topic_id: Uuid
+    partition: int
+
+
+class EncodedPoint:
+    """Raises BackupFormatError and StoreError."""
+
+    def __init__(self, chain: Chain, number: int) -> None:
+        self._key = point_key(number)
+        self._point = point = decode_point_as(self._key, chain.get(self._key), _PointWithRawPartitions)
+        self.header = point.header
+        self.object_sizes = point.object_sizes
+        keys = (self._decode(each, _Key) for each in point.partitions)
+        self.encoded = {(key.topic_id, key.partition): raw for key, raw in zip(keys, point.partitions, strict=True)}
+
+    def _decode(self, raw: msgspec.Raw, value_type: type[T]) -> T:
+        try:
+            return msgspec.msgpack.decode(raw, type=value_type)
+        except msgspec.DecodeError as error:
+            raise BackupFormatError(f"{self._key} cannot be decoded: {error}") from None
+
+    def partitions(self, keys: Iterable[PartitionKey]) -> Iterator[PartitionBackup]:
+        return (self._decode(self.encoded[key], PartitionBackup) for key in keys if key in self.encoded)
+
+    def decoded(self, keys: Iterable[PartitionKey], *, with_sizes: bool) -> Point:
+        """Returns the point with only these partitions."""
+        sizes = self.object_sizes if with_sizes else {}
+        return Point(**{**asdict(self._point), "partitions": tuple(self.partitions(keys)), "object_sizes": sizes})
+
+
+class PointRun:
+    """The state at the last of its points. Raises BackupFormatError if these do not fit together."""
+
+    def __init__(self, points: Sequence[EncodedPoint]) -> None:
+        self.points = points
+        self.header = points[-1].header
+
+    @classmethod
+    def read(cls, chain: Chain, number: int, map_function: MapFunction) -> PointRun:
+        last = EncodedPoint(chain, number)
+        return cls([*map_function(partial(EncodedPoint, chain), range(last.header.base, number)), last])
+
+    def keys(self) -> list[PartitionKey]:
+        """Returns the partitions that any of the points has."""
+        return list({key: None for point in self.points for key in point.encoded})
+
+    def state(self) -> BackupState:
+        return replay(point.decoded(point.encoded, with_sizes=True) for point in self.points)
+
+    def partitions(self, keys: Iterable[PartitionKey]) -> Iterator[PartitionBackup]:
+        """Yields one for each key, in order."""
+        for some in self._groups(keys):
+            found = replay(point.decoded(some, with_sizes=False) for point in self.points).partitions
+            for key in some:
+                yield found.get(key) or PartitionBackup(topic_id=key[0], partition=key[1])
+
+    def _groups(self, keys: Iterable[PartitionKey]) -> Iterator[list[PartitionKey]]:
+        group: list[PartitionKey] = []
+        size = 0
+        for key in keys:
+            if size >= DECODED_BYTES_MAX:
+                yield group
+                group, size = [], 0
+            group.append(key)
+            size += sum(len(point.encoded.get(key, b"")) for point in self.points)
+        yield group
