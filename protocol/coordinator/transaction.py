@@ -33,3 +33,5 @@ class TransactionLogValue(Message):
     transaction_last_update_timestamp_ms: Annotated[int, Int64("0+")] = 0
     transaction_start_timestamp_ms: Annotated[int, Int64("0+")] = 0
     client_transaction_version: Annotated[int, Int16("1+", tag=2)] = 0
+    last_producer_epoch: Annotated[int, Int16("1+", tag=4)] = -1
+    """From KAFKA-20357. Apache Kafka 4.4.0 skips it."""

@@ -245,6 +245,14 @@ DIFFERENCES: tuple[Difference, ...] = (
         "Apache Kafka aborts that transaction, and so fences the successor too.",
     ),
     Difference(
+        "InitProducerId",
+        "^$",
+        "^$",
+        "A producer that repeats its request after a restart of the coordinator gets the same epoch again.",
+        "Apache Kafka 4.4.0 returns PRODUCER_FENCED. The transaction log has the field that fixes it (KAFKA-20357).",
+        unshown="the cases restart no broker; tests/scenarios/test_lost_responses.py does",
+    ),
+    Difference(
         "EndTxn",
         "replaced_by_an_older_client",
         r"(error_code|producer_id|producer_epoch)$",

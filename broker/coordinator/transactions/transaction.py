@@ -70,8 +70,8 @@ class ProducerIdAndEpoch(msgspec.Struct, frozen=True):
 
 class Transaction(msgspec.Struct, frozen=True, kw_only=True):
     """`last_epoch` is the epoch before the current one if its producer may repeat the request that has changed it
-    (KIP-360), else -1. The log does not keep it. `next_producer_id` is the id that the producer gets when the
-    transaction is complete, because `epoch` is the last one of its current id."""
+    (KIP-360), else -1. The log keeps it from transaction.version 1 on. `next_producer_id` is the id that the
+    producer gets when the transaction is complete, because `epoch` is the last one of its current id."""
 
     transactional_id: str
     producer_id: int

@@ -1,7 +1,7 @@
 """One partition of `__transaction_state` as a state machine: the transactional ids that hash to it.
 
-Hard state is the Transaction of each id, as its last record has it (`hard_state` shows it). Soft state is
-`last_epoch` of transactions that this shard has written itself, and the markers that are being written.
+Hard state is the Transaction of each id, as its last record has it (`hard_state` shows it). Soft state is the
+markers that are being written.
 
 A prepared transaction is completed in three steps: its record is committed, its markers are written, and the record
 that says so is appended. After a load, the coordinator starts again from the first step. Markers are never sent
@@ -433,6 +433,7 @@ def record_of(transaction: Transaction, transaction_version: int) -> Coordinator
         value.previous_producer_id = transaction.previous_producer_id
         value.next_producer_id = transaction.next_producer_id
         value.client_transaction_version = transaction.client_version
+        value.last_producer_epoch = transaction.last_epoch
     return CoordinatorRecord(TransactionLogKey(transactional_id=transaction.transactional_id), value, version)
 
 
@@ -459,6 +460,7 @@ def transaction_of(transactional_id: str, value: TransactionLogValue) -> Transac
         previous_producer_id=value.previous_producer_id,
         next_producer_id=value.next_producer_id,
         epoch=value.producer_epoch,
+        last_epoch=value.last_producer_epoch,
         timeout_ms=value.transaction_timeout_ms,
         state=state,
         partitions=partitions,

@@ -33,6 +33,8 @@ from tests.support.messages import (
 )
 
 VALUES_EACH = 4
+NEWER_THAN_KAFKA = {"last_producer_epoch"}
+"""Tagged fields of a later release, which Apache Kafka 4.4.0 keeps as unknown ones."""
 
 
 def java_class(cls: type[Message]) -> str:
@@ -90,6 +92,8 @@ def assert_same_json(message: Message, version: int, told: dict[str, Any], where
         value = getattr(message, resolved.name)
         suffix = "sizeinbytes" if isinstance(resolved.field, Records) and value is not None else ""
         name = names.pop(resolved.name.replace("_", "") + suffix, None)
+        if name is None and resolved.name in NEWER_THAN_KAFKA:
+            continue
         if name is None:
             assert resolved.field.is_tagged(version) or value is None, f"{where}.{resolved.name} is missing"
             assert same(value, resolved.default), f"{where}.{resolved.name} is missing"

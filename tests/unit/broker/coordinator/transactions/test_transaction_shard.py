@@ -317,13 +317,13 @@ async def test_a_completed_transaction_stays_complete() -> None:
     assert now(bench.init()) == ProducerReply(ErrorCode.NONE, P, 2)
 
 
-async def test_the_epoch_before_is_forgotten_with_the_coordinator() -> None:
+async def test_a_repeated_epoch_bump_is_recognized_after_a_failover() -> None:
     bench = await started()
     bench.begun()
     assert now(bench.init(expected=(P, 0))) == ProducerReply(ErrorCode.NONE, P, 1)
     assert now(bench.init(expected=(P, 0))) == ProducerReply(ErrorCode.NONE, P, 1), "asked again"
     await bench.fail_over()
-    assert now(bench.init(expected=(P, 0))).error == ErrorCode.PRODUCER_FENCED
+    assert now(bench.init(expected=(P, 0))) == ProducerReply(ErrorCode.NONE, P, 1)
 
 
 # ---- time
