@@ -35,6 +35,9 @@ T = TypeVar("T")
 COMMAND: Final = "store-for-node"
 """The internal command that starts the I/O process."""
 IDLE_S: Final = 300.0
+RESTART_PAUSE_S: Final = 0.25
+RESTART_PAUSE_MAX_S: Final = 10.0
+"""The pause before the next start, from the second death in a row on. It doubles with each one."""
 _ENVIRONMENT: Final = {"MALLOC_ARENA_MAX": "1"}
 """Otherwise glibc keeps the freed buffers of each thread apart."""
 
@@ -93,6 +96,9 @@ class ProcessStoreClient:
         self._stopping: set[asyncio.Task[None]] = set()
         self._idle_timer: asyncio.TimerHandle | None = None
         self._is_closed = False
+        self._deaths = 0
+        """How often the process has died since it last finished a job."""
+        self._next_start_s = 0.0
 
     @property
     def pid(self) -> int | None:
@@ -138,6 +144,8 @@ class ProcessStoreClient:
         return self._channel
 
     async def _start(self) -> None:
+        if (pause_s := self._next_start_s - asyncio.get_running_loop().time()) > 0:
+            raise StoreProcessError(f"the I/O process keeps dying, and is started again in {pause_s:.1f} s")
         try:
             ours, theirs = socket.socketpair()
             with theirs:
@@ -157,6 +165,7 @@ class ProcessStoreClient:
             task.exception()  # All callers may have been cancelled.
 
     def _receive(self, job_id: int, outcome: object) -> None:
+        self._deaths = 0
         self._results.pop(job_id).set_result(outcome)
 
     def _release(self, slots: asyncio.Semaphore) -> None:
@@ -180,6 +189,10 @@ class ProcessStoreClient:
             return
         if self._idle_timer is not None:
             self._idle_timer.cancel()
+        if self._results:
+            self._deaths += 1
+            pause_s = min(RESTART_PAUSE_S * 2.0 ** min(self._deaths - 2, 30), RESTART_PAUSE_MAX_S)
+            self._next_start_s = asyncio.get_running_loop().time() + (pause_s if self._deaths > 1 else 0)
         self._channel.close()
         task = asyncio.create_task(self._reap(self._process, list(self._results.values())))
         self._stopping.add(task)

@@ -120,3 +120,17 @@ async def test_a_process_that_cannot_be_started(setup, monkeypatch):
     for _ in range(CONCURRENCY[Lane.READ] + 1):
         with pytest.raises(StoreProcessError, match="cannot be started"):
             await setup.run(ReadFiles())
+
+
+async def test_a_process_that_keeps_dying_is_started_again_after_a_pause(setup, monkeypatch):
+    monkeypatch.setattr("broker.environment.store_clients.RESTART_PAUSE_S", 1000)
+    monkeypatch.setattr("broker.environment.store_clients.RESTART_PAUSE_MAX_S", 1000)
+    for number in range(2):
+        job = await setup.started(f"job{number}", Lane.READ, setup.file())
+        os.kill(setup.client.pid, signal.SIGKILL)
+        with pytest.raises(StoreProcessError, match="killed by SIGKILL"):
+            await job
+    with pytest.raises(StoreProcessError, match="keeps dying"):
+        await setup.run(ReadFiles())
+    setup.client._next_start_s = 0
+    assert (await setup.run(ReadFiles()))[0] == setup.client.pid
