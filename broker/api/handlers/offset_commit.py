@@ -6,18 +6,15 @@ KafkaApis.handleOffsetCommitRequest.
 
 from __future__ import annotations
 
-from typing import Final
-
 from msgspec.structs import replace
 
 from broker.api.handlers.committed_topics import merge_results, split_committable
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.group_requests import client_of
 from broker.coordinator.groups.errors import commit_error
+from broker.coordinator.groups.offset_requests import TOPIC_ID_VERSION
 from broker.coordinator.runtime.results import ResultOrFuture, map_result
 from protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
-
-TOPIC_ID_VERSION: Final = 10
 
 
 def handle(request: OffsetCommitRequest, context: RequestContext) -> ResultOrFuture[OffsetCommitResponse]:

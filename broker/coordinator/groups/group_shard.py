@@ -23,6 +23,7 @@ from broker.coordinator.groups.offset_records import offset_tombstones
 from broker.coordinator.groups.offset_requests import OffsetRequests
 from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, OffsetStore, is_valid_for
 from broker.coordinator.groups.settings import GroupSettings
+from broker.coordinator.groups.stale_commits import StaleCommits
 from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers
 from broker.environment.environment import Clock
 from protocol.coordinator.group import (
@@ -96,8 +97,9 @@ class GroupShard:
         self._decoded_record_types = OFFSET_RECORD_TYPES.union(
             *(kind.decoded_record_types for kind in self.groups.kinds)
         )
+        self._stale_commits = StaleCommits(self.classic, self.consumer, timers)
         self.offsets = OffsetRequests(
-            self.groups, self.store, topics, self.classic.rebalances.on_commit, settings, counters
+            self.groups, self.store, topics, self.classic.rebalances.on_commit, settings, counters, self._stale_commits
         )
         self._expiry = OffsetExpiry(
             topic_partition, self.groups, self.store, settings, timers, counters, retention_clock
@@ -221,6 +223,7 @@ class GroupShard:
     def on_topics_deleted(self, topics: Mapping[str, Sequence[Uuid]]) -> None:
         """Removes the offsets of topics that exist no more. Each name comes with the ids that it had."""
         self._deleted_topics.remove({name: {*ids, ZERO_UUID} for name, ids in topics.items()}, self._end_offset)
+        self._stale_commits.on_topics_deleted(topics)
         self.share.drop_deleted_topics()
 
     def on_unloaded(self) -> None:

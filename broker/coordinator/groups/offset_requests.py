@@ -15,6 +15,7 @@ from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.offset_records import offset_tombstone, value_version
 from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, OffsetStore, is_valid_for
 from broker.coordinator.groups.settings import GroupSettings
+from broker.coordinator.groups.stale_commits import StaleCommits
 from broker.coordinator.runtime.shard import CoordinatorResult, EncodedRecords
 from protocol.coordinator.group import OffsetCommitKey, OffsetCommitValue
 from protocol.coordinator.serde import CoordinatorRecord
@@ -28,6 +29,7 @@ from protocol.records.native import native
 from protocol.schema import table_of
 
 GROUP_ID_NOT_FOUND_VERSION: Final = 9
+TOPIC_ID_VERSION: Final = 10
 DEFAULT_RETENTION_TIME: Final = -1
 INVALID_OFFSET: Final = -1
 ENCODED_LIKE_RECORDS_VERSION: Final = 7
@@ -50,6 +52,7 @@ class OffsetRequests:
     """Called with (group id, member id) for each accepted sender."""
     _settings: GroupSettings
     _counters: GroupCounters
+    _stale: StaleCommits
 
     # ---- OffsetCommit
 
@@ -58,13 +61,21 @@ class OffsetRequests:
     ) -> CoordinatorResult[OffsetCommitResponse]:
         self._check_commit(client, request)
         retention_ms = request.retention_time_ms
-        if retention_ms == DEFAULT_RETENTION_TIME and (result := self._commit_encoded(request, now_ms)) is not None:
+        stale: Collection[str] = ()
+        if self._stale.by_group and client.api_version < TOPIC_ID_VERSION:
+            group_id = request.group_id
+            stale = self._stale.stale_topics(
+                self._groups.get(group_id), group_id, request.generation_id_or_member_epoch
+            )
+        is_plain = retention_ms == DEFAULT_RETENTION_TIME and not stale
+        if is_plain and (result := self._commit_encoded(request, now_ms)) is not None:
             return result
         expiry_ms = NO_EXPIRY if retention_ms == DEFAULT_RETENTION_TIME else now_ms + retention_ms
         records: list[CoordinatorRecord] = []
         topics = []
         for topic in request.topics:
-            partitions = self._add_records(records, request.group_id, topic, CommitResult, now_ms, expiry_ms)
+            kept = [] if topic.name in stale else records
+            partitions = self._add_records(kept, request.group_id, topic, CommitResult, now_ms, expiry_ms)
             topics.append(
                 OffsetCommitResponse.OffsetCommitResponseTopic(
                     name=topic.name, topic_id=topic.topic_id, partitions=partitions
