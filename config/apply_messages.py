@@ -11,6 +11,7 @@ MESSAGE_BYTES_MAX: Final = 16384
 
 
 class ApplyRequest(msgspec.Struct, frozen=True):
+    node_id: int
     file: str
     registry_url: str | None
     """The node's own registry."""

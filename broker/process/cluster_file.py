@@ -48,6 +48,7 @@ class ClusterFile:
         """Create it before the node starts."""
         assert config.barnabas_apply_file
         self._file = config.barnabas_apply_file
+        self._node_id = config.node_id
         self._environment = environment
         self._node = node
         self._reads_environment = reads_environment
@@ -72,7 +73,9 @@ class ClusterFile:
     ) -> None:
         """Returns once the started node may report ready. Raises StartupError if a new cluster cannot have its file."""
         is_new = _NO_RECORDS.issuperset(self._node.quorum.cache.image.topics.by_name)
-        self._request = ApplyRequest(self._file, registry_url, self._reads_environment, is_new, expects_brokers)
+        self._request = ApplyRequest(
+            self._node_id, self._file, registry_url, self._reads_environment, is_new, expects_brokers
+        )
         if self._node.pending_startup:
             # An empty broker that joins a cluster with topics waits for one attempt only.
             report = await self._apply_until(lambda report: not (is_new and report.is_temporary), RETRY_NEW_MAX_S)

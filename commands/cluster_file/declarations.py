@@ -83,7 +83,9 @@ class User(NamedTuple):
         if self.file is not None:
             password, source = password_in(str(self.file)), f"the first line of {self.file} is empty"
         else:
-            password, source = os.environ.get(self.variable or "", ""), f"the variable {self.variable} is not set"
+            # A name in another style may be the password itself, typed in the wrong place.
+            shown = self.variable if (self.variable or "").isupper() else "that password-env names"
+            password, source = os.environ.get(self.variable or "", ""), f"the variable {shown} is not set"
         if not password:
             raise ClientError(f"there is no password: {source}")
         if password != password.encode(errors="replace").decode() or {"\r", "\n"} & set(password):

@@ -62,7 +62,7 @@ def _attempt(request: ApplyRequest, connected: socket.socket) -> ApplyReport:
                 if (first := access.plan()).changes and not first.problems:
                     access.apply(first)
                     changes = first.changes
-            applier = Applier(client, registry, wanted, withholds=True, reaches_all_brokers=False)
+            applier = Applier(client, registry, wanted, withholds=True, only_broker=request.node_id)
             plan = applier.plan()
             if plan.problems:
                 may_pass = plan.lacks_brokers and request.expects_brokers

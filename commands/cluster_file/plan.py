@@ -30,12 +30,12 @@ class Applier(NamedTuple):
     """Only a file with schemas needs one."""
     wanted: Declarations
     withholds: bool = False
-    reaches_all_brokers: bool = True
+    only_broker: int | None = None
 
     def plan(self, *, updates_passwords: bool = False) -> Plan:
         """Changes nothing. Raises ClientError."""
         plan = Plan(self.withholds)
-        TopicPlanner(self.client, self.wanted, plan, reaches_all_brokers=self.reaches_all_brokers).plan()
+        TopicPlanner(self.client, self.wanted, plan, only_broker=self.only_broker).plan()
         # A registry creates its topic at its first request, with no more replicas than there are brokers.
         if self.registry is not None and not plan.lacks_brokers:
             SubjectPlanner(self.registry, plan).plan(self.wanted.subjects)

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property, partial
 from typing import Final
+
+from msgspec.structs import replace
 
 from admin.settings import SOURCES, config_error_hints, key_table, without_listener
 from client.client import ANYONE, Client
@@ -24,6 +26,9 @@ from protocol.internal_topics import INTERNAL_TOPICS
 
 CLUSTER: Final = Resource(BROKER, "")
 POLICY: Final = "cleanup.policy"
+DELETES: Final = "deletes records"
+MAY_DELETE: Final = "may delete records"
+"""A broker that has the topic is stopped or cannot be asked, so its defaults are unknown."""
 _LIMITS: Final = {
     "retention.ms": "delete",
     "retention.bytes": "delete",
@@ -60,6 +65,14 @@ def deletes_records(key: str, new: str, config: Config, new_policy: str) -> bool
     return new_limit < old_limit and _LIMITS[key] in _words(policy) | _words(new_policy)
 
 
+def _configs_that_keep_most(config: Config) -> Iterator[Config]:
+    """Yields what a broker that cannot be asked may have in place of the values that are each broker's own."""
+    own = {key for key, entry in config.items() if SOURCES.get(entry.config_source) not in ("topic", "cluster")}
+    for policy in ("", "compact,delete"):
+        values = {POLICY: policy, **dict.fromkeys(_LIMITS, "-1"), "unclean.leader.election.enable": "false"}
+        yield config | {key: replace(config[key], value=values[key]) for key in own & values.keys()}
+
+
 def _words(text: str) -> set[str]:
     return {word.strip().lower() for word in text.split(",")} - {""}
 
@@ -78,9 +91,10 @@ def replica_counts(client: Client, topics: Iterable[Topic]) -> dict[str, set[int
 class TopicPlanner:
     """The number of its requests depends on the number of changes, and not on the number of topics."""
 
-    def __init__(self, client: Client, wanted: Declarations, plan: Plan, *, reaches_all_brokers: bool) -> None:
+    def __init__(self, client: Client, wanted: Declarations, plan: Plan, *, only_broker: int | None) -> None:
+        """`only_broker` is given if the client can reach no other."""
         self._client, self._wanted, self._plan = client, wanted, plan
-        self._reaches_all_brokers = reaches_all_brokers
+        self._only_broker = only_broker
         self._existing = {each.name: each for each in all_topics(client)}
         self._own_values: dict[str, Mapping[str, str]] = {}
         """The settings that the plan gives to existing topics."""
@@ -122,32 +136,41 @@ class TopicPlanner:
         return {resource.name: {each.name: each for each in entries} for resource, entries in found.items()}
 
     @cached_property
-    def _configs_of_brokers(self) -> list[dict[str, Config]]:
+    def _configs_of_brokers(self) -> dict[int, dict[str, Config]]:
         """Each broker has its own defaults, so a topic can keep its records longer on one than on another."""
-        if not self._reaches_all_brokers or len(brokers := self._client.retry(self._client.view).nodes) == 1:
-            return [self._configs]
-        return [self._describe(TOPIC, self._configs, _RISKY_KEYS, each) for each in brokers]
+        brokers = self._client.retry(self._client.view).nodes if self._only_broker is None else [self._only_broker]
+        if len(brokers) == 1:
+            return dict.fromkeys(brokers, self._configs)
+        return {each: self._describe(TOPIC, self._configs, _RISKY_KEYS, each) for each in brokers}
 
-    def _deletes_records(self, name: str, key: str, new: str, new_policy: str) -> bool:
-        return key in _RISKY_KEYS and any(
-            deletes_records(key, new, configs[name], new_policy) for configs in self._configs_of_brokers
-        )
+    def _risk(self, name: str, key: str, new: str, new_policy: str) -> str | None:
+        if key not in _RISKY_KEYS:
+            return None
+        known = self._configs_of_brokers
+        configs = [self._configs[name], *(each[name] for each in known.values())]
+        if any(deletes_records(key, new, each, new_policy) for each in configs):
+            return DELETES
+        is_known = all(broker in known for each in self._existing[name].partitions for broker in each.replicas)
+        unknown = () if is_known else _configs_that_keep_most(self._configs[name])
+        return MAY_DELETE if any(deletes_records(key, new, each, new_policy) for each in unknown) else None
 
     def _topic_risk(self, name: str, key: str) -> str | None:
         values = self._wanted.topics[name].config
-        return "deletes records" if self._deletes_records(name, key, values[key], values.get(POLICY, "")) else None
+        return self._risk(name, key, values[key], values.get(POLICY, ""))
 
     def _cluster_risk(self, cluster_key: str) -> str | None:
         values, key = self._wanted.cluster.values, _TOPIC_KEY_OF.get(cluster_key, "")
-        affected = [
-            name
+        affected = {
+            name: risk
             for name, config in self._configs.items()
             if (name not in INTERNAL_TOPICS or key == "retention.bytes")  # Their own settings do not override this one.
             and key not in (own := self._own_values.get(name, {}))
             and not (key in config and SOURCES.get(config[key].config_source) == "topic")
-            and self._deletes_records(name, key, values[cluster_key], own.get(POLICY, values.get(f"log.{POLICY}", "")))
-        ]
-        return f"deletes records of {some_of(affected)}" if affected else None
+            and (risk := self._risk(name, key, values[cluster_key], own.get(POLICY, values.get(f"log.{POLICY}", ""))))
+        }
+        if not affected:
+            return None
+        return f"{DELETES if DELETES in affected.values() else MAY_DELETE} of {some_of(list(affected))}"
 
     def _compare(
         self, kind: str, name: str, wanted: Mapping[str, str], config: Config, risk: Callable[[str], str | None]

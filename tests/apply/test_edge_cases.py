@@ -14,7 +14,7 @@ from barnabas.testing import Broker, BrokerError
 from broker.environment.child_process import ENTRY
 from client.configs import BROKER, Resource, alter_configs
 from client.schemas.registry import Definition, Reference, Registry
-from client.topics import NewTopic, create_topics
+from client.topics import NewTopic, all_topics, create_topics
 from client.users import NewPassword, alter_passwords
 from commands.cluster_file.declarations import read_declarations
 from commands.cluster_file.document import FileError
@@ -176,6 +176,33 @@ def test_the_default_of_any_broker_makes_a_lower_retention_a_risk(target, monkey
         monkeypatch.setattr(client, "ask", ask_two_brokers)
         assert risks(own) == ["deletes records"]
         assert risks(default) == ["deletes records of orders"]
+
+
+@pytest.mark.parametrize("is_stopped", [False, True], ids=["at the start of a node", "with a stopped broker"])
+def test_the_unknown_default_of_another_replica_makes_a_first_limit_a_risk(target, monkeypatch, is_stopped):
+    create(target, "orders")
+    with target.client() as client:
+        assert not create_topics(client, [NewTopic("limited", 1, configs={"retention.ms": "1000"})])
+        view, topics = client.view(), all_topics(client)
+        shared = [
+            each._replace(partitions=[one._replace(replicas=(*one.replicas, 9)) for one in each.partitions])
+            for each in topics
+        ]
+        monkeypatch.setattr("commands.cluster_file.topics.all_topics", lambda _: shared)
+
+        def risks(text):
+            (file := target.folder / "cluster.yaml").write_text(text)
+            applier = Applier(
+                client, None, read_declarations(str(file)), only_broker=None if is_stopped else min(view.nodes)
+            )
+            return [each.risk for each in applier.plan().changes]
+
+        assert risks("topics: {orders: {config: {retention.ms: 999999999}}}") == ["may delete records"]
+        assert risks("cluster: {config: {log.retention.ms: 999999999}}") == ["may delete records of orders"]
+        assert (
+            risks("topics: {orders: {config: {retention.ms: -1}}, limited: {config: {retention.ms: 2000}}}")
+            == [None] * 2
+        )
 
 
 def test_a_default_that_deletes_the_state_of_queues_needs_a_confirmation(target, broker):
