@@ -23,6 +23,7 @@ class Reason(StrEnum):
     FOREIGN_FOLDER = "foreign-folder"
     LOG_FOLDER_TAKEN = "log-folder-taken"
     LOG_MISSING = "log-missing"
+    RECORDS_MISSING = "records-missing"
     STRAY_LOG = "stray-log"
     RETENTION_PAUSED = "retention-paused"
     BACKUP_EXPIRY_STOPPED = "backup-expiry-stopped"

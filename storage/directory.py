@@ -296,6 +296,8 @@ class LogDirectories:
             # After a crash, the checkpoint may still name a log that the node itself has deleted.
             if directory.had_clean_shutdown and (end_offset := directory.recovery_points.get(topic_partition)):
                 directory.missing[topic_partition] = end_offset, directory.log_start_offsets.get(topic_partition)
+            elif end_offset := directory.recovery_points.get(topic_partition):
+                directory.missing_after_crash[topic_partition] = end_offset
             directory.log_is_gone(topic_partition)
         return jobs
 

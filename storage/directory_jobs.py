@@ -69,6 +69,8 @@ class LogDirectory:
         self.missing: dict[TopicPartition, tuple[int, int | None]] = {}
         """Logs that had records at the clean shutdown and were not found at the start, each with its end offset and its
         checkpointed start."""
+        self.missing_after_crash: dict[TopicPartition, int] = {}
+        """The recovery points of such logs after a crash, when the node may have deleted them itself."""
 
     @property
     def id(self) -> Uuid | None:

@@ -13,7 +13,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Sequence
 from operator import attrgetter
-from typing import Final
+from typing import Final, NamedTuple
 
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import OffsetAndEpoch, TopicPartition
@@ -43,6 +43,14 @@ class RemoteOffsetError(ApiError):
         super().__init__(ErrorCode.KAFKA_STORAGE_ERROR, f"offset {offset} is in tiered storage only")
 
 
+class MissingOffsets(NamedTuple):
+    start_offset: int
+    end_offset: int
+    evidence: str
+    until_start_offset: int
+    """It matters until the log start offset has reached this."""
+
+
 class ReadableLog:
     """The reading half of Log; see the module."""
 
@@ -53,7 +61,18 @@ class ReadableLog:
     log_start_offset: int
     log_end_offset: int
     leader_epochs: LeaderEpochs
+    first_dirty_offset: int | None
+    missing: MissingOffsets | None = None
+    """The last offsets that were found missing without an explanation."""
     _open_segments: OpenSegments
+
+    def note_missing(self, start_offset: int, end_offset: int, evidence: str) -> None:
+        until_start_offset = max(end_offset, self.log_start_offset + 1, self.segments[0].base_offset + 1)
+        self.missing = MissingOffsets(start_offset, end_offset, evidence, until_start_offset)
+
+    def _note_gap(self, start_offset: int, end_offset: int) -> None:
+        if not self.config.is_compacted and start_offset >= (self.first_dirty_offset or 0):
+            self.note_missing(start_offset, end_offset, "a reader has skipped them, and the topic is not compacted")
 
     @property
     def are_files_scarce(self) -> bool:
@@ -105,6 +124,8 @@ class ReadableLog:
         for each in range(number, len(segments)):
             following = segments[each + 1].base_offset if each + 1 < len(segments) else end_offset + 1
             end = None if max_offset >= following else max_offset
+            if each > number and segments is self.segments:
+                self._note_gap(start_offset, segments[each].base_offset)
             found = self._read_segment(segments, each, start_offset, max_bytes, end, min_one_batch, wait)
             if found is not None:
                 return found

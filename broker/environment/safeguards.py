@@ -7,12 +7,17 @@ from collections.abc import Mapping
 from itertools import islice
 from typing import Final
 
+import msgspec
+
 from protocol.safeguards import Reason, Safeguard
 
 logger = logging.getLogger(__name__)
 
 LISTED_PER_REASON: Final = 3
 DETAIL_CHARACTERS_MAX: Final = 360
+SHORT_DETAIL_CHARACTERS_MAX: Final = 100
+"""A character takes up to six bytes in JSON."""
+STRING_BYTES_MAX: Final = 2**15 - 1
 
 
 class Safeguards:
@@ -44,13 +49,20 @@ class Safeguards:
 
     def listed(self) -> list[Safeguard]:
         """Returns the first few of each reason, so that the list fits into one string of Kafka's protocol."""
+        for count in range(LISTED_PER_REASON, 0, -1):
+            listed = self._first(count, DETAIL_CHARACTERS_MAX)
+            if len(msgspec.json.encode(listed)) <= STRING_BYTES_MAX:
+                return listed
+        return self._first(1, SHORT_DETAIL_CHARACTERS_MAX)
+
+    def _first(self, count: int, characters_max: int) -> list[Safeguard]:
         return [
             Safeguard(
                 reason=reason.value,
-                subject=subject[:DETAIL_CHARACTERS_MAX],
-                detail=detail[:DETAIL_CHARACTERS_MAX],
-                others=max(len(active) - LISTED_PER_REASON, 0),
+                subject=subject[:characters_max],
+                detail=detail[:characters_max],
+                others=max(len(active) - count, 0),
             )
             for reason, active in self._active.items()
-            for subject, detail in islice(active.items(), LISTED_PER_REASON)
+            for subject, detail in islice(active.items(), count)
         ]

@@ -38,6 +38,7 @@ from broker.metadata.publishers import LoaderManifest, LongWork
 from broker.metadata.registrations import MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
 from broker.metadata.topics_delta import LocalReplicaChanges, TopicsDelta
 from broker.replication.directories.kept_folders import report_kept_folders
+from broker.replication.directories.missing_records import note_missing_start
 from broker.replication.partition import Partition
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
@@ -230,6 +231,7 @@ class ReplicaPublisher:
             for directory in self._directories.online:
                 for name in [each for each in directory.missing if self._manager.offline_topic_id(each) is None]:
                     del directory.missing[name]
+                directory.missing_after_crash.clear()
             self._manager.moves.drop_strays()
         report_kept_folders(self._directories, self._manager.safeguards)
 
@@ -344,6 +346,7 @@ class ReplicaPublisher:
         name = wanted.topic_partition
         state = Partition(name, wanted.topic_id, self._node_id)
         settings = self._settings_of(name.topic)
+        self._look_for_missing_records(wanted, partition_log, settings.log_config)
         partition_log.update_config(settings.log_config)
         if settings.log_config.is_start_frozen and self._tiered_throttle.is_due(name.topic, self._clock.monotonic()):
             logger.warning(
@@ -362,6 +365,16 @@ class ReplicaPublisher:
         if directory_id is not None and wanted.registration.directory(self._node_id) != directory_id:
             self._assign_directory(wanted.topic_id, name.partition, directory_id)
         self._manager.moves.resume(replica)
+
+    def _look_for_missing_records(self, wanted: _LocalPartition, partition_log: Log, config: LogConfig) -> None:
+        directory = self._directories.of(partition_log)
+        synced_offset = directory.missing_after_crash.pop(wanted.topic_partition, 0)
+        if not _is_needed(wanted.registration, self._node_id):
+            partition_log.missing = None  # It copies a lost end from the leader.
+        elif partition_log.log_end_offset < synced_offset:
+            partition_log.note_missing(0, synced_offset, "its folder was gone after the node crashed")
+        if directory.had_clean_shutdown and not (config.is_tiered or config.is_compacted):
+            note_missing_start(partition_log)
 
     # Creating.
 

@@ -76,6 +76,14 @@ def _repair_segment(case: Case) -> str:
     return f"stop broker {case.broker}, and follow the advice of: barnabas fsck --repair LOG_DIR..."
 
 
+def _recover_records(case: Case) -> str:
+    return (
+        f"if another replica has the records, stop broker {case.broker}, move the folder {case.subject} out of its log "
+        "directory, and start it, so that it copies them. Otherwise read them from a copy of the backup: barnabas "
+        "restore URL --read-only. After a repair, or if the topic was compacted earlier, do nothing"
+    )
+
+
 def _repair_copy(case: Case) -> str:
     topic, _, partition = case.subject.rpartition("-")
     elect = case.command("cluster", "elect", names=(f"{topic}:{partition}",))
@@ -110,6 +118,7 @@ _REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
     Reason.FOREIGN_FOLDER: (Severity.NOTE, _move_folder),
     Reason.LOG_FOLDER_TAKEN: (Severity.CRITICAL, _free_log_folder),
     Reason.LOG_MISSING: (Severity.CRITICAL, _return_log_directory),
+    Reason.RECORDS_MISSING: (Severity.WARNING, _recover_records),
     Reason.STRAY_LOG: (Severity.NOTE, _move_stray_log),
     Reason.RETENTION_PAUSED: (Severity.WARNING, _resume_retention),
     Reason.BACKUP_EXPIRY_STOPPED: (Severity.WARNING, _verify_backup),

@@ -1,8 +1,9 @@
 import logging
 
 import msgspec
+import pytest
 
-from broker.environment.safeguards import LISTED_PER_REASON, Safeguards
+from broker.environment.safeguards import Safeguards
 from protocol.safeguards import Reason
 
 REASON = Reason.SETTING_UNUSABLE
@@ -27,9 +28,12 @@ def test_replace_ends_the_subjects_that_it_omits():
     assert safeguards.count(REASON) == 1
 
 
-def test_the_list_fits_into_a_string_of_the_protocol():
+@pytest.mark.parametrize("character", ["s", "\u20ac", "\x01"])
+def test_the_list_fits_into_a_string_of_the_protocol(character):
     safeguards = Safeguards()
     for reason in Reason:
-        safeguards.replace(reason, {f"{number}{'s' * 5000}": "d" * 5000 for number in range(100)})
+        safeguards.replace(reason, {f"{number}{character * 5000}": character * 5000 for number in range(100)})
     assert len(msgspec.json.encode(safeguards.listed())) < 1 << 15
-    assert {each.others for each in safeguards.listed()} == {100 - LISTED_PER_REASON}
+    listed = safeguards.listed()
+    assert {each.reason for each in listed} == set(Reason)
+    assert {each.others for each in listed} == {100 - len(listed) // len(Reason)}
