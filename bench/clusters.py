@@ -64,8 +64,13 @@ class Node:
         return f"{self.host}:{self._controller_port}"
 
     @property
+    def disk(self) -> Path:
+        """The folder for a file system of its own. The node's log stays outside."""
+        return self._cluster.directory / f"disk{self.id}"
+
+    @property
     def data(self) -> Path:
-        return self._directory / "data"
+        return (self.disk if self.disk.is_mount() else self._directory) / "data"
 
     @property
     def is_running(self) -> bool:
@@ -124,6 +129,10 @@ class Node:
     def send(self, number: signal.Signals) -> None:
         assert self._process is not None
         self._process.send_signal(number)
+
+    def forget_if_ended(self) -> None:
+        if self._process is not None and self._process.poll() is not None:
+            self._process = None
 
     def kill(self) -> None:
         self._end(signal.SIGKILL)

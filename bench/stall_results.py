@@ -93,8 +93,9 @@ separate network namespaces, with default settings. Four stock clients run throu
 record every 5 ms to a topic with one partition, three replicas and min.insync.replicas=2. The consumers are in a group.
 
 A stall is the longest time between two consecutive acknowledgements, or two consecutive records. When a node is cut
-off, its packets are dropped. Figures are medians in seconds, with the lowest and highest repeat in parentheses. The
-ratio is Barnabas over Apache Kafka.
+off, its packets are dropped. For a full disk, each node has a tmpfs of 256 MB, and a file takes all that is free on one
+of them; the active controller is a follower there, and the goal is a stall of at most 5 s. Figures are medians in
+seconds, with the lowest and highest repeat in parentheses. The ratio is Barnabas over Apache Kafka.
 
 """
 COUNTS_HEADER = """

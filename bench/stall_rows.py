@@ -15,11 +15,13 @@ from typing import Final
 
 from bench.clusters import Cluster, Node
 from tests.support.netns import Network
+from tests.support.small_disks import filled
 
 SILENT_S: Final = 15.0
 """How long a node hangs, or is cut off: longer than a broker's session, which is 9 s."""
 SILENCES: Final = 6
 """Repeats of what takes that long."""
+FULL_DISKS: Final = 3
 
 
 @dataclass(frozen=True)
@@ -46,6 +48,7 @@ class Row:
     hurt: Callable[[Situation], None]
     repeats: int = 20
     needs_network: bool = False
+    needs_small_disks: bool = False
 
 
 def _another(nodes: Sequence[int], controller: int) -> int:
@@ -70,6 +73,12 @@ def _stop_leader(now: Situation) -> None:
         time.sleep(SILENT_S)
     finally:
         now.leader.send(signal.SIGCONT)
+
+
+def _fill_disk(node: Node) -> None:
+    with filled(node.disk):
+        time.sleep(SILENT_S)
+    node.forget_if_ended()  # Apache Kafka exits.
 
 
 def _roll(now: Situation) -> None:
@@ -110,6 +119,9 @@ def rows() -> list[Row]:
     def cut(name: str, cuts: Callable[[Situation, Network], None]) -> Row:
         return silence(name, lambda now: _cut(now, cuts))
 
+    def full(whose: str, hurt: Callable[[Situation], None]) -> Row:
+        return Row(f"full disk of {whose} for {SILENT_S:.0f} s", _another, hurt, FULL_DISKS, needs_small_disks=True)
+
     return [
         Row("kill -9 of the leader", _another, _kill_leader),
         Row("kill -9 of the active controller", _another, _kill_controller),
@@ -118,5 +130,7 @@ def rows() -> list[Row]:
         cut("the leader cut off from the other nodes", _cut_leader),
         cut("the leader cut off from all", _cut_minority),
         cut("the leader and another cut off from all", _cut_majority),
+        full("the leader", lambda now: _fill_disk(now.leader)),
+        full("the active controller", lambda now: _fill_disk(now.controller)),
         Row("rolling restart", _another, _roll, repeats=SILENCES),
     ]

@@ -5,7 +5,7 @@
 Each repeat is kept in bench/stalls.json as soon as it is measured, and bench/STALLS.md is written anew (both with
 `--write` only). A row that is measured again begins anew, unless `--resume` is given: then what is missing of its
 repeats is measured, whatever commit the others are of; so they can be gathered `--minutes` by minutes. Rows with cuts
-need root, for network namespaces.
+or full disks need root, for network namespaces and mounts.
 """
 
 from __future__ import annotations
@@ -35,10 +35,12 @@ from bench.stall_rows import Row, Situation, rows
 from tests.support.kafka_peer import QUICK, VERSION
 from tests.support.librdkafka import read_all
 from tests.support.netns import namespaces_available, network
+from tests.support.small_disks import can_mount, small_disk
 
 JVM = ("-Xms512m", "-Xmx512m", *QUICK)
 """A node of Apache Kafka is started for every repeat, and has next to nothing to do."""
 DEADLINE_S = 180.0
+SMALL_DISK_MB = 256
 QUIET_S = 1.0
 """How long it is watched, once everything is through, whether more comes of it."""
 
@@ -148,7 +150,7 @@ class Bench:
 
 
 @contextmanager
-def running(name: str, directory: Path) -> Iterator[Bench]:
+def running(name: str, directory: Path, *, has_small_disks: bool) -> Iterator[Bench]:
     """With all nodes on hosts of their own, and this thread and its clients on another, where that may be."""
     with ExitStack() as stack:
         hosts = None
@@ -156,6 +158,8 @@ def running(name: str, directory: Path) -> Iterator[Bench]:
             hosts = stack.enter_context(network(3))
             stack.enter_context(hosts.inside())
         cluster = Cluster(name, directory, hosts, jvm=JVM)
+        for node in cluster.nodes.values() if has_small_disks else ():
+            stack.enter_context(small_disk(node.disk, SMALL_DISK_MB))
         stack.callback(cluster.kill)
         cluster.start()
         bench = Bench(cluster, directory)
@@ -166,13 +170,15 @@ def running(name: str, directory: Path) -> Iterator[Bench]:
 def gather(
     server: str, chosen: Sequence[Row], results: StallResults, directory: Path, go_on: Callable[[], bool]
 ) -> None:
-    if results.next(chosen, server) is None:
-        return
-    with running(server, directory) as bench:
-        while go_on() and (row := results.next(chosen, server)):
-            repeat = bench.repeat(row)
-            say(f"{row.name}, {server}: {repeat}")
-            results.add(row.name, server, repeat)
+    for has_small_disks in (False, True):
+        own = [row for row in chosen if row.needs_small_disks == has_small_disks]
+        if results.next(own, server) is None or not go_on():
+            continue
+        with running(server, directory, has_small_disks=has_small_disks) as bench:
+            while go_on() and (row := results.next(own, server)):
+                repeat = bench.repeat(row)
+                say(f"{row.name}, {server}: {repeat}")
+                results.add(row.name, server, repeat)
 
 
 def gather_all(servers: Sequence[str], chosen: Sequence[Row], results: StallResults, minutes: float) -> None:
@@ -211,6 +217,9 @@ def main() -> int:
     if not namespaces_available():
         say("rows with cuts are left out: they need root and ip")
         chosen = [row for row in chosen if not row.needs_network]
+    if not can_mount():
+        say("rows with full disks are left out: they need root")
+        chosen = [row for row in chosen if not row.needs_small_disks]
     results = StallResults(is_kept=options.write)
     if not options.resume:
         results.drop(chosen, options.servers)

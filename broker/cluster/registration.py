@@ -7,7 +7,7 @@
     SHUTTING_DOWN    nothing more is sent
 
 State is reported in heartbeats, one at a time: immediately after an event (registered, caught up, ready, a directory
-failed, shutdown), else every `broker.heartbeat.interval.ms`. Startup has no fixed delays.
+failed or filled up, shutdown), else every `broker.heartbeat.interval.ms`. Startup has no fixed delays.
 
 Counterpart: BrokerLifecycleManager, ControllerRegistrationManager (KIP-631, KIP-858, KIP-919).
 """
@@ -16,7 +16,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence, Set
 from enum import Enum
 from typing import NamedTuple
 
@@ -30,6 +30,7 @@ from broker.metadata.publishers import LoaderManifest
 from broker.metadata.registrations import Endpoint
 from protocol.errors import ApiError, ErrorCode
 from protocol.features import VersionRange
+from protocol.full_directories import set_full_directories
 from protocol.ids import Uuid
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 from protocol.messages.broker_registration import BrokerRegistrationRequest, BrokerRegistrationResponse
@@ -89,6 +90,7 @@ class BrokerLifecycle:
         directory_failure_timeout_s: float,
         on_directory_unreported: Callable[[Uuid], None],
         cordoned_directories: Callable[[], Sequence[Uuid]] | None = None,
+        full_directories: Callable[[], Set[Uuid]] = frozenset,
     ) -> None:
         """`metadata_offset` returns the last metadata offset that this node has published. `on_directory_unreported` is
         called if a failed directory cannot be reported to the controller in time. `cordoned_directories` is reported
@@ -102,6 +104,8 @@ class BrokerLifecycle:
         self._directory_failure_timeout_s = directory_failure_timeout_s
         self._on_directory_unreported = on_directory_unreported
         self._cordoned_directories = cordoned_directories
+        self._full_directories = full_directories
+        self._reported_full: Set[Uuid] = frozenset()
         self._state = BrokerState.NOT_RUNNING
         self._epoch = NO_EPOCH
         self._is_registered = False
@@ -154,6 +158,11 @@ class BrokerLifecycle:
         if directory not in self._offline_directories:
             self._offline_directories.append(directory)
             self._unreported[directory] = self._clock.monotonic() + self._directory_failure_timeout_s
+            self._wake.set()
+
+    def on_disk_full(self) -> None:
+        """Called for every rejected write, so only a change causes a heartbeat."""
+        if self._full_directories() != self._reported_full:
             self._wake.set()
 
     def on_leader_change(self, leader_id: int | None, epoch: int) -> None:
@@ -315,6 +324,8 @@ class BrokerLifecycle:
         )
         if self._reports_cordoned and self._caught_up.done() and self._cordoned_directories is not None:
             request.cordoned_log_dirs = list(self._cordoned_directories())
+        self._reported_full = self._full_directories()
+        set_full_directories(request, self._reported_full)
         response = await self._channel.send(request, timeout_s=self._heartbeat_interval_s)
         assert isinstance(response, BrokerHeartbeatResponse)
         for directory in reported_offline:

@@ -1,6 +1,7 @@
 """Broker sessions on the active controller: registration, heartbeats, and fencing when a session expires.
 
 Sessions are soft state, which each new active controller resets. Changes to a broker's state are recorded in the log.
+Full disks are soft state too: every heartbeat repeats them, and brokers send one as soon as the controller changes.
 Counterpart: the broker part of QuorumController, ClusterControlManager.
 """
 
@@ -18,6 +19,7 @@ from broker.environment.environment import Clock
 from broker.metadata.image import MetadataImage
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.registrations import BrokerRegistration, Endpoint
+from protocol.full_directories import read_full_directories
 from protocol.ids import Uuid
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest
 from protocol.messages.broker_registration import BrokerRegistrationRequest
@@ -50,6 +52,8 @@ class BrokerSessions:
         self._heartbeats = BrokerHeartbeats(session_timeout_s)
         self._claim_offset = -1
         self._registration_offsets: dict[int, int] = {}
+        self.full_directories: dict[int, frozenset[Uuid]] = {}
+        """Only brokers with a full disk have an entry."""
 
     def begin(self, image: MetadataImage) -> None:
         """The controller is about to become active with this image."""
@@ -61,6 +65,7 @@ class BrokerSessions:
     def end(self) -> None:
         """The controller is no longer active."""
         self._registration_offsets.clear()
+        self.full_directories.clear()
         self._heartbeats = BrokerHeartbeats(self._session_timeout_s)
 
     def _end_previous_session(self, image: MetadataImage) -> None:
@@ -103,6 +108,7 @@ class BrokerSessions:
         check_broker_epoch(view.image, request.broker_id, request.broker_epoch)
         broker = view.image.cluster.brokers[request.broker_id]
         heartbeats.touch(broker.id, broker.epoch, self._clock.monotonic())
+        self._note_full_directories(broker.id, read_full_directories(request))
         current = BrokerControlState.FENCED if broker.fenced else BrokerControlState.UNFENCED
         if heartbeats.is_shutting_down(broker.id, broker.epoch):
             current = BrokerControlState.CONTROLLED_SHUTDOWN
@@ -122,9 +128,23 @@ class BrokerSessions:
             heartbeats.begin_controlled_shutdown(broker.id, broker.epoch, last_offset)
         elif following is not BrokerControlState.UNFENCED:
             heartbeats.end_controlled_shutdown(broker.id, broker.epoch)
+        if broker.id in self.full_directories and following is BrokerControlState.UNFENCED:
+            self._controller.do(self._move_leaders_off_full_disks(broker.id))
         if current is not following:
             logger.info("Broker %d goes from %s to %s.", broker.id, current.name, following.name)
         return ControllerResult(records, brokers.heartbeat_response(request, following, registration_offset))
+
+    def _note_full_directories(self, broker_id: int, full: frozenset[Uuid]) -> None:
+        if full:
+            self.full_directories[broker_id] = full
+        else:
+            self.full_directories.pop(broker_id, None)
+
+    def _move_leaders_off_full_disks(self, broker_id: int) -> Steps[None]:
+        """Runs after each heartbeat, because topics are created and other replicas catch up while a disk is full."""
+        records = yield from leadership.full_disk_records(self._controller.view, broker_id)
+        if records:
+            yield from self._controller.append(ControllerResult(records, None), f"a disk of broker {broker_id} is full")
 
     # ---- the end of sessions
 

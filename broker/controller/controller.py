@@ -329,7 +329,7 @@ class Controller:
 
     @property
     def view(self) -> ControllerView:
-        return ControllerView(self._image, self._rules, self._settings)
+        return ControllerView(self._image, self._rules, self._settings, self.sessions.full_directories)
 
     def append(self, outcome: ControllerResult[Any], reason: str) -> Steps[int]:
         """Replays the records into the speculative image and has them written. Returns the offset of the last one."""

@@ -1,4 +1,4 @@
-"""Leader elections and ISR changes, on request or when brokers join, leave, shut down or lose directories.
+"""Leader elections and ISR changes, on request or when brokers join, leave, shut down, or lose or fill directories.
 
 Operations that may touch all partitions run in steps (event_queue.py).
 
@@ -116,6 +116,29 @@ def records_without(view: ControllerView, broker_id: int) -> Steps[list[Versione
     """Returns the changes of all partitions that the broker is in sync for, as it leaves them."""
     partitions = yield from concerned_partitions(view.image, has_in_sync(broker_id))
     return (yield from leader_and_isr_records(view, partitions, broker_to_remove=broker_id))
+
+
+def full_disk_records(view: ControllerView, broker_id: int) -> Steps[list[VersionedRecord]]:
+    """Returns records that move the leaderships on the broker's full disks to in-sync replicas with free space.
+
+    The broker also leaves the ISR if enough replicas remain, so that the new leader does not wait for it. Its metadata
+    log may be on the same disk, and then it cannot even learn of the new leader."""
+
+    def is_concerned(partition: PartitionRegistration) -> bool:
+        return partition.leader == broker_id and view.is_full(partition, broker_id)
+
+    records = []
+    min_insync_replicas = cache(view.min_insync_replicas)
+    for topic, partition_id, partition in (yield from concerned_partitions(view.image, is_concerned)):
+        yield
+        writable = [each for each in partition.isr if not view.is_full(partition, each)]
+        successors = set(filter(view.image.cluster.is_active, writable))
+        change = PartitionChange(view, topic, partition_id, partition, successors.__contains__)
+        if len(successors) >= min_insync_replicas(topic.name):
+            change.isr = without(partition.isr, (broker_id,))
+        if change.has_clean_candidate and (record := change.build()) is not None:
+            records.append(record)
+    return records
 
 
 def elect_leaders(view: ControllerView, request: ElectLeadersRequest) -> Steps[ControllerResult[ElectLeadersResponse]]:

@@ -10,6 +10,7 @@ changed fields, or None. Invariants:
   and have kept their log since;
 - if the ISR and the ELR are empty, every candidate has stopped uncleanly. The last known leader is then elected, but
   never with a log that was created again;
+- a replica on a full disk is elected only if the partition would otherwise have no leader;
 - the leader epoch grows whenever the leader changes, and when a replica is dropped, so the dropped one is fenced off;
 - without ELR, the last member of the ISR is never removed: only that replica is known to have all acknowledged records.
 
@@ -82,6 +83,10 @@ class PartitionChange:
     def set_directory(self, broker_id: int, directory: Uuid) -> None:
         self._assigned[broker_id] = directory
 
+    @property
+    def has_clean_candidate(self) -> bool:
+        return any(map(self._qualifies, self.replicas))
+
     def build(self) -> VersionedRecord | None:
         record = PartitionChangeRecord(partition_id=self._partition_id, topic_id=self._topic.id)
         self._complete_reassignment()
@@ -143,17 +148,18 @@ class PartitionChange:
     def _elected_leader(self) -> tuple[int, bool]:
         """Returns the new leader, and whether its election is unclean."""
         preferred = self.replicas[0]
-        if self.election is ElectionType.PREFERRED and self._qualifies(preferred):
+        if self.election is ElectionType.PREFERRED and self._qualifies(preferred) and not self._is_full(preferred):
             return preferred, False
         if self._qualifies(self._partition.leader):
             return self._partition.leader, False
-        for replica in self.replicas:
+        candidates = sorted(self.replicas, key=self._is_full) if self._view.full_directories else self.replicas
+        for replica in candidates:
             if self._qualifies(replica):
                 return replica, False
         if self._can_elect_last_known_leader():
             return self._partition.last_known_elr[0], True
         if self.election is ElectionType.UNCLEAN:
-            for replica in self.replicas:
+            for replica in candidates:
                 if self._can_lead(replica):
                     return replica, True
         return NO_LEADER, False
@@ -161,6 +167,9 @@ class PartitionChange:
     def _qualifies(self, replica: int) -> bool:
         in_sync = replica in self.isr or (not self.isr and replica in self._elr)
         return in_sync and self._can_lead(replica)
+
+    def _is_full(self, replica: int) -> bool:
+        return self._view.is_full(self._partition, replica)
 
     def _can_lead(self, replica: int) -> bool:
         is_known = replica in self._partition.replicas and replica in self._cluster.brokers

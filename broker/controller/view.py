@@ -9,7 +9,7 @@ Counterpart: ControllerResult, ControllerRequestContext.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping, Sequence, Set
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, Protocol, TypeVar
 
 from broker.controller.event_queue import Steps
@@ -17,7 +17,9 @@ from broker.metadata.delta import MetadataDelta
 from broker.metadata.dynamic_config import MIN_INSYNC_REPLICAS
 from broker.metadata.image import ConfigResource, MetadataImage
 from broker.metadata.image_records import VersionedRecord
+from broker.metadata.partitions import PartitionRegistration
 from protocol.errors import ApiError, ErrorCode
+from protocol.ids import Uuid
 from raft.records import DataBatch
 
 if TYPE_CHECKING:
@@ -99,6 +101,13 @@ class ControllerView(NamedTuple):
     image: MetadataImage
     rules: ConfigRules
     settings: ControllerSettings
+    full_directories: Mapping[int, Set[Uuid]] = {}
+    """The log directories that each broker reported as full in its last heartbeat. They are not in the metadata."""
+
+    def is_full(self, partition: PartitionRegistration, broker_id: int) -> bool:
+        """Whether the broker's replica is on a full disk."""
+        full = self.full_directories.get(broker_id)
+        return full is not None and partition.directory(broker_id) in full
 
     def topic_value(self, topic_name: str, key: str) -> str:
         configs = self.image.configs

@@ -24,6 +24,9 @@ UNKNOWN_OFFSET: Final = -1
 NO_EPOCH: Final = -1
 NO_LEADER: Final = -1
 NEVER_S: Final = float("-inf")
+DISK_FULL_MAX_BYTES: Final = 0
+"""A follower that had no space for a partition's records fetches it again with this limit. Any leader still returns one
+batch and the offsets; a Barnabas leader also stops waiting for the follower."""
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -71,6 +74,11 @@ class FollowerState:
         self.last_fetch_s = now_s
         self.broker_epoch = broker_epoch
 
+    def caught_up_s(self, fetch_offset: int) -> float:
+        """Returns when it was last caught up, given a fetch behind the leader's end that may not be recorded yet."""
+        has_reached = fetch_offset >= self.last_fetch_leader_end_offset
+        return max(self.last_caught_up_s, self.last_fetch_s) if has_reached else self.last_caught_up_s
+
     def is_still_caught_up(self, now_s: float) -> None:
         """A shortcut for `record_fetch` when neither the fetch offset nor the log end offset has changed."""
         self.last_caught_up_s = max(self.last_caught_up_s, now_s)
@@ -92,6 +100,7 @@ class Partition:
         "adding_replicas",
         "followers",
         "has_enough_in_sync",
+        "is_follower_in_isr",
         "is_leader",
         "is_single",
         "isr",
@@ -118,6 +127,8 @@ class Partition:
         self.adding_replicas: tuple[int, ...] = ()
         self.isr: tuple[int, ...] = ()
         """The ISR as the controller committed it; empty on a follower."""
+        self.is_follower_in_isr = False
+        """Whether the metadata had this replica in the ISR when it last made it a follower."""
         self.proposed_isr: tuple[int, ...] | None = None
         """The ISR that this leader has proposed to the controller, until the controller has answered."""
         self.followers: dict[int, FollowerState] = {}
@@ -205,6 +216,7 @@ class Partition:
         self.partition_epoch = registration.partition_epoch
         self._assign(registration)
         self.isr = ()
+        self.is_follower_in_isr = self.local_id in registration.isr
         self.proposed_isr = None
         self._on_change()
         return is_new_epoch
@@ -314,6 +326,18 @@ class Partition:
             or (each in self.followers and self.followers[each].is_caught_up(leader_end_offset, now_s, lag_max_s))
         )
         return in_sync if len(in_sync) < len(self.isr) else None
+
+    def isr_without_full(self, follower: FollowerState) -> tuple[int, ...] | None:
+        """Returns the ISR without a follower whose disk is full, or None if that is not to be proposed now.
+
+        An ISR below the minimum would accept no more than before. So such a follower stays until it has lagged for too
+        long, and can still be elected meanwhile."""
+        if follower.broker_id not in self.maximal_isr:
+            follower.last_caught_up_s = NEVER_S  # It is not about to join.
+            return None
+        if self.proposed_isr is not None or len(self.isr) <= self.effective_min_insync_replicas:
+            return None
+        return tuple(each for each in self.isr if each != follower.broker_id)
 
     def deadline(self, leader_end_offset: int, lag_max_s: float) -> float | None:
         """Returns the earliest time at which `shrunk_isr` can remove a follower, if there are no more fetches."""

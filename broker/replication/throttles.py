@@ -65,6 +65,9 @@ class ReplicationQuota:
     def unmark(self, topic: str) -> None:
         self._throttled.pop(topic, None)
 
+    def is_marked(self, topic: str) -> bool:
+        return topic in self._throttled
+
     def is_throttled(self, topic_partition: TopicPartition) -> bool:
         throttled = self._throttled
         if not throttled or topic_partition.topic not in throttled:
@@ -108,6 +111,10 @@ class ReplicationQuotas:
             config.alter_log_dirs_replication_quota_window_num,
             float(config.alter_log_dirs_replication_quota_window_size_seconds),
         )
+
+    def is_listed(self, topic: str) -> bool:
+        """Whether the topic has throttled replicas, on this broker or another."""
+        return self.leader.is_marked(topic) or self.follower.is_marked(topic)
 
     def reconfigure(self, layers: ConfigLayers) -> None:
         for key, quota in ((LEADER_RATE, self.leader), (FOLLOWER_RATE, self.follower), (DIRECTORY_RATE, self.moves)):

@@ -119,6 +119,9 @@ def test_a_full_disk_is_emptied_after_a_restart(cause, size, remedy):
                 assert not (await cluster.produce()).error_code
             for machine in cluster.machines:
                 fill_with_other_file(machine)
+        for _ in range(size):  # Each leader hands over to a replica that is not known to be full yet.
+            await cluster.produce()
+            await asyncio.sleep(0.5)
         assert (await cluster.produce()).error_code == ErrorCode.KAFKA_STORAGE_ERROR
         await cluster.stop(*cluster.machines)
         if cause == "other program":
@@ -149,10 +152,12 @@ def test_a_follower_with_a_full_disk_frees_it_and_catches_up(remedy, caplog):
         assert follower.id not in leader.state.isr
         assert cluster.free_bytes()[2] > RESERVE // 2 * 0.8
         assert [bool(each) for each in await cluster.usable_bytes()] == [True, True, False]
+        await asyncio.sleep(30)
         assert len([each for each in caplog.records if "full" in each.getMessage()]) == 2
 
         await remedy(cluster)
         await cluster.until(lambda: follower.id in leader.state.isr, 15)
+        await asyncio.sleep(2)
         assert all(await cluster.usable_bytes())
 
     cluster.run(test)

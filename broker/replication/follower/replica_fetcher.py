@@ -92,7 +92,7 @@ class ReplicaFetcher:
     # Which partitions.
 
     def add(self, replica: Replica) -> None:
-        if self.machine.add(replica, replica.state.leader_epoch):
+        if self.machine.add(replica, replica.state.leader_epoch, is_in_sync=replica.state.is_follower_in_isr):
             self._last_came_s = self._clock.monotonic()
             if replica.settings.is_synced:
                 self._manager.request_flush(replica)
@@ -372,7 +372,7 @@ class ReplicaFetcher:
             # The replica has logged it. Retention and deleted records free space only as far as these offsets allow.
             if machine.is_current(state):
                 replica.learn(data.high_watermark, data.log_start_offset)
-            machine.pause(state, self._clock.monotonic())
+            machine.disk_full(state, self._clock.monotonic())
             return
         except (ApiError, StorageError) as error:
             logger.error(

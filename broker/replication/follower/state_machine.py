@@ -27,6 +27,7 @@ from typing import Final, NamedTuple, Protocol
 
 from broker.environment.time_slicing import group_by
 from broker.replication.leader.fetch_sessions import INITIAL_EPOCH, NO_SESSION, next_epoch
+from broker.replication.partition import DISK_FULL_MAX_BYTES
 from protocol.errors import ErrorCode
 from protocol.ids import OffsetAndEpoch, TopicPartition, Uuid
 from protocol.messages.fetch import FetchRequest, FetchResponse
@@ -210,6 +211,7 @@ class FetchState:
     __slots__ = (
         "cut",
         "failures",
+        "is_disk_full",
         "key",
         "lag",
         "last_fetched_epoch",
@@ -231,6 +233,8 @@ class FetchState:
         self.failures = 0
         self.ready_s = 0.0
         """The partition pauses until then, after a failure."""
+        self.is_disk_full = False
+        """Whether there was no space for the last records."""
         self.offset = 0
         self.last_fetched_epoch = NO_EPOCH
         self.resume()
@@ -246,6 +250,7 @@ class FetchState:
         """Resumes fetching from the current log end offset."""
         log = self.replica.log
         self.phase, self.cut = FetchPhase.FETCHING, None
+        self.is_disk_full = False
         self.offset = log.log_end_offset
         self.last_fetched_epoch = log.leader_epochs.latest
 
@@ -300,15 +305,17 @@ class FetcherStateMachine:
 
     # Which partitions.
 
-    def add(self, replica: Follower, leader_epoch: int) -> bool:
-        """Fetches the replica from now on. Returns False if it is fetched in this epoch already."""
+    def add(self, replica: Follower, leader_epoch: int, *, is_in_sync: bool = False) -> bool:
+        """Fetches the replica from now on. Returns False if it is fetched in this epoch already. A throttle must not
+        delay the first fetch of a replica that `is_in_sync`, because producers wait for it."""
         key = (replica.topic_id, replica.topic_partition.partition)
         known = self._states.get(key)
         if known is not None and known.replica is replica and known.leader_epoch == leader_epoch:
             return False
         self.remove(key)
         state = self._states[key] = FetchState(replica, leader_epoch)
-        self._lagging[key] = None
+        if not is_in_sync:
+            self._lagging[key] = None
         self._touch(state)
         return True
 
@@ -431,7 +438,7 @@ class FetcherStateMachine:
     def _ask(self, state: FetchState) -> PartitionRequest:
         log = state.replica.log
         # More than a segment holds could not be appended at once.
-        max_bytes = min(self._max_bytes, log.config.segment_bytes)
+        max_bytes = DISK_FULL_MAX_BYTES if state.is_disk_full else min(self._max_bytes, log.config.segment_bytes) or 1
         start_offset = state.replica.reported_log_start_offset
         return PartitionRequest(state.offset, state.leader_epoch, state.last_fetched_epoch, start_offset, max_bytes)
 
@@ -490,6 +497,8 @@ class FetcherStateMachine:
             return
         log = state.replica.log
         has_grown = log.log_end_offset != state.offset
+        if state.is_disk_full:
+            self._changed[state.key] = None
         state.resume()
         self._set_lag(state, high_watermark)
         if is_cut_short:
@@ -563,6 +572,11 @@ class FetcherStateMachine:
                 state.phase = FetchPhase.FENCED
             else:
                 self.pause(state, now_s)
+
+    def disk_full(self, state: FetchState, now_s: float) -> None:
+        """Backs off, and then tells the leader that there was no space for its records."""
+        state.is_disk_full = True
+        self.pause(state, now_s)
 
     def pause(self, state: FetchState, now_s: float) -> None:
         """Backs off from the partition after an error."""

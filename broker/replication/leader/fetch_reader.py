@@ -198,7 +198,7 @@ def available_bytes(manager: ReplicaManager, replica: Replica, params: FetchPara
         partition_log = replica.log
         if params.is_from_follower and replica.should_propagate_high_watermark(requested.high_watermark):
             return params.min_bytes
-        if params.is_from_follower and manager.is_held_back(replica, params.replica_id):
+        if params.is_from_follower and manager.is_held_back(replica, params.replica_id, requested.fetch_offset):
             return 0
         end_offset = _end_offset(partition_log, params)
         recent = partition_log.locate_recent(requested.fetch_offset, requested.max_bytes, end_offset)
@@ -284,7 +284,9 @@ def _read(
     aborted: list[FetchResponse.AbortedTransaction] | None = None
     records: Any = b""
     size = 0
-    if divergence is not None or (params.replica_id >= 0 and manager.is_held_back(replica, params.replica_id)):
+    if divergence is not None or (
+        params.replica_id >= 0 and manager.is_held_back(replica, params.replica_id, requested.fetch_offset)
+    ):
         pass
     elif requested.fetch_offset == end_offset:
         aborted = [] if params.is_read_committed else None
