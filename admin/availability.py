@@ -1,37 +1,37 @@
-"""Collects the inputs of `client/availability.py` from any cluster, through Kafka's admin API."""
+"""Runs the check of `client/stop_check.py` on any cluster, through Kafka's admin API."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Set
-from typing import Final
+from collections.abc import Collection, Coroutine, Mapping, Sequence, Set
+from typing import Final, TypeVar
 
 from admin.cluster_info import brokers
 from admin.name_matching import unknown_name_error
-from client.availability import (
-    POLL_S,
-    QUORUM,
-    UNKNOWN,
-    Liveness,
-    LivenessMonitor,
-    Obstacle,
-    PartitionState,
-    find_obstacles,
-)
+from client import stop_check
+from client.availability import POLL_S, Liveness, PartitionState
 from client.client import Client
-from client.cluster import describe_quorum
+from client.cluster import Quorum, describe_quorum
 from client.configs import TOPIC, Resource, describe_configs
 from client.errors import UnreachableError, UnsupportedApiError
 from client.log_dirs import Directory, describe_log_dirs
 from client.reassignments import reassignments
+from client.stop_check import ClusterState, RegisteredBroker
 from client.topics import all_topics
+from config.processes import is_in_same_service
 from protocol.ids import TopicPartition
+
+T = TypeVar("T")
 
 MIN_ISR: Final = "min.insync.replicas"
 QUORUM_TIMEOUT_S: Final = 10.0
 """Long enough for an election."""
 OBSERVATION_MAX_S: Final = 30.0
 BROKER_TIMEOUT_S: Final = 5.0
+
+
+class QuorumUnreachableError(UnreachableError):
+    """The quorum has no leader, or none that responds."""
 
 
 def needed_in_sync(client: Client, topics: Collection[str]) -> dict[str, int]:
@@ -41,86 +41,88 @@ def needed_in_sync(client: Client, topics: Collection[str]) -> dict[str, int]:
 
 
 def observe_liveness(client: Client, expected: Collection[int] = ()) -> Liveness | None:
-    """Returns the nodes that are running now, or None for a cluster with ZooKeeper.
-
-    Takes about a second, or five if a voter or an `expected` broker is down. Raises UnreachableError if the quorum has
-    no leader.
-    """
-    monitor = LivenessMonitor()
-    deadline = time.monotonic() + OBSERVATION_MAX_S
-    while time.monotonic() < deadline:
-        try:
-            with client.timeout(QUORUM_TIMEOUT_S):
-                quorum, _ = describe_quorum(client, of_controllers=client.of_controllers)
-        except UnsupportedApiError:
-            return None
-        if (liveness := monitor.observe(quorum, expected)) is not None:
-            return liveness
-        time.sleep(POLL_S)
-    raise UnreachableError("The leader of the quorum keeps changing")
+    """See `stop_check.observe_liveness`. Raises QuorumUnreachableError."""
+    return _run(stop_check.observe_liveness(_AdminSource(client), expected))
 
 
-def check_stop(client: Client, stopping: Set[int], *, allows_single_replica: bool = False) -> list[Obstacle]:
-    """Returns the obstacles to stopping the nodes. Raises ClientError, also for an unknown node or a missing ACL."""
-    registered = brokers(client)
-    serving = {each.broker_id for each in registered if not each.is_fenced}
-    try:
-        liveness = observe_liveness(client, serving - stopping)
-    except UnreachableError as error:
-        return [Obstacle(QUORUM, f"the quorum has no leader, or it cannot be reached ({error})")]
-    running = serving if liveness is None else serving & (liveness.running | stopping)
-    directories, responding = _probe(client, running)
-    partitions = _partitions(client, directories)
+def observe_for_stop(client: Client, nodes: Set[int]) -> ClusterState:
+    """Raises QuorumUnreachableError, or another ClientError, such as for a missing ACL."""
+    return _run(stop_check.collect(_AdminSource(client), nodes, is_in_same_service))
 
-    known = {each.broker_id for each in registered}.union(*(each.replicas for each in partitions))
-    if liveness is not None:
-        known |= liveness.voters | liveness.observers
-    for node in sorted(stopping - known):
+
+def check_known(state: ClusterState) -> None:
+    """Raises ClientError if the cluster lacks one of the stopping nodes."""
+    known = state.known_nodes()
+    for node in sorted(state.stopping - known):
         raise unknown_name_error(str(node), map(str, sorted(known)), "node")
 
-    found = find_obstacles(
-        stopping, partitions, known - responding, liveness, allows_single_replica=allows_single_replica
-    )
-    # Metadata responses leave out the topics that a user may not describe.
-    hidden = {each.topic for directory in directories for each in directory.sizes} - {each.topic for each in partitions}
-    if hidden:
-        reason = f"{len(hidden)} of the topics cannot be checked: this user lacks Describe, or they were just deleted"
-        found.append(Obstacle(UNKNOWN, reason))
-    return found
 
-
-def _probe(client: Client, nodes: Set[int]) -> tuple[list[Directory], set[int]]:
-    """Returns the log directories of the brokers, and the brokers that responded."""
-    client.retry(client.fresh_view)
-    with client.timeout(BROKER_TIMEOUT_S):
-        directories, failures = describe_log_dirs(client, sorted(nodes))
-    for error in failures.values():
-        if not isinstance(error, UnreachableError):
-            raise error
-    return directories, set(nodes) - failures.keys()
-
-
-def _partitions(client: Client, directories: Collection[Directory]) -> list[PartitionState]:
-    """A replica on a full disk does not count as in sync, because it cannot take another record."""
-    full = {(each.broker, partition) for each in directories if each.is_full for partition in each.sizes}
+def _run(work: Coroutine[object, None, T]) -> T:
+    """The methods of `_AdminSource` block and never suspend, so the coroutine needs no event loop."""
     try:
-        moving = reassignments(client)
-    except UnsupportedApiError:
-        moving = {}
+        work.send(None)
+    except StopIteration as end:
+        result: T = end.value
+        return result
+    raise AssertionError("a blocking source has suspended")
 
-    def attempt() -> list[PartitionState]:  # It is repeated if a topic is deleted between its requests.
-        topics = all_topics(client)
-        min_isr = needed_in_sync(client, [topic.name for topic in topics])
-        found = []
-        for topic in topics:
-            for each in topic.partitions:
-                partition = TopicPartition(topic.name, each.number)
-                isr = [] if each.leader is None else [node for node in each.isr if (node, partition) not in full]
-                state = PartitionState(topic.name, each.number, each.replicas, isr, min_isr[topic.name])
-                move = moving.get(partition)
-                if move is not None and set(move.replicas) == set(each.replicas):
-                    state = state._replace(adding=move.adding, removing=move.removing)
-                found.append(state)
+
+class _AdminSource:
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self._deadline_s: float | None = None
+
+    async def describe_quorum(self) -> Quorum | None:
+        client = self._client
+        try:
+            with client.timeout(QUORUM_TIMEOUT_S):
+                return describe_quorum(client, of_controllers=client.of_controllers)[0]
+        except UnsupportedApiError:
+            return None
+        except UnreachableError as error:
+            raise QuorumUnreachableError(str(error)) from error
+
+    async def pause(self) -> None:
+        self._deadline_s = self._deadline_s or time.monotonic() + OBSERVATION_MAX_S
+        if time.monotonic() > self._deadline_s:
+            raise QuorumUnreachableError("The leader of the quorum keeps changing")
+        time.sleep(POLL_S)
+
+    async def brokers(self) -> Mapping[int, RegisteredBroker]:
+        return {each.broker_id: RegisteredBroker(each.host, not each.is_fenced) for each in brokers(self._client)}
+
+    async def directories(self, brokers: Set[int]) -> Mapping[int, Sequence[Directory]]:
+        client = self._client
+        client.retry(client.fresh_view)
+        found = {}
+        for broker in sorted(brokers):
+            with client.timeout(BROKER_TIMEOUT_S):
+                directories, failures = describe_log_dirs(client, [broker])
+            if not failures:
+                found[broker] = directories
+            elif not isinstance(failures[broker], UnreachableError):
+                raise failures[broker]
         return found
 
-    return client.retry(attempt)
+    async def partitions(self) -> Sequence[PartitionState]:
+        client = self._client
+        try:
+            moving = reassignments(client)
+        except UnsupportedApiError:
+            moving = {}
+
+        def attempt() -> list[PartitionState]:  # It is repeated if a topic is deleted between its requests.
+            topics = all_topics(client)
+            min_isr = needed_in_sync(client, [topic.name for topic in topics])
+            found = []
+            for topic in topics:
+                for each in topic.partitions:
+                    isr = [] if each.leader is None else each.isr
+                    state = PartitionState(topic.name, each.number, each.replicas, isr, min_isr[topic.name])
+                    move = moving.get(TopicPartition(topic.name, each.number))
+                    if move is not None and set(move.replicas) == set(each.replicas):
+                        state = state._replace(adding=move.adding, removing=move.removing)
+                    found.append(state)
+            return found
+
+        return client.retry(attempt)

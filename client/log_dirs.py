@@ -44,7 +44,7 @@ def describe_log_dirs(
     failures: dict[int, ClientError] = {}
     for broker in brokers:
         try:
-            found += _of_broker(client, broker, request)
+            found += read_directories(broker, client.ask(request, DescribeLogDirsResponse, broker))
         except ClientError as error:
             failures[broker] = error
     return found, failures
@@ -95,8 +95,8 @@ def move_to_directories(
     }
 
 
-def _of_broker(client: Client, broker: int, request: DescribeLogDirsRequest) -> list[Directory]:
-    response = client.ask(request, DescribeLogDirsResponse, broker)
+def read_directories(broker: int, response: DescribeLogDirsResponse) -> list[Directory]:
+    """Raises RefusedError if the response has an error."""
     check(response.error_code, operation="describe")
     return [
         Directory(

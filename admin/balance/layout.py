@@ -19,10 +19,12 @@ class LogDir(NamedTuple):
     the broker does not report its disks."""
     is_cordoned: bool = False
     is_offline: bool = False
+    is_full: bool = False
+    """Whether it rejects records. Its `free_bytes` are then negative, and allow for its replicas catching up."""
 
     @property
     def is_usable(self) -> bool:
-        return not (self.is_cordoned or self.is_offline)
+        return not (self.is_cordoned or self.is_offline or self.is_full)
 
 
 class Broker(NamedTuple):
@@ -37,7 +39,7 @@ class Broker(NamedTuple):
 
     @property
     def is_cordoned(self) -> bool:
-        return bool(self.directories) and not self.accepts_replicas
+        return bool(self.directories) and all(each.is_cordoned or each.is_offline for each in self.directories.values())
 
 
 class Partition(NamedTuple):
@@ -120,6 +122,14 @@ def directory_loads(layout: Layout) -> dict[tuple[int, str], Load]:
             load.leaders += broker == partition.leader
             load.bytes += partition.size
     return loads
+
+
+def is_on_full_disk(layout: Layout, broker: int, paths: Mapping[int, str]) -> bool:
+    """Whether a broker's replica is in a full log directory. A broker with only such may not have created it."""
+    directories = layout.brokers[broker].directories if broker in layout.brokers else {}
+    if broker in paths:
+        return directories[paths[broker]].is_full
+    return bool(directories) and all(each.is_full for each in directories.values())
 
 
 def pin(layout: Layout, partitions: Collection[TopicPartition]) -> Layout:

@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
-from admin.balance.layout import Broker, Layout, LogDir, Move, Moves, Partition
+from admin.balance.layout import Broker, Layout, LogDir, Move, Moves, Partition, is_on_full_disk
 from admin.cluster_info import brokers
 from client.client import Client
 from client.log_dirs import Directory, describe_log_dirs
@@ -22,6 +22,7 @@ class Observation(NamedTuple):
     running: Moves
     """The moves in progress, including the ones of other tools."""
     out_of_sync: set[TopicPartition]
+    """The partitions with a replica that lags for another reason than a full disk."""
     hidden_topics: set[str]
     """The topics that brokers store, but that are missing from the metadata: this user may not describe them, or they
     were just deleted."""
@@ -47,11 +48,14 @@ def _observe(client: Client, max_disk_usage: float) -> Observation:
     paths: defaultdict[TopicPartition, dict[int, str]] = defaultdict(dict)
     of_broker: defaultdict[int, dict[str, LogDir]] = defaultdict(dict)
     for each in directories:
-        of_broker[each.broker][each.path] = LogDir(free_bytes(each, max_disk_usage), each.is_cordoned, bool(each.error))
+        of_broker[each.broker][each.path] = _log_dir(each, sizes, max_disk_usage)
         for name in each.sizes:
             paths[name][each.broker] = each.path
 
-    partitions = {}
+    nodes = {each.broker_id: Broker(each.rack, {}, is_alive=False) for each in brokers(client)}
+    nodes |= {each.id: Broker(each.rack, of_broker[each.id]) for each in view.nodes.values()}
+    partitions: dict[TopicPartition, Partition] = {}
+    layout = Layout(nodes, partitions)
     out_of_sync = set()
     for topic in topics:
         for found in topic.partitions:
@@ -64,12 +68,18 @@ def _observe(client: Client, max_disk_usage: float) -> Observation:
                 found.leader,
                 is_pinned=name in running or found.leader is None,
             )
-            if not set(replicas) <= set(found.isr):
+            if any(each not in found.isr and not is_on_full_disk(layout, each, paths[name]) for each in replicas):
                 out_of_sync.add(name)
-    nodes = {each.broker_id: Broker(each.rack, {}, is_alive=False) for each in brokers(client)}
-    nodes |= {each.id: Broker(each.rack, of_broker[each.id]) for each in view.nodes.values()}
     hidden = {name.topic for name in sizes} - {topic.name for topic in topics}
-    return Observation(Layout(nodes, partitions), running, out_of_sync, hidden)
+    return Observation(layout, running, out_of_sync, hidden)
+
+
+def _log_dir(directory: Directory, sizes: Mapping[TopicPartition, int], max_disk_usage: float) -> LogDir:
+    free = free_bytes(directory, max_disk_usage)
+    if directory.is_full:
+        # A plan counts each replica with the size of the largest, which these have not reached.
+        free = min(free, -1) - sum(sizes[name] - size for name, size in directory.sizes.items())
+    return LogDir(free, directory.is_cordoned, bool(directory.error), directory.is_full)
 
 
 def all_directories(

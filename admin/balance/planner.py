@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Final
 
-from admin.balance.layout import Broker, Layout, Move, Moves, PlanError, cordon
+from admin.balance.layout import Broker, Layout, Move, Moves, PlanError, cordon, is_on_full_disk
 from admin.balance.leaders import balance_leaders
 from admin.balance.replicas import ReplicaBalancer
 from admin.quantities import pluralize, size_text
@@ -24,9 +24,11 @@ NEGLIGIBLE: Final = 0.005
 def plan_rebalance(layout: Layout, tolerance: float = TOLERANCE) -> Moves:
     """Returns the moves that even out bytes, replicas and leaders.
 
-    Partitions stay as they are if they are pinned, or have a replica outside the usable log directories.
+    Replicas leave full disks first. Apart from that, partitions stay as they are if they are pinned, or have a replica
+    outside the usable log directories.
     """
     planner = _Planner(layout, tolerance)
+    planner.relieve_full_disks()
     changeable = [each for each in planner.indexes if planner.is_changeable(each)]
     movable = set(changeable)
     has_moved = True
@@ -36,6 +38,7 @@ def plan_rebalance(layout: Layout, tolerance: float = TOLERANCE) -> Moves:
         has_moved = planner.balance_directories(planner.is_copied)
         has_moved |= planner.balance_directories(lambda partition, broker: partition in movable)
     planner.balance_leaders(changeable)
+    planner.demote_full_replicas()
     return planner.moves(elect=changeable)
 
 
@@ -47,7 +50,7 @@ def plan_decommission(layout: Layout, leaving: Collection[int], directory: str |
     """
     layout = cordon(layout, leaving, directory)
     brokers = layout.brokers
-    planner = _Planner(layout, TOLERANCE)
+    planner = _Planner(layout, TOLERANCE, leaving)
     affected = []
     for partition in reversed(planner.indexes):  # The largest first, because they are hardest to fit.
         old = planner.partitions[partition]
@@ -62,6 +65,7 @@ def plan_decommission(layout: Layout, leaving: Collection[int], directory: str |
         planner.balance_brokers(planner.is_added)
         planner.balance_directories(planner.is_copied)
         planner.balance_leaders(each for each in affected if planner.is_reassigned(each))
+        planner.demote_full_replicas()
     return planner.moves()
 
 
@@ -75,15 +79,18 @@ def is_in(layout: Layout, broker: int, paths: Mapping[int, str], directory: str 
 def _why_unusable(broker: Broker) -> str:
     if not broker.is_alive:
         return "is down"
-    is_cordoned = any(each.is_cordoned for each in broker.directories.values())
+    directories = broker.directories.values()
+    if any(each.is_full and not each.is_cordoned for each in directories):
+        return "has a full disk"
+    is_cordoned = any(each.is_cordoned for each in directories)
     return "is cordoned (cordoned.log.dirs)" if is_cordoned else "has no usable log directory"
 
 
 class _Planner:
     """An assignment that is being changed. Partitions are indexes, in order of size."""
 
-    def __init__(self, layout: Layout, tolerance: float) -> None:
-        self._layout, self._tolerance = layout, tolerance
+    def __init__(self, layout: Layout, tolerance: float, leaving: Collection[int] = ()) -> None:
+        self._layout, self._tolerance, self._leaving = layout, tolerance, leaving
         self._names = sorted(layout.partitions, key=lambda name: (layout.partitions[name].size, name))
         self.partitions = [layout.partitions[name] for name in self._names]
         self.indexes = range(len(self._names))
@@ -115,8 +122,14 @@ class _Planner:
                 self._counts[broker] += 1
 
     def is_changeable(self, partition: int) -> bool:
-        old = self.partitions[partition]
-        return not old.is_pinned and all(old.directories.get(each) in self._free.get(each, ()) for each in old.replicas)
+        is_usable = all(self._is_in_usable_directory(partition, each) for each in self._replicas[partition])
+        return is_usable and not self.partitions[partition].is_pinned
+
+    def _is_in_usable_directory(self, partition: int, broker: int) -> bool:
+        return self._paths[partition].get(broker) in self._free.get(broker, ())
+
+    def _is_on_full_disk(self, partition: int, broker: int) -> bool:
+        return is_on_full_disk(self._layout, broker, self._paths[partition])
 
     def is_added(self, partition: int, broker: int) -> bool:
         return broker not in self.partitions[partition].replicas
@@ -223,6 +236,43 @@ class _Planner:
             return old.size <= self._free[target].get(old.directories.get(target, ""), -1)
         return self._has_space(partition, target)
 
+    # Full disks.
+
+    def relieve_full_disks(self) -> None:
+        """Moves replicas off each full disk, the largest first, until it is within its limit."""
+        free = {
+            (broker, path): each.free_bytes
+            for broker, found in sorted(self._layout.brokers.items())
+            for path, each in found.directories.items()
+            if each.is_full and not each.is_cordoned
+        }
+        for partition in reversed(self.indexes) if free else ():
+            old = self.partitions[partition]
+            full = [each for each in old.directories.items() if each in free]
+            others = set(old.replicas).difference(broker for broker, _ in full)
+            if not old.is_pinned and all(self._is_in_usable_directory(partition, each) for each in others):
+                for broker, path in full:
+                    if free[broker, path] < 0 and self._move_away(partition, broker):
+                        free[broker, path] += old.size
+
+    def _move_away(self, partition: int, source: int) -> bool:
+        if self.relocate(partition, source):
+            return True
+        targets = [each for each in self._brokers if self._can_move(partition, source, each)]
+        if targets:
+            loads = self._bytes if self._weights[partition] else self._counts
+            self._move(partition, source, min(targets, key=loads.__getitem__))
+        return bool(targets)
+
+    def demote_full_replicas(self) -> None:
+        """The preferred replica of a moved partition is elected afterwards, so it must have space."""
+        for partition, replicas in enumerate(self._replicas):
+            is_moved = self.is_reassigned(partition) or self._paths[partition] != self.partitions[partition].directories
+            if is_moved and self._is_on_full_disk(partition, replicas[0]):
+                first = next((each for each in replicas if self._is_in_usable_directory(partition, each)), replicas[0])
+                replicas.remove(first)
+                replicas.insert(0, first)
+
     # Emptying.
 
     def relocate(self, partition: int, broker: int) -> bool:
@@ -242,18 +292,13 @@ class _Planner:
             if (broker := next((each for each in sources if each in self._free), None)) is not None:
                 raise PlanError(
                     f"{name} ({size_text(old.size)}) cannot move to another directory of broker {broker}, and no other "
-                    "broker can take it. Free or add disks, or add a broker"
+                    f"broker can take it. {self._explain(partition)}Free or add disks, or add a broker"
                 )
             left = len(old.replicas) - len(sources) + len(others)
-            unusable = "".join(
-                f"Broker {broker} {_why_unusable(each)}. "
-                for broker, each in sorted(self._layout.brokers.items())
-                if broker not in self._free and broker not in old.replicas
-            )
             raise PlanError(
                 f"{name} has {pluralize(len(old.replicas), 'replica')}, and only {pluralize(left, 'broker')} would "
-                f"remain for {'them' if len(old.replicas) > 1 else 'it'}. {unusable}Add a broker, or lower the "
-                "replication factor"
+                f"remain for {'them' if len(old.replicas) > 1 else 'it'}. {self._explain(partition)}Add a broker, or "
+                "lower the replication factor"
             )
         used = Counter(self._racks.get(each) for each in old.replicas if each not in sources)
         available = used.keys() | {self._racks[each] for each in others}
@@ -262,7 +307,10 @@ class _Planner:
         for source in sources:
             fitting = [each for each in others if self._has_space(partition, each)]
             if not fitting:
-                raise PlanError(f"No remaining broker has {size_text(old.size)} free for {name}. Free or add disks")
+                raise PlanError(
+                    f"No remaining broker has {size_text(old.size)} free for {name}. {self._explain(partition)}Free or "
+                    "add disks"
+                )
             target = min(fitting, key=lambda each: (used.get(self._racks[each], 0), loads[each]))
             others.remove(target)
             used[self._racks[target]] += 1
@@ -270,8 +318,22 @@ class _Planner:
         if len(used) < needed:
             raise PlanError(
                 f"{name} would be on fewer racks, because no broker in another rack has {size_text(old.size)} free. "
-                "Free or add disks"
+                f"{self._explain(partition)}Free or add disks"
             )
+
+    def _explain(self, partition: int) -> str:
+        """Returns a sentence for each broker that has no replica of the partition, and cannot take one."""
+        sentences = []
+        for broker, each in sorted(self._layout.brokers.items()):
+            if broker in self.partitions[partition].replicas or broker in self._replicas[partition]:
+                continue
+            if broker not in self._free:
+                reason = "is being decommissioned" if broker in self._leaving else _why_unusable(each)
+                sentences.append(f"Broker {broker} {reason}. ")
+            elif not self._has_space(partition, broker):
+                free = size_text(int(max(0, *self._free[broker].values())))
+                sentences.append(f"Broker {broker} has {free} left below the disk usage limit. ")
+        return "".join(sentences)
 
     # Changes.
 

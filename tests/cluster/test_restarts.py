@@ -1,12 +1,15 @@
 """`cluster health` and `cluster can-stop` on real clusters, and rolling restarts under load."""
 
 import json
+import urllib.error
+import urllib.request
 
 import pytest
 
 from protocol.errors import ErrorCode
 from tests.support.cluster import BROKER, COMBINED, CONTROLLER, Cluster, running_cluster
 from tests.support.lines import run_line
+from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
 from tests.support.wire import produce
 from tests.support.workload import RecordedLoad, assert_nothing_lost_or_duplicated, read_values
@@ -29,6 +32,39 @@ def test_health_and_can_stop_see_dedicated_controllers(tmp_path):
         cluster.nodes[2].stop()
         health = run("health")
         assert health.code == 1 and json.loads(health.out)["has_quorum"] is False
+
+
+def ask_route(port, query=""):
+    try:
+        with urllib.request.urlopen(f"http://127.0.0.1:{port}/can-stop?{query}", timeout=60) as response:
+            return response.status, response.read().decode()
+    except urllib.error.HTTPError as error:
+        with error:
+            return error.code, error.read().decode()
+
+
+def test_the_nodes_of_one_service_are_checked_together(tmp_path):
+    """The brokers have the ids and the folders that `serve --processes 2` gives them."""
+    cluster = Cluster(tmp_path, {1: CONTROLLER, 2: BROKER, 1002: BROKER})
+    ports = dict(zip(cluster.nodes, free_ports(3), strict=True))
+    for node in cluster.nodes.values():
+        node.data = tmp_path / "data" / f"node{node.id}"
+        node.extra["metrics.port"] = str(ports[node.id])
+    with running_cluster(cluster):
+
+        def run(words):
+            return run_line(words, cluster.bootstrap)
+
+        assert run("topic create orders -r 2").code == 0
+        refused = json.loads(run("cluster can-stop 2").out)
+        assert (refused["can_stop"], refused["nodes"], refused["also_stopping"]) == (False, [2], [1002])
+        for port, query in ((ports[2], ""), (ports[1], "nodes=2")):
+            status, text = ask_route(port, query)
+            assert status == 503 and text.startswith("nodes 2, 1002 cannot stop")
+
+        assert run("topic delete orders -y").code == 0
+        done = run("cluster decommission 1002 -y")
+        assert json.loads(done.out.splitlines()[-1])["can_stop"] is False and "node 2 runs in the same" in done.errors
 
 
 @pytest.mark.long

@@ -1,7 +1,7 @@
 """`barnabas cluster decommission`: empties brokers or one log directory, and removes the votes of controllers.
 
 The directories are cordoned first (KIP-1066), so that new topics and other tools stay away from them. The command says
-that a node can stop only after a new look at the cluster has found no replica on it.
+that a node can stop only after the check of `can-stop` has found neither a replica nor a vote on it.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import time
 from collections.abc import Collection
 from typing import Final
 
+from admin.availability import observe_for_stop
 from admin.balance.layout import Layout, Moves, PlanError, apply_moves
 from admin.balance.observe import Observation
 from admin.balance.planner import is_in, plan_decommission
@@ -31,6 +32,7 @@ from commands.clusters.cluster.plan_output import describe_moves, show_plan
 from commands.clusters.cluster.vote_removal import VoteRemoval
 from commands.terminal.questions import confirm
 from commands.terminal.rows import OutputMode, note, show
+from config.processes import NODE_IDS_APART
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 
@@ -83,9 +85,20 @@ class _Decommission:
         self._check_empty(found)
         executor.remove_throttles()
         votes.remove()
+        companions = self._verify(votes) if self._directory is None else []
         for node in self._nodes:
-            self._report(node, found.layout, votes)
+            self._report(node, found.layout, votes, [each for each in companions if not (node - each) % NODE_IDS_APART])
         return executor.attempts.code
+
+    def _verify(self, votes: VoteRemoval) -> list[int]:
+        """Raises ClientError unless the nodes are still empty. Returns the other nodes that would stop with them."""
+        nodes = set(self._nodes)
+        state = retry(self._client, lambda: observe_for_stop(self._client, nodes))
+        if remaining := [f"{each.topic}-{each.partition}" for each in state.partitions if nodes & set(each.replicas)]:
+            raise ClientError(f"Do not remove {self._subject}: it has been given {some_of(remaining)}. Run this again")
+        if state.liveness is not None:
+            votes.note_voters(nodes & state.liveness.voters)
+        return sorted(state.stopping - nodes)
 
     def _observe(self) -> Observation:
         """Raises ClientError if topics are hidden, because their replicas would be left behind."""
@@ -182,7 +195,7 @@ class _Decommission:
             text += f" Their moves wait for a broker that is down: see `{command('cluster', 'reassign')}`"
         raise ClientError(text)
 
-    def _report(self, node: int, layout: Layout, votes: VoteRemoval) -> None:
+    def _report(self, node: int, layout: Layout, votes: VoteRemoval, companions: list[int]) -> None:
         broker = layout.brokers.get(node)
         is_running = node in votes.running_nodes if broker is None else broker.is_alive
         uncordon = command("config", "unset", "broker", str(node), CORDONED)
@@ -204,6 +217,13 @@ class _Decommission:
         elif node in votes.kept:
             text = f"Node {node} has no replicas, but still votes. Restart it with process.roles=controller."
             text += f" Then run `{unregister[0]}`." if unregister else ""
+        elif companions:
+            text = (
+                f"Node {node} has no replicas and no vote, but node {some_of(companions)} runs in the same service "
+                "(--processes), and would stop with it. Decommission that too, or restart the service with fewer "
+                f"processes once `{command('cluster', 'can-stop', str(node))}` agrees."
+            )
+            text += f" Then run `{unregister[0]}`." if unregister else ""
         else:
             text = f"Node {node} has no replicas and no vote."
             text += " It can be stopped." if is_running else ""
@@ -211,7 +231,7 @@ class _Decommission:
             text += f" {'Then' if is_running else 'Now'} run {commands}." if unregister else ""
         form = output_format(self._options)
         if form is not OutputMode.TABLE:
-            can_stop = self._directory is None and node not in votes.kept | votes.rejoining
+            can_stop = self._directory is None and node not in votes.kept | votes.rejoining and not companions
             show([{"kind": "result", "node": node, "directory": self._directory, "can_stop": can_stop}], (), form)
         note(text, form)
 

@@ -7,7 +7,7 @@ import time
 from collections.abc import Collection
 from typing import Final, NoReturn
 
-from admin.balance.layout import Layout, Moves, apply_moves, broker_loads, cordon, pin
+from admin.balance.layout import Layout, Moves, apply_moves, broker_loads, cordon, directory_loads, pin
 from admin.balance.observe import Observation
 from admin.balance.planner import plan_rebalance
 from admin.balance.replicas import MIN_BAND_BYTES
@@ -17,7 +17,7 @@ from admin.quantities import duration_text, pluralize
 from client.advice import command
 from client.client import Client
 from client.errors import UnreachableError
-from client.exits import OK
+from client.exits import FAILED, OK
 from client.listing import some_of
 from commands.clusters.arguments import client_of, usage_error
 from commands.clusters.cluster.executor import ROUNDS_MAX, Executor, MoveError
@@ -51,7 +51,8 @@ def run(options: argparse.Namespace) -> int:
         for _ in range(ROUNDS_MAX):
             has_waited = any(not missing_brokers(move, found.alive) for move in found.running.values())
             if (executor.run(found.layout, moves) and not has_waited) or executor.attempts.code:
-                return executor.attempts.code
+                after = apply_moves(_usable_layout(found, options.exclude), moves)
+                return executor.attempts.code or (FAILED if _unrelieved(after) else OK)
             say("Planning again, for the cluster as it is now.")
             found = executor.observe()
             moves = _plan(client, found, options)
@@ -62,10 +63,23 @@ def _plan(client: Client, found: Observation, options: argparse.Namespace) -> Mo
     layout = _usable_layout(found, options.exclude)
     moves = plan_rebalance(layout, options.tolerance)
     show_plan(client, layout, moves, options)
-    _explain(found, apply_moves(layout, moves), options)
+    after = apply_moves(layout, moves)
+    _explain(found, after, options)
     if not moves:
-        say("Nothing has to move.")
+        say("Nothing can move." if _unrelieved(after) else "Nothing has to move.")
     return moves
+
+
+def _unrelieved(after: Layout) -> list[tuple[int, str]]:
+    """Returns the full log directories that keep replicas, although the plan leaves them above the limit."""
+    return [
+        (broker, path)
+        for (broker, path), load in sorted(directory_loads(after).items())
+        if (each := after.brokers[broker].directories[path]).is_full
+        and load.replicas
+        and each.free_bytes < 0
+        and not each.is_cordoned
+    ]
 
 
 def _usable_layout(found: Observation, excluded: Collection[int]) -> Layout:
@@ -86,6 +100,7 @@ def _explain(found: Observation, after: Layout, options: argparse.Namespace) -> 
         say(f"The plan assumes that the running moves of {some_of(sorted(found.running))} succeed.")
     if found.hidden_topics:
         say(f"WARN {pluralize(len(found.hidden_topics), 'topic')} cannot be balanced: this user lacks Describe.")
+    unrelieved = _unrelieved(after)
     for broker, each in sorted(found.layout.brokers.items()):
         for path, directory in each.directories.items():
             if directory.is_offline:
@@ -93,6 +108,13 @@ def _explain(found: Observation, after: Layout, options: argparse.Namespace) -> 
             elif directory.is_cordoned:
                 undo = command("config", "unset", "broker", str(broker), "cordoned.log.dirs")
                 say(f"{path} on broker {broker} is cordoned, so it is left as it is. To use it again: `{undo}`")
+            elif (broker, path) in unrelieved:
+                say(
+                    f"WARN {path} on broker {broker} is full, and keeps replicas that no other disk can take now. Free "
+                    "space, or add a disk or a broker."
+                )
+            elif directory.is_full:
+                say(f"{path} on broker {broker} is full, so it gets no replicas and no leaders.")
             elif after.brokers[broker].directories[path].free_bytes < 0:
                 limit = f"{options.max_disk_usage:.0%}"
                 say(f"WARN {path} on broker {broker} takes no replicas: its disk is above --max-disk-usage {limit}.")

@@ -2,39 +2,27 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Collection
-from contextlib import suppress
-from typing import Final
+from functools import partial
 
 from admin.quantities import pluralize
 from client.advice import command
 from client.client import Client
-from client.cluster import describe_quorum
-from client.errors import ClientError, RefusedError, UnsupportedApiError
+from client.errors import ClientError
 from client.listing import some_of
-from client.voters import remove_voter
-from commands.clusters.cluster.monitor import POLL_S, retry, say
-from commands.clusters.cluster.votes import VoterStatus, as_votes, joins_automatically, with_liveness
-from protocol.errors import ErrorCode
+from commands.clusters.cluster.monitor import retry, say
+from commands.clusters.cluster.votes import joins_automatically, observe_votes, remove_vote, watch_for_rejoining
 from protocol.ids import ZERO_UUID
-
-REJOIN_S: Final = 8.0
-"""A controller with auto-join asks for its vote within a fetch timeout, which is 2 seconds by default."""
 
 
 class VoteRemoval:
     def __init__(self, client: Client, nodes: Collection[int], *, keeps_votes: bool) -> None:
         """Raises ClientError if the quorum cannot do without the nodes."""
         self._client = client
-        status = VoterStatus({}, frozenset(), frozenset(), frozenset(), {})
-        with suppress(UnsupportedApiError):  # A cluster with ZooKeeper has no quorum.
-            status = self._status()
-        if not keeps_votes and status.voters.keys() & nodes:
-            status = with_liveness(client, status)
+        status = observe_votes(client)
         self._voter_count = len(status.voters)
         self.known_nodes = status.voters.keys() | {each.id for each in status.observers}
-        self.running_nodes = self.known_nodes - status.silent
+        self.running_nodes = self.known_nodes - (status.voters.keys() - status.liveness.running)
         voting = status.voters.keys() & nodes
         self.kept = voting if keeps_votes else set()
         leaving = voting - self.kept
@@ -51,7 +39,9 @@ class VoteRemoval:
             except ClientError as error:
                 raise ClientError(f"{error}. Add a controller first, or --keep-vote to move only replicas") from None
             status = status._replace(voters={each: key for each, key in status.voters.items() if each != node})
-        self.rejoining = {node for node in leaving if joins_automatically(client, node)}
+        rejoins = {node: joins_automatically(client, node) for node in leaving & self.running_nodes}
+        self._watched = {node for node, each in rejoins.items() if each is None}
+        self.rejoining = {node for node, each in rejoins.items() if each}
         """The running nodes whose votes can be removed only after they have stopped."""
         self.removed = leaving - self.rejoining
 
@@ -66,28 +56,10 @@ class VoteRemoval:
     def remove(self) -> None:
         for node in self._order:
             if node in self.removed:
-                retry(self._client, lambda node=node: self._remove(node))  # type: ignore[misc]
-        self._watch_for_rejoining()
+                retry(self._client, partial(remove_vote, self._client, node))
+        self.note_voters(watch_for_rejoining(self._client, self._watched))
 
-    def _watch_for_rejoining(self) -> None:
-        """The settings of a dedicated controller cannot be read through a broker."""
-        watched = self.removed & self.running_nodes - self._client.retry(self._client.view).nodes.keys()
-        deadline_s = time.monotonic() + REJOIN_S
-        while watched - self.rejoining and time.monotonic() < deadline_s:
-            time.sleep(POLL_S)
-            self.rejoining |= watched & self._status().voters.keys()
+    def note_voters(self, voters: Collection[int]) -> None:
+        """Takes note of leaving nodes that vote after the removal."""
+        self.rejoining |= set(voters) - self.kept
         self.removed -= self.rejoining
-
-    def _remove(self, node: int) -> None:
-        """Checks the majority again, because moving the replicas may have taken hours."""
-        status = self._status()
-        if node in status.voters:
-            with_liveness(self._client, status).check_majority(without=node)
-            try:
-                remove_voter(self._client, *status.voters[node])
-            except RefusedError as error:
-                if error.code != ErrorCode.VOTER_NOT_FOUND:  # An earlier attempt has succeeded.
-                    raise
-
-    def _status(self) -> VoterStatus:
-        return as_votes(*describe_quorum(self._client, of_controllers=False))

@@ -7,6 +7,7 @@ import pytest
 from client.availability import (
     FETCH_WAIT_MS,
     PATIENCE_MS,
+    Allowances,
     Liveness,
     LivenessMonitor,
     PartitionState,
@@ -21,7 +22,10 @@ def partition(replicas, isr, min_isr=2, **reassignment):
 
 
 def kinds(stopping, state, down=(), **options):
-    return [each.kind for each in find_obstacles(set(stopping), [state], set(down), None, **options)]
+    return [
+        each.kind
+        for each in find_obstacles(set(stopping), [state], dict.fromkeys(down, "down"), None, Allowances(**options))
+    ]
 
 
 @pytest.mark.parametrize(
@@ -51,8 +55,8 @@ def test_partitions(stopping, state, down, expected):
 
 
 def test_only_partitions_with_one_replica_may_go_offline():
-    assert kinds([1], partition([1], [1]), allows_single_replica=True) == []
-    assert kinds([1], partition([1, 2], [1], 1), allows_single_replica=True) == ["offline"]
+    assert kinds([1], partition([1], [1]), single_replica=True) == []
+    assert kinds([1], partition([1, 2], [1], 1), single_replica=True) == ["offline"]
 
 
 def test_stopping_more_nodes_never_helps():
@@ -77,12 +81,12 @@ def test_stopping_more_nodes_never_helps():
     ],
 )
 def test_the_quorum_keeps_a_majority(voters, current, stopping, can_stop):
-    assert (find_obstacles(stopping, [], set(), Liveness(voters, current, set(), current)) == []) is can_stop
+    assert (find_obstacles(stopping, [], {}, Liveness(voters, current, set(), current), Allowances()) == []) is can_stop
 
 
 def test_the_verdict_names_the_causes():
     states = [partition([1, 2, 3], [1, 2])._replace(partition=number) for number in range(7)]
-    found = find_obstacles({1}, states, set(), Liveness({1, 2, 3}, {1, 2}, set(), {1, 2}))
+    found = find_obstacles({1}, states, {}, Liveness({1, 2, 3}, {1, 2}, set(), {1, 2}), Allowances())
     assert describe_verdict({1}, found).splitlines() == [
         "node 1 cannot stop:",
         "  the quorum would have 1 of 3 voters, and needs 2; controller 3 is down",
@@ -114,6 +118,12 @@ def test_silent_and_lagging_nodes_are_found_after_a_while():
     end_ms = 1000 + FETCH_WAIT_MS + PATIENCE_MS
     found = monitor.observe(quorum(end_ms, end_ms, 999, caught_up=999), [7])
     assert (found.current_voters, found.running) == ({1}, {1, 2})
+
+
+def test_a_node_that_has_long_been_silent_is_not_waited_for_unless_it_has_never_fetched():
+    now_ms = 1000 + PATIENCE_MS
+    assert LivenessMonitor().observe(quorum(now_ms, 999, 999), [7]).running == {1}
+    assert LivenessMonitor().observe(quorum(now_ms, -1, 999), [7]) is None
 
 
 def test_the_clock_of_a_new_leader_starts_the_observation_again():

@@ -57,6 +57,26 @@ def test_one_node_can_stop_while_the_others_run():
     cluster.run(test)
 
 
+def test_a_replica_on_a_full_disk_does_not_count_and_an_option_accepts_topics_that_need_all_replicas():
+    cluster = VirtualCluster(3, {"min.insync.replicas": "2"})
+    first, _, third = cluster.machines
+    option = {"allow-min-isr-equals-replicas": ""}
+
+    async def test():
+        await create_topic(cluster, first, "orders", 3)
+        await create_topic(cluster, first, "pairs", 2)
+        refused = await ask(cluster, first)
+        assert refused.status == 503 and "pairs-" in refused.text and "orders-" not in refused.text
+        assert (await ask(cluster, first, **option)).status == 200
+
+        third.disk.capacity_bytes = third.disk.used_bytes() + 300_000
+        refused = await ask(cluster, first, **option)
+        assert refused.status == 503 and "not in sync: broker 3 (disk full)" in refused.text
+        assert (await ask(cluster, first, nodes="3", **option)).status == 200
+
+    cluster.run(test)
+
+
 def test_bad_queries_limits_and_intents():
     cluster = VirtualCluster(1, {})
     (machine,) = cluster.machines

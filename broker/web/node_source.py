@@ -1,0 +1,143 @@
+"""The state of the cluster for `/can-stop`, from a node's own metadata and its connections to the other nodes."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping, Sequence, Set
+from typing import TYPE_CHECKING, Final
+
+from broker.environment.environment import Environment
+from broker.metadata.dynamic_config import MIN_INSYNC_REPLICAS
+from broker.metadata.image import MetadataImage
+from broker.metadata.registrations import BrokerRegistration, Endpoint
+from broker.network import broker_links
+from client.availability import POLL_S, PartitionState
+from client.cluster import Quorum, describe_quorum_request
+from client.errors import ClientError
+from client.log_dirs import Directory, read_directories
+from client.stop_check import RegisteredBroker
+from config.node_config import NodeConfig
+from protocol.errors import ApiError, ErrorCode
+from protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse
+from protocol.messages.describe_quorum import DescribeQuorumResponse
+
+if TYPE_CHECKING:
+    from broker.node.node import Node
+
+BROKER_TIMEOUT_S: Final = 5.0
+_PLAINTEXT: Final = 0
+
+
+class UnknownStateError(Exception):
+    """This node cannot find out what the check needs."""
+
+
+class NodeSource:
+    """A `ClusterSource`. The caller limits its time."""
+
+    def __init__(self, node: Node, config: NodeConfig, environment: Environment, stopping: Set[int]) -> None:
+        self._node = node
+        self._config = config
+        self._environment = environment
+        self._stopping = stopping
+        self._committed_offset = 0
+
+    @property
+    def _image(self) -> MetadataImage:
+        return self._node.quorum.cache.image
+
+    async def describe_quorum(self) -> Quorum:
+        while True:
+            try:
+                response = await self._node.quorum.channel.send(describe_quorum_request())
+                assert isinstance(response, DescribeQuorumResponse)
+                code = response.error_code or response.topics[0].partitions[0].error_code
+                if code not in (ErrorCode.NONE, ErrorCode.NOT_LEADER_OR_FOLLOWER):
+                    raise ApiError(ErrorCode(code))
+            except ApiError as error:
+                raise UnknownStateError(f"the quorum cannot be described: {error}") from None
+            if code == ErrorCode.NONE:
+                quorum = response.topics[0].partitions[0]
+                self._committed_offset = quorum.high_watermark
+                return quorum
+            await self.pause()
+
+    async def pause(self) -> None:
+        await asyncio.sleep(POLL_S)
+
+    async def _current_image(self) -> MetadataImage:
+        while self._image.offset + 1 < self._committed_offset:
+            await self.pause()
+        return self._image
+
+    async def brokers(self) -> Mapping[int, RegisteredBroker]:
+        image = await self._current_image()
+        return {
+            node: RegisteredBroker(next((one.host for one in each.listeners.values()), None), each.is_active)
+            for node, each in image.cluster.brokers.items()
+        }
+
+    async def directories(self, brokers: Set[int]) -> Mapping[int, Sequence[Directory]]:
+        """The disks of stopping brokers do not matter. No disk does if only dedicated controllers stop, which spares
+        them credentials for the brokers."""
+        registered = self._image.cluster.brokers
+        is_relevant = self._config.is_broker or not self._stopping.isdisjoint(registered)
+        asked = sorted(brokers - self._stopping) if is_relevant else []
+        endpoints = {node: self._endpoint_of(registered[node]) for node in asked if node in registered}
+        responses = await asyncio.gather(*(self._ask(node, each) for node, each in endpoints.items()))
+        found: dict[int, Sequence[Directory]] = dict.fromkeys(brokers - set(asked), ())
+        return found | {node: each for node, each in zip(endpoints, responses, strict=True) if each is not None}
+
+    def _endpoint_of(self, broker: BrokerRegistration) -> Endpoint:
+        name = self._config.inter_broker_listener_name
+        if self._config.is_broker:
+            endpoint = broker.endpoint(name)
+        else:
+            plain = [each for each in broker.listeners.values() if each.security_protocol == _PLAINTEXT]
+            endpoint = min(plain, key=lambda each: each.name != name, default=None)
+        if endpoint is None:
+            raise UnknownStateError(f"it cannot ask broker {broker.id} for its disks: ask a broker instead")
+        return endpoint
+
+    async def _ask(self, node: int, endpoint: Endpoint) -> list[Directory] | None:
+        """Returns None if the broker does not respond. The replicas can be many, so they are requested only if
+        needed."""
+        environment, security = self._environment, self._node.security.to_brokers
+        peer = broker_links.for_stop_check(self._config, environment.clock, environment.random, security).connect(
+            endpoint
+        )
+
+        async def describe(request: DescribeLogDirsRequest) -> list[Directory]:
+            response = await peer.send(request)
+            assert isinstance(response, DescribeLogDirsResponse)
+            return read_directories(node, response)
+
+        try:
+            async with asyncio.timeout(BROKER_TIMEOUT_S):
+                found = await describe(DescribeLogDirsRequest(topics=[]))
+                if any(each.is_full or each.error for each in found):
+                    found = await describe(DescribeLogDirsRequest(topics=None))
+                return found
+        except OSError:  # TimeoutError is one.
+            return None
+        except (ApiError, ClientError) as error:
+            raise UnknownStateError(f"broker {node} does not describe its disks: {error}") from None
+        finally:
+            peer.close()
+
+    async def partitions(self) -> Sequence[PartitionState]:
+        image = await self._current_image()
+        min_isr = self._node.dynamic_config.config.min_insync_replicas
+        return await self._environment.executor.run(_partitions, image, min_isr)  # The image may be large.
+
+
+def _partitions(image: MetadataImage, default_min_isr: int) -> list[PartitionState]:
+    found = []
+    for name, topic in sorted(image.topics.by_name.items()):
+        min_isr = int(image.configs.of_topic(name).get(MIN_INSYNC_REPLICAS, default_min_isr))
+        for number, each in sorted(topic.partitions.items()):
+            isr = each.isr if each.has_leader else ()
+            found.append(
+                PartitionState(name, number, each.replicas, isr, min_isr, each.adding_replicas, each.removing_replicas)
+            )
+    return found
