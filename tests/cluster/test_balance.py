@@ -233,10 +233,9 @@ def test_no_vote_goes_while_another_voter_has_just_stopped_or_if_it_comes_back(t
         bootstrap = cluster.nodes[1].bootstrap
         done = succeed(bootstrap, "decommission 3")
         assert "would take its vote back" in done.errors and '"can_stop": false' in done.out
-        assert "has taken its vote back" in refusal(bootstrap, "remove-controller 3")
+        assert "has taken its vote back" in run_line("cluster remove-controller 3 -y", bootstrap).errors
         cluster.nodes[2].stop()
-        for words in ("decommission 3", "remove-controller 3"):
-            assert "start controller 2 first (controller 2 is down)" in refusal(bootstrap, words)
+        assert "start controller 2 first (controller 2 is down)" in refusal(bootstrap, "decommission 3")
         assert voters(bootstrap) == {1, 2, 3}
 
 

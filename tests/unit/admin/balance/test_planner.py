@@ -10,7 +10,18 @@ from random import Random
 import pytest
 
 from admin.balance.batches import PARTITIONS_MAX, find_disks, next_batch
-from admin.balance.layout import Broker, Layout, LogDir, Move, Partition, PlanError, apply_moves, cordon, pin
+from admin.balance.layout import (
+    Broker,
+    Layout,
+    LogDir,
+    Move,
+    Partition,
+    PlanError,
+    apply_moves,
+    cordon,
+    directory_loads,
+    pin,
+)
 from admin.balance.planner import plan_decommission, plan_rebalance
 from admin.balance.watch import CHECKS, COOLDOWN_CHECKS, WatchPolicy
 from client.log_dirs import Directory
@@ -59,7 +70,7 @@ def checked(layout, moves, leaving=()):
         assert len(after) >= min(len(before), len(racks_left | after) if leaving else math.inf)
         assert set(move.added) <= move.directories.keys() <= set(move.after)
         if move.after != move.before:
-            assert all(layout.brokers[broker].accepts_replicas for broker in move.after), "a controller rejects that"
+            assert not any(layout.brokers[broker].is_cordoned for broker in move.after), "a controller rejects that"
         for broker, path in old.directories.items():
             growth[broker, path] -= old.size * (broker not in move.after or broker in move.directories)
         for broker, path in move.directories.items():
@@ -313,3 +324,19 @@ def test_a_refusal_names_the_brokers_that_do_not_count():
     layout.brokers[first] = layout.brokers[first]._replace(is_alive=False, directories={})
     with pytest.raises(PlanError, match=rf"Broker {first} is down. Broker {second} is cordoned"):
         plan_decommission(cordon(layout, [second]), [next(iter(layout.partitions.values())).replicas[0]])
+
+
+def test_plans_around_full_disks_are_safe_and_relieve_them():
+    relieved = 0
+    for seed in SEEDS:
+        random = Random(seed)
+        layout = any_layout(random)
+        for broker in random.sample(sorted(layout.brokers), random.choice([1, 1, 2])):
+            directories = layout.brokers[broker].directories
+            directories["/disk0"] = directories["/disk0"]._replace(free_bytes=-random.randint(1, 20 * GB), is_full=True)
+        moves = plan_rebalance(layout)
+        before, after = directory_loads(layout), directory_loads(checked(layout, moves))
+        full = [key for key in before if layout.brokers[key[0]].directories[key[1]].is_full]
+        assert all(after[key].bytes <= before[key].bytes for key in full), seed
+        relieved += any(after[key].bytes < before[key].bytes for key in full)
+    assert relieved > len(SEEDS) / 4
