@@ -8,21 +8,19 @@ from __future__ import annotations
 
 import random
 from bisect import bisect_left, bisect_right
-from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING, Final
 from unittest.mock import patch
 
 from broker.backup.status import State
-from protocol.records.batch import RecordBatch
 from storage.backup.chain import Chain
 from storage.backup.encoding import decode_point
-from storage.backup.points import POINTS, PartitionKey, PointHeader
+from storage.backup.points import POINTS, PointHeader
 from storage.backup.state import BackupState
-from storage.log import Log
 from storage.remote.location import parse_url
-from tests.simulation.check import Check, LogReader, running
+from tests.simulation.check import Check, running
+from tests.simulation.commit_history import CommitHistory
 from tests.simulation.object_store import SimulatedStore, StoreFaults
 from tests.simulation.plan import BACKUP_URL
 from tests.simulation.restored_logs import Restored, problems_of, restore_point
@@ -47,18 +45,6 @@ SMALL_LIMITS: Final = {
 """So that a run of a few seconds reaches them all."""
 
 
-class Commits:
-    """The history of one partition: its committed batches before any compaction, and the order of their commits."""
-
-    def __init__(self) -> None:
-        self.batches: list[RecordBatch] = []
-        self.ends: list[int] = [0]
-        self.moments: list[int] = [0]
-        """For each of the ends, how many commits the whole cluster had made when the high watermark reached it."""
-        self.end_by_epoch: dict[int, int] = {}
-        """The last of the ends that each leader epoch has committed."""
-
-
 class BackupCheck(Check):
     def __init__(self, world: World) -> None:
         super().__init__(world)
@@ -68,40 +54,18 @@ class BackupCheck(Check):
         self.store.faults.latency_s = min(self.store.faults.latency_s, 0.2)
         self.store.on_change.append(self._on_change)
         self._view = self.store.view(parse_url(BACKUP_URL))
-        self._commits: defaultdict[PartitionKey, Commits] = defaultdict(Commits)
-        self._moment = 0
-        self._reader = LogReader()
+        self._history = CommitHistory()
+        self._commits = self._history.partitions
         self._latest: PointHeader | None = None
         self._restored: list[Restored] = []
-        self._is_restoring = False
 
     @contextmanager
     def listening(self) -> Iterator[None]:
-        advance = Log.advance_high_watermark
-
-        def advancing(log: Log, offset: int) -> bool:
-            has_advanced = advance(log, offset)
-            if has_advanced and not self._is_restoring and log.topic_partition.topic != "__cluster_metadata":
-                self._committed(log)
-            return has_advanced
-
         with ExitStack() as stack:
-            stack.enter_context(patch.object(Log, "advance_high_watermark", advancing))
+            stack.enter_context(self._history.listening())
             for name, value in SMALL_LIMITS.items():
                 stack.enter_context(patch(name, value))
             yield
-
-    def _committed(self, log: Log) -> None:
-        assert log.topic_id is not None
-        key = log.topic_id, log.topic_partition.partition
-        commits = self._commits[key]
-        if log.high_watermark > commits.ends[-1] and not log.files.is_dead:
-            batches = self._reader.batches((key, log), log, log.high_watermark)
-            commits.batches += [each for each in batches if each.base_offset >= commits.ends[-1]]
-            self._moment += 1
-            commits.ends.append(log.high_watermark)
-            commits.moments.append(self._moment)
-            commits.end_by_epoch[log.leader_epochs.latest] = log.high_watermark
 
     def _on_change(self, name: str, data: bytes | None) -> None:
         if data is None:
@@ -142,14 +106,14 @@ class BackupCheck(Check):
                 yield f"point {header.number} ends at {backup.end_offset}, committed is {end}"
 
     def _restore(self, numbers: range) -> None:
-        self._is_restoring = True
+        self._history.is_paused = True
         try:
             for number in numbers:
                 self._restored.append(restore_point(self.world, self._view, number))
         except Exception as error:
             self.violation(f"point {number} does not restore: {error!r}")
         finally:
-            self._is_restoring = False
+            self._history.is_paused = False
 
     def why_not_current(self) -> str:
         for machine, node in running(self.world.brokers):
@@ -163,7 +127,7 @@ class BackupCheck(Check):
         latest = self._latest
         assert latest is not None
         self._restore(range(latest.oldest, latest.number + 1))
-        batches = {key: commits.batches for key, commits in self._commits.items()}
+        batches = self._history.batches()
         for restored in self._restored:
             header = restored.state.header
             self.world.counts["restored points" if header.is_complete else "restored incomplete points"] += 1
@@ -172,7 +136,7 @@ class BackupCheck(Check):
 
     def _not_one_instant(self, state: BackupState) -> Iterator[str]:
         """No partition of a cut may have passed its end before another has reached its own."""
-        reached, passed = 0, self._moment + 1
+        reached, passed = 0, self._history.moment + 1
         for key, backup in state.partitions.items() if state.header.is_complete else ():
             commits = self._commits[key]
             if not backup.is_final:

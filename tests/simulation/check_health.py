@@ -33,6 +33,8 @@ class HealthCheck(Check):
         await self._stop((*world.readers, *world.table_readers))
         if (backup := world.backup_check) is not None:
             await self._until(backup.why_not_current)
+        if (proven := world.proven_check) is not None:
+            await self._until(proven.why_not_proven)
         world.say("healthy")
 
     async def _stop(self, clients: Sequence[Client]) -> None:

@@ -1,7 +1,8 @@
 """Faults that damage files and objects, fill disks, step clocks, and make the store lose or refuse something.
 
 No fault takes the last healthy copy of a record for good. Only one node has damaged files at a time, and the store
-gets its objects back, as from the old versions of a bucket. So every record must be readable in the end.
+gets its objects back, as from the old versions of a bucket. So every record must be readable in the end. In some seeds
+the damage to the backup lasts, and the cluster must repair it.
 """
 
 from __future__ import annotations
@@ -44,6 +45,7 @@ class DamageFaults(OperatorFaults):
         assert path is not None
         damage = self._rng.choice(list(Damage))
         machine.is_damaged = True
+        world.disk_damage_times.append(world.loop.now)
         damage_file(machine.disk, path, damage, self._rng)
         world.say(f"{path} of {machine} {damage.value}")
         if DIRECTORY_NAME in path:

@@ -81,8 +81,11 @@ class SimulatedStore:
         self.was_readable: set[str] = set()
         """The objects that a node could read at some time, and that no node has deleted."""
         self.refused_verb: str | None = None
-        self._originals: dict[str, bytes] = {}
-        """The true content of the damaged and lost objects."""
+        self.damaged: dict[str, tuple[bytes, float]] = {}
+        """The true content of the damaged and lost objects, and since when they are so."""
+        self.damage_times: list[float] = []
+        self.lasting_prefix: str | None = None
+        """`restore_objects` leaves the damage below it."""
         self.loop = loop
         self.rng = rng
         self._clients: dict[str, SimulatedStoreClient] = {}
@@ -117,7 +120,8 @@ class SimulatedStore:
 
     def tamper(self, name: str, data: bytes | None) -> None:
         """Replaces an object's content, or removes the object with None, without a request and unseen by listeners."""
-        self._originals.setdefault(name, self.objects[name])
+        self.damaged.setdefault(name, (self.objects[name], self.loop.now))
+        self.damage_times.append(self.loop.now)
         if data is None:
             del self.objects[name]
         else:
@@ -126,13 +130,14 @@ class SimulatedStore:
     def restore_objects(self) -> None:
         """Brings back the damaged and lost objects, except those that a node has deleted or replaced since."""
         self.loses_writes = False
-        self.objects.update(self._originals)
-        self._originals.clear()
+        for name in list(self.damaged):
+            if self.lasting_prefix is None or not name.startswith(self.lasting_prefix):
+                self.objects[name], _ = self.damaged.pop(name)
         self._note_readable(self.objects)
 
     def _note_readable(self, names: Iterable[str]) -> None:
         if self.refused_verb != "get":
-            self.was_readable.update(name for name in names if name not in self._originals)
+            self.was_readable.update(name for name in names if name not in self.damaged)
 
     def view(self, location: StoreLocation) -> _Requests:
         """Returns an ObjectStore without faults, for checks and commands."""
@@ -141,7 +146,7 @@ class SimulatedStore:
     def change(self, name: str, data: bytes | None) -> None:
         for listener in self.on_change:
             listener(name, data)
-        self._originals.pop(name, None)
+        self.damaged.pop(name, None)
         if data is None:
             self.was_readable.discard(name)
             self.objects.pop(name, None)

@@ -57,6 +57,8 @@ class Plan:
     """The strict limit, the backoff and the delay of that group."""
     is_tiered: bool = False
     """Whether the topics of clients are tiered, with small segments and little local retention."""
+    is_backup_damage_lasting: bool = field(default=False, repr=False)
+    """Whether damaged objects of the backup stay so, until the cluster repairs the backup."""
     is_combined: bool = field(default=False, repr=False)
     """Whether files and objects may be damaged. Such a run has a `Resumer`, and `KeptRecordsCheck` watches it."""
     cluster_settings: dict[str, str] = field(default_factory=dict, repr=False)
@@ -102,6 +104,7 @@ has all workloads and all other faults too; the others are light."""
 BACKUPS: Final = range(6_000_000, 7_000_000)
 """These seeds make a backup in a store with faults, and restore each of its points. Their load is light."""
 BACKUP_URL: Final = "s3://simulation/backup"
+BACKUP_PREFIX: Final = "simulation/backup/"
 BACKUP_PROPERTIES: Final = {
     "barnabas.backup.url": BACKUP_URL,
     "barnabas.backup.interval.ms": "1000",
@@ -117,6 +120,8 @@ STORE_PREFIX: Final = "simulated/tiered/"
 STORE_FAULTS: Final = ("store_faults", "store_faults", "store_outage", "store_outage", "kill_store_process")
 COMBINED: Final = range(7_000_000, 8_000_000)
 """These seeds have a random subset of the features, a light load, and faults that damage files and objects."""
+DAMAGED_BACKUPS: Final = range(7_500_000, 8_000_000)
+"""These of them always have a backup, and nobody but the cluster repairs the damage to its objects."""
 COMBINED_FLOOR: Final = {"acknowledged": 100, "faults": 3}
 RESERVED_BYTES: Final = 256 << 10
 COMBINED_PROPERTIES: Final = {
@@ -132,6 +137,7 @@ COMBINED_FAULTS: Final = (
     "step_clock", "full_disk", "kill_leader", "isolate", "reassign",
 )  # fmt: skip
 OBJECT_FAULTS: Final = ("damage_object", "damage_object", "lose_objects", "refuse_requests", "refuse_requests")
+LASTING_FAULTS: Final = ("damage_object", "damage_object", "damage_object", "lose_objects") * 2
 TIERING_FAULTS: Final = ("fill_disks_in_outage", "store_outage")
 DIRECTORY_FAULTS: Final = ("decommission_directory", "move_directory")
 ELECTION_FAULTS: Final = (
@@ -167,7 +173,7 @@ _ANSWER_S = 0.01
 def plan_of(seed: int, rng: random.Random) -> Plan:
     plan = draw_plan(rng)
     if seed in COMBINED:
-        return combine_features(plan, rng)
+        return combine_features(plan, rng, is_backup_damage_lasting=seed in DAMAGED_BACKUPS)
     if seed in BACKUPS:
         return _with_backup(seed, plan)
     if seed in TIERED:
@@ -187,15 +193,17 @@ def plan_of(seed: int, rng: random.Random) -> Plan:
     return replace(plan, workers=plan.members, members=0, committers=0) if seed in QUEUES else plan
 
 
-def combine_features(plan: Plan, rng: random.Random) -> Plan:
+def combine_features(plan: Plan, rng: random.Random, *, is_backup_damage_lasting: bool = False) -> Plan:
     """Turns on a random subset of tiering, backup, compaction, transactions, queues and several log directories."""
     is_tiered, has_backup, has_tables, has_transactions, has_queue, has_directories = (
         rng.random() < chance for chance in (0.6, 0.3, 0.3, 0.3, 0.3, 0.4)
     )
+    has_backup |= is_backup_damage_lasting
     controllers, brokers, replication_factor = rng.choice(_COMBINED_CLUSTERS)
     kinds = (
         *COMBINED_FAULTS,
         *(OBJECT_FAULTS if is_tiered or has_backup else ()),
+        *(LASTING_FAULTS if is_backup_damage_lasting else ()),
         *(TIERING_FAULTS if is_tiered else ()),
         *(DIRECTORY_FAULTS if has_directories else ()),
         *(("power_cut",) if plan.is_synced else ()),
@@ -220,6 +228,7 @@ def combine_features(plan: Plan, rng: random.Random) -> Plan:
         directories=1 + has_directories,
         is_tiered=is_tiered,
         is_combined=True,
+        is_backup_damage_lasting=is_backup_damage_lasting,
         faults=4,
         calm_s=1.5,
         kinds=kinds,

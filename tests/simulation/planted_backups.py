@@ -11,10 +11,12 @@ from msgspec.structs import replace
 
 from broker.backup import writer
 from broker.backup.batches import check_batches
+from broker.backup.check_jobs import CheckPoint
 from broker.backup.jobs import FindOldest
 from broker.replication.replica_manager import ReplicaManager
 from storage.backup.state import BackupState
-from tests.simulation.plan import BACKUP_PROPERTIES
+from tests.simulation.plan import BACKUP_PROPERTIES, COMBINED_PROPERTIES
+from tests.simulation.planted_damage import COMBINED
 from tests.simulation.planting import Bug
 
 CHANGES: Final = {"properties": BACKUP_PROPERTIES, "transactors": 2, "faults": 5}
@@ -53,7 +55,18 @@ def _epochs_not_raised() -> AbstractContextManager[Any]:
     return patch("restore.planning.EPOCH_GAP", 1)
 
 
+def _data_not_checked() -> AbstractContextManager[Any]:
+    return patch.object(CheckPoint, "_check_data", lambda *_: None)
+
+
 BACKUP_BUGS: Final = (
+    Bug(
+        "proven-without-data", "the backup counts as proven although nobody has looked at its records",
+        _data_not_checked, ("damage_object", "lose_objects"),
+        changes={
+            **COMBINED, "is_backup_damage_lasting": True, "properties": {**COMBINED_PROPERTIES, **BACKUP_PROPERTIES},
+        },
+    ),
     Bug(
         "cut-without-pause", "brokers report their offsets one after another", _no_pause, ("slow_links",),
         changes={**CHANGES, "partitions": 3, "faults": 8, "properties": FREQUENT_POINTS},

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cache
 from typing import TYPE_CHECKING, Any
 
@@ -53,6 +53,8 @@ class Restored:
     highest_epoch: int
     """With the producer id: the highest that a client of the original may know at the time of the restore."""
     next_producer_id: int
+    share_state_starts: dict[int, int] = field(default_factory=dict)
+    """By partition. The coordinator of a running cluster trims its log."""
 
 
 @cache
@@ -105,7 +107,10 @@ def problems_of(
         # A final log may end with records that were never committed.
         if backup is not None and not backup.is_final:
             original = [each for each in committed.get(key, ()) if each.next_offset <= backup.end_offset]
-            yield from _differences(name, batches, original, backup.log_start_offset, backup.end_offset)
+            start_offset = backup.log_start_offset
+            if name.topic == SHARE_STATE_TOPIC:
+                start_offset = max(start_offset, restored.share_state_starts.get(name.partition, 0))
+            yield from _differences(name, batches, original, start_offset, backup.end_offset)
     if restored.state.header.is_complete:
         yield from _ledger_problems(world, visible.get(LEDGER, {}))
         yield from _table_problems(world, visible.get(TABLE, {}))
@@ -176,7 +181,7 @@ def _position_problems(world: World, visible: Mapping[str, Mapping[int, list[Rec
     offsets: dict[str, dict[int, int]] = {}
     for records in visible.get(GROUP_METADATA_TOPIC, {}).values():
         for key, value, _ in (GROUP_RECORDS.decode(*each) for each in _table(records).items()):
-            if isinstance(key, OffsetCommitKey):
+            if isinstance(key, OffsetCommitKey) and key.topic == TOPIC:
                 offsets.setdefault(key.group, {})[key.partition] = value.offset
     for committer in world.committers:
         offsets.pop(committer.group, None)  # Its offsets are just a counter.

@@ -5,13 +5,24 @@ from __future__ import annotations
 import random
 from typing import Final
 
-from tests.simulation.plan import BACKUPS, COMBINED, ELECTIONS, FOCUSED, QUEUES, SCHEDULED, TIERED, draw_plan
+from tests.simulation.plan import (
+    BACKUPS,
+    COMBINED,
+    DAMAGED_BACKUPS,
+    ELECTIONS,
+    FOCUSED,
+    QUEUES,
+    SCHEDULED,
+    TIERED,
+    draw_plan,
+)
 from tests.simulation.planted import PLANTED
 from tests.simulation.world import Result, World
 
 SHORT: Final = (
     4, 10, 13, 3, 9, 16, 27, 31, 39, 2003725, FOCUSED[2], QUEUES[1], QUEUES[3], SCHEDULED[1], ELECTIONS[9],
     ELECTIONS[23], BACKUPS[0], BACKUPS[1], TIERED[2], TIERED[3], COMBINED[310], COMBINED[330], COMBINED[332],
+    DAMAGED_BACKUPS[0],
 )  # fmt: skip
 """In `make test-all`, and a few in `make test`. Together they have most faults and every size of a cluster."""
 FIXED: Final = (
@@ -23,6 +34,7 @@ FIXED: Final = (
     *BACKUPS[:40],
     *TIERED[:20],
     *COMBINED[:40],
+    *DAMAGED_BACKUPS[:10],
 )
 """In `make sim`."""
 
@@ -99,6 +111,7 @@ CAUGHT_BY: Final = {
     "expired-within-the-window": 1,
     "live-objects-deleted": 1,
     "epochs-not-raised": 1,
+    "proven-without-data": 1,
     "deleted-before-copy-finished": 1,
     "failed-upload-finished": 1,
     "failed-copies-stay": 1,

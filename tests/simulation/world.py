@@ -33,6 +33,7 @@ from tests.simulation.check_health import HealthCheck
 from tests.simulation.check_images import ImageCheck
 from tests.simulation.check_kept_records import KeptRecordsCheck
 from tests.simulation.check_offsets import OffsetCheck
+from tests.simulation.check_proven_backup import ProvenBackupCheck
 from tests.simulation.check_queues import QueueCheck
 from tests.simulation.check_raft import RaftCheck
 from tests.simulation.check_records import RecordCheck
@@ -52,7 +53,7 @@ from tests.simulation.machine import DrawnRandom, Machine
 from tests.simulation.members import Member
 from tests.simulation.network import Network
 from tests.simulation.object_store import LATE_S, SimulatedStore
-from tests.simulation.plan import FOCUSED, STORE_PREFIX, Plan, counts_for, plan_of
+from tests.simulation.plan import BACKUP_PREFIX, FOCUSED, STORE_PREFIX, Plan, counts_for, plan_of
 from tests.simulation.queue_history import QueueHistory
 from tests.simulation.recreator import PipeliningRecreator, Recreator
 from tests.simulation.register import Register, Violation
@@ -219,6 +220,11 @@ class World:
         if self.backup_check is not None:
             self.checks.append(self.backup_check)
             self.store = self.backup_check.store
+        self.disk_damage_times: list[float] = []
+        self.proven_check = ProvenBackupCheck(self) if self.plan.has_backup and self.plan.is_combined else None
+        if self.proven_check is not None:
+            self.checks.append(self.proven_check)
+            self.store.lasting_prefix = BACKUP_PREFIX if self.plan.is_backup_damage_lasting else None
         self.health = HealthCheck(self)
         self.faults = DamageFaults(self)
         self.loop.set_exception_handler(self._on_loop_error)
@@ -266,6 +272,8 @@ class World:
                 self.running.clear()
                 del main
                 self.loop.end()
+        if self.proven_check is not None and not self.register.violations:
+            self.proven_check.after_the_run()
         self.counts["acknowledged"] = len(self.register.acked_values)
         self.counts["read"] = self.register.reads
         violations, nodes = self.register.violations, len(self.machines)
@@ -278,8 +286,9 @@ class World:
             stack.enter_context(self.raft_check.listening())
             stack.enter_context(self.replica_check.listening())
             stack.enter_context(self.queue_check.listening())
-            if self.backup_check is not None:
-                stack.enter_context(self.backup_check.listening())
+            for check in (self.backup_check, self.proven_check):
+                if check is not None:
+                    stack.enter_context(check.listening())
             stack.enter_context(self.tiering_check.listening())
             yield
 
