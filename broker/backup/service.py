@@ -93,6 +93,10 @@ class BackupService:
         status = self.status
         return status.state is not State.FENCED and (status.is_owner or status.state is not State.STARTING)
 
+    def point_time_ms(self) -> int:
+        """Returns the time that a point would get now."""
+        return self._context.point_clock.wall_ms()
+
     def is_expired(self, time_ms: int) -> bool:
         """Whether all points that can be restored are later than this time."""
         return self.status.oldest_ms > time_ms + min(CLOCK_SKEW_MS, self._context.config.barnabas_backup_window_ms)

@@ -173,7 +173,7 @@ class PointWriter:
             self._found = self._found or (header.time_ms, self._clock.monotonic())
             if header.generation != (own := generation_of(self._context.image(), self._context.cluster_id)):
                 state, self._replaced = adopt(state, own), header
-        self._jumps = None
+        self._jumps, self._first_present = None, FIRST_NUMBER
         self.latest, self.oldest_ms, self.draft, self._next_oldest = state, oldest_ms, Draft(state), None
 
     async def has_metadata(self, image: MetadataImage) -> bool:

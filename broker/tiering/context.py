@@ -27,6 +27,8 @@ class Guards:
     """Whether this broker may copy, expire and delete remote segments at all."""
     may_delete: Callable[[RemoteSegment], bool] = lambda segment: True
     """Whether the objects of a segment may be removed now. It entered DELETE_STARTED at its `event_timestamp_ms`."""
+    earliest_ms: Callable[[], int] = lambda: 0
+    """No deletion is dated before this time, so that a clock which is behind does not shorten that wait."""
 
 
 @dataclass(slots=True)

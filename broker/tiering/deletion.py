@@ -202,7 +202,8 @@ class SegmentDeleter:
 
     async def _write(self, segments: Sequence[RemoteSegment], state: SegmentState) -> None:
         if segments and self._context.guards.may_write():
-            node_id, now_ms = self._context.config.node_id, self._context.clock.wall_ms()
+            node_id = self._context.config.node_id
+            now_ms = max(self._context.clock.wall_ms(), self._context.guards.earliest_ms())
             await self._metadata.write([update_of(each, state, node_id, now_ms) for each in segments])
 
 

@@ -6,6 +6,7 @@ import pytest
 
 from broker.backup import check_jobs, writer
 from storage.backup.points import Gap, point_key
+from tests.support.virtual_cluster import DATA
 from tests.unit.broker.backup.cluster import run
 from tests.unit.broker.backup.test_points import check_intact
 from tests.unit.restore.backups import restore_node
@@ -103,6 +104,23 @@ async def test_a_damaged_point_does_not_stop_the_backup_after_a_restart(cluster)
     await cluster.start(*cluster.machines)
     await until_proven(cluster)
     assert cluster.values("orders") == VALUES
+
+
+@run(**OFTEN)
+async def test_the_first_point_of_a_restore_which_later_restores_read_is_replaced(cluster):
+    (machine,) = cluster.machines
+    await fill(cluster)
+    await cluster.stop(machine)
+    machine.disk.remove_tree(DATA)
+    restore_node(cluster.view, machine.disk, machine._config)
+    await cluster.start(machine)
+    await until_proven(cluster)
+    first = cluster.chain.latest().generation_start
+    flip(lambda _: point_key(first))(cluster)
+    await cluster.until_state("damaged")
+    await until_proven(cluster)
+    assert cluster.chain.latest().generation_start > first > 1
+    restore_node(cluster.view, force=True)
 
 
 def test_bounded_reads_reach_every_object(monkeypatch):

@@ -1,10 +1,13 @@
 """The backup of a tiered topic has only its tail, and keeps the remote segments that its points need."""
 
 import asyncio
+from unittest.mock import patch
 
 from storage.remote.location import parse_url
+from tests.simulation.loop import LifeClock
 from tests.support import requests_in_memory as requests
 from tests.unit.broker.backup.cluster import run
+from tests.unit.broker.tiering.test_storage_manager import encrypted
 
 TOPIC = {"remote.storage.enable": "true", "internal.segment.bytes": "200", "local.retention.ms": "600000"}
 
@@ -32,8 +35,11 @@ async def test_remote_segments_replace_ranges_and_outlive_the_points_that_need_t
     await cluster.until_backed_up()
     assert cluster.backup_of("events").ranges == before.ranges
 
+    await asyncio.sleep(10)
     objects = sorted(tiered.list("events"))
-    await requests.delete(await cluster.connect(machine), "events")
+    with patch.object(LifeClock, "wall_ms", lambda clock, right=LifeClock.wall_ms: right(clock) - 3_600_000):
+        await requests.delete(await cluster.connect(machine), "events")
+        await asyncio.sleep(3)
     await cluster.until_backed_up()
     while (cluster.ids["events"], 0) in cluster.chain.state(cluster.chain.latest().oldest).partitions or (
         cluster.chain.latest().oldest == 1
@@ -63,3 +69,14 @@ async def test_the_backup_is_not_proven_while_a_remote_segment_is_missing(cluste
     assert "offset 0 of events-0 is missing" in status.reason and status.proven_point == 0
     cluster.store.restore_objects()
     assert (await cluster.until_state("ok")).proven_point >= point
+
+
+def test_a_broker_with_encrypted_tiered_storage_says_once_that_the_backup_is_not(tmp_path, caplog):
+    settings = {f"rsm.config.{name}": value for name, value in encrypted(tmp_path, "key").items()}
+
+    @run(barnabas_tiered_url="s3://bucket/tiered", **settings)
+    async def scenario(cluster):
+        await cluster.until_backed_up()
+
+    scenario()
+    assert caplog.text.count("Tiered storage is encrypted, but the backup") == 1
