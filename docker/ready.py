@@ -1,8 +1,8 @@
-"""The HEALTHCHECK of the image: 0 if the node in this container serves its clients, else 1 and the reason.
+"""The image's HEALTHCHECK: exits with 0 if the container's node serves clients, otherwise with 1 and the reason.
 
-It asks /readyz; where metrics are switched off, a listener, as a client would. Where these are is said by the variables
-of the container, or else by what the node itself was started with. It runs every 5 s, so it imports little.
-In a container that runs a schema registry or a REST proxy and no node, it asks that.
+It requests /readyz or, if metrics are disabled, connects to a listener as a client would. The addresses come from the
+container's variables, or else from the settings that the node was started with. It runs every 5 s, so it imports
+little. In a container that runs a schema registry or a REST proxy instead of a node, it checks that service.
 """
 
 import contextlib
@@ -18,11 +18,11 @@ from pathlib import Path
 TIMEOUT_S = 3.0
 DEFAULT_PORT = "9404"
 ANY_HOST = ("", "0.0.0.0", "::")
-# ApiVersions in version 0: every node answers it, and a client's first question is the same.
+# ApiVersions v0: every node answers it, and clients also send ApiVersions first.
 HELLO = struct.pack(">ihhih", 10, 18, 0, 1, -1)
 
 
-# By command: the beginning of its variables, its port, and a path that it answers only with the cluster's help.
+# For each command: its variable prefix, its port, and a path that it can serve only if it reaches the cluster.
 SERVICES = {"registry": ("SCHEMA_REGISTRY", "8081", "/subjects?limit=1"), "rest": ("KAFKA_REST", "8082", "/brokers")}
 
 
@@ -37,7 +37,7 @@ def main() -> int:
 
 
 def says_enough(settings: Mapping[str, str]) -> bool:
-    """Variables stand above the file, so what they say is so."""
+    """Variables override the file, so the file need not be read if they set everything."""
     return "metrics.port" in settings and (has_metrics(settings) or "listeners" in settings)
 
 
@@ -64,7 +64,7 @@ def why_metrics_say_not(host: str, port: str) -> str | None:
 
 
 def why_no_service(words: list[str], environ: Mapping[str, str]) -> str | None:
-    """A demand for a login is an answer, too. A port for https only has to take the connection."""
+    """A 401 response counts as healthy. An https port only has to accept the connection."""
     prefix, port, path = SERVICES[words[2]]
     own = environ.get(f"{prefix}_PORT", "")
     listener = from_overrides(words).get("listeners") or environ.get(f"{prefix}_LISTENERS", "")
@@ -113,20 +113,20 @@ def why_no_client_is_served(settings: Mapping[str, str]) -> str | None:
 
 
 def from_environment(environ: Mapping[str, str]) -> dict[str, str]:
-    """The keys that matter here, as config/variables.py reads them."""
+    """Returns the settings that the check needs, read as config/variables.py reads them."""
     settings: dict[str, str] = {}
     for key in ("metrics.port", "metrics.host", "listeners", "advertised.listeners"):
         name = key.upper().replace(".", "_")
         for variable in (f"KAFKA_CFG_{name}", f"KAFKA_{name}"):
             value = environ.get(variable)
-            # Kubernetes says tcp://... of a service named kafka-metrics. A port of nothing switches metrics off.
+            # Kubernetes sets this to tcp://... for a service named kafka-metrics. An empty port disables metrics.
             if value if key != "metrics.port" else value is not None and "://" not in value:
                 settings[key] = str(value)
     return settings
 
 
 def of_running_nodes() -> Iterator[dict[str, str]]:
-    """What the nodes of this container were started with: file, variables, --override."""
+    """Yields the settings of each node in this container, merged from its file, variables and --override."""
     for words, environ, folder in running("serve"):
         yield {**from_files(words, folder), **from_environment(environ), **from_overrides(words)}
 

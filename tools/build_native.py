@@ -1,9 +1,9 @@
 """Compile the optional helper of protocol/records into a shared library.
 
 Called by the build hook (hatch_build.py) for wheels and editable installs, and by hand after a change to the C file:
-`python tools/build_native.py`. Without a compiler or Python's headers nothing is built, what is there stays as it is,
-and without any the pure twin serves; the reason is printed, the installation goes on. The library uses Python's limited
-API, so one fits every Python from 3.11.
+`python tools/build_native.py`. Without a compiler or Python's headers, nothing is built and an existing library is
+kept. If there is none, the pure Python version is used. The reason is printed and the installation continues. The
+library uses Python's limited API, so one build works with every Python from 3.11.
 """
 
 from __future__ import annotations
@@ -21,15 +21,15 @@ TARGET = Path("protocol/records/_native.abi3.so")
 
 
 def build_native(root: Path, target: Path | None = None) -> Path | None:
-    """The library's path, beside its source unless `target` says another, or None if it could not be built."""
+    """Returns the library's path (`target`, or by default next to its source), or None if the build failed."""
     source, target = root / SOURCE, target or root / TARGET
     temporary = target.with_suffix(f".{os.getpid()}.tmp")
     chosen = os.environ.get("CC")
     compiler = shlex.split(chosen or sysconfig.get_config_var("CC") or "cc")
     if not chosen and shutil.which(compiler[0]) is None:
-        compiler = ["cc"]  # Python was compiled elsewhere, by one that this machine need not have.
+        compiler = ["cc"]  # The compiler that built Python may not be installed on this machine.
     command = [*compiler, "-O2", "-fPIC", "-shared", "-fvisibility=hidden", "-Wall", "-Wextra"]
-    command.append("-Werror=implicit-function-declaration")  # As newer compilers have it by themselves.
+    command.append("-Werror=implicit-function-declaration")  # The default in newer compilers.
     if sys.platform == "darwin":
         command += ["-undefined", "dynamic_lookup"]
     command += [f"-I{sysconfig.get_path('include')}", str(source), "-o", str(temporary)]

@@ -1,6 +1,6 @@
-"""What is generated from the table of keys: docs/configuration.md for readers, attributes.py for the type checker.
+"""Generates docs/configuration.md for readers and attributes.py for the type checker, from the table of keys.
 
-`python -m tools.config_document` (`make docs`) writes both; a test says when they are stale.
+`python -m tools.config_document` (`make docs`) writes both; a test fails if they are stale.
 """
 
 from __future__ import annotations

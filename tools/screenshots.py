@@ -1,6 +1,6 @@
-"""Makes the pictures of the console in docs/pictures: `python -m tools.screenshots`. It takes two minutes.
+"""Takes the screenshots of the console in docs/pictures: `python -m tools.screenshots`. It takes two minutes.
 
-A shop runs on a node until the charts have something to show. It needs Chromium.
+It runs a sample shop on a node until the charts have data. It needs Chromium.
 """
 
 from __future__ import annotations

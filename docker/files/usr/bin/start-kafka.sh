@@ -4,7 +4,7 @@ set -o errexit -o nounset
 . /opt/barnabas/docker/node.sh
 configure_node
 if [[ -z ${CUSTOM_INIT_SCRIPT-} ]]; then start_node; fi
-# Such a script changes the file, or adds to it.
+# The user's script may edit the file or append to it.
 file=/opt/kafka/config/server.properties
 write_settings "$file"
 eval "$CUSTOM_INIT_SCRIPT"

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Run once, when the image is made: Apache Kafka's commands under all names and in all places that its images have.
+# Runs once, at image build time. Links Apache Kafka's commands under every name and path that its images use.
 set -eu
 commands='
     cub ub
@@ -24,6 +24,6 @@ ln -s /opt/kafka/bin /opt/bitnami/kafka/bin
 ln -s /opt/bitnami/scripts/kafka/entrypoint.sh /entrypoint.sh
 ln -s /opt/bitnami/scripts/kafka/run.sh /run.sh
 ln -s /opt/kafka/config/server.properties /opt/kafka/config/zookeeper.properties /etc/kafka/
-# Tools edit and replace these, as whatever user they run.
+# Tools edit and replace these files, and may run as any user.
 chown -R 1000:0 /opt/kafka /opt/bitnami /etc/kafka /etc/confluent
 chmod -R g=u /opt/kafka /opt/bitnami /etc/kafka /etc/confluent

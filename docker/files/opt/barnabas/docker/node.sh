@@ -1,12 +1,12 @@
 # shellcheck shell=bash
-# What the start scripts of all images have in common; sourced by bash. `configure_node` turns what only a container can
-# know into variables, `write_settings` all variables into a file, and `start_node` becomes the node. What variables mean
-# is for Barnabas itself to say: config/variables.py.
+# Functions shared by the start scripts of all images; sourced by bash. `configure_node` exports container-specific
+# settings as variables, `write_settings` writes all variables to a file, and `start_node` execs the node. Barnabas
+# itself interprets the variables: see config/variables.py.
 
 DATA=/var/lib/barnabas/data
-# Somebody's own, as in apache/kafka: what it says is not for us to choose, and variables stand above it.
+# A file mounted by the user, as in apache/kafka. These scripts leave its settings alone; variables override them.
 MOUNTED_FILE=/mnt/shared/config/server.properties
-# In place of apache/kafka, who gives no cluster id gets this one, so that several nodes find each other.
+# The cluster id if the user gives none, as in apache/kafka. It is fixed so that several nodes form one cluster.
 DEFAULT_CLUSTER_ID=5L6g3nShT-eMCtK--X86sw
 
 say() { echo "barnabas: $*" >&2; }
@@ -18,7 +18,7 @@ any_of() {
     return 1
 }
 
-# KEY=VALUE arguments of a start script stand above the environment.
+# KEY=VALUE arguments of a start script override the environment.
 take_arguments() {
     local setting
     for setting; do
@@ -27,8 +27,8 @@ take_arguments() {
     done
 }
 
-# Becomes a schema registry or a REST proxy, as confluentinc/cp-schema-registry and cp-kafka-rest are, if the variables
-# name the cluster of one and describe no node. As there, other containers reach it, and nobody has to log in.
+# Execs a schema registry or a REST proxy, like confluentinc/cp-schema-registry and cp-kafka-rest, if the variables name
+# a cluster for one and configure no node. As in those images, other containers can reach it without authentication.
 become_service() {
     local prefix name
     for name in PROCESS_ROLES LISTENERS ADVERTISED_LISTENERS ADVERTISED_HOST_NAME NODE_ID BROKER_ID ZOOKEEPER_CONNECT; do
@@ -62,7 +62,8 @@ configure_node() {
     run_init_scripts
 }
 
-# Somebody's own, once, as in bitnami/kafka: most leave a process behind that creates topics when the node is up.
+# Runs the user's scripts once, as bitnami/kafka does. Most start a background process that creates topics when the node
+# is up.
 run_init_scripts() {
     local script done=/bitnami/kafka/.user_scripts_initialized
     [[ ! -e $done ]] || return 0
@@ -77,14 +78,14 @@ run_init_scripts() {
     touch "$done" 2> /dev/null || true
 }
 
-# Values that a command of the user's finds out, as in wurstmeister/kafka and bitnami/kafka.
+# Sets variables from the output of the user's commands, as wurstmeister/kafka and bitnami/kafka do.
 run_commands() {
     local command name value host=''
     for command in HOSTNAME_COMMAND PORT_COMMAND; do
         any_of "$command" || continue
         value=$(result_of "$command")
         [[ $command = PORT_COMMAND ]] || host=$value
-        # Other variables may have a place for it.
+        # Other variables may contain a placeholder for the value.
         for name in "${!KAFKA_@}"; do export "$name=${!name//_\{$command\}/$value}"; done
     done
     if [[ -n $host ]] && ! any_of KAFKA_LISTENERS KAFKA_ADVERTISED_LISTENERS KAFKA_ADVERTISED_HOST_NAME; then
@@ -115,8 +116,8 @@ result_of() {
     echo "$value"
 }
 
-# A node of which nothing is said is to be found from outside its container, as with apache/kafka. In place of
-# bitnami/kafka it is found by other containers, under its host name. So is a broker with ZooKeeper.
+# An unconfigured node must be reachable from outside its container, as in apache/kafka. With bitnami/kafka's variables
+# it advertises its host name to other containers instead. So does a broker that uses ZooKeeper.
 choose_addresses() {
     if [[ -f $MOUNTED_FILE ]] || any_of KAFKA_{,CFG_}{LISTENERS,ADVERTISED_LISTENERS,PROCESS_ROLES} \
         KAFKA_{,CFG_}{ADVERTISED_HOST_NAME,ADVERTISED_PORT,HOST_NAME}; then
@@ -131,8 +132,8 @@ choose_addresses() {
     fi
 }
 
-# For new directories only: in those images one that is formatted keeps its cluster, whatever CLUSTER_ID says. An empty
-# CLUSTER_ID asks for none: the node then does not begin anew where it may have lost its data.
+# Applies only to new directories: in those images a formatted directory keeps its cluster id regardless of CLUSTER_ID.
+# An empty CLUSTER_ID disables the default, so that a node that may have lost its data does not start a new cluster.
 choose_cluster() {
     if any_of CLUSTER_ID; then
         export KAFKA_KRAFT_CLUSTER_ID=$CLUSTER_ID
@@ -143,7 +144,7 @@ choose_cluster() {
     fi
 }
 
-# Where nothing is said of log.dirs, the data lies in what is mounted at a place that one of the images has for it.
+# If log.dirs is not set, uses the volume that is mounted at the data path of one of the supported images.
 choose_data() {
     any_of KAFKA_{,CFG_}LOG_DIR{,S} KAFKA_LOGS_DIRS && return
     grep -Eqs '^[[:blank:]]*log\.dirs?[[:blank:]]*[=:]' "$MOUNTED_FILE" && return
@@ -155,7 +156,7 @@ choose_data() {
     elif is_mounted /bitnami/kafka/data /bitnami/kafka /bitnami; then
         folder=/bitnami/kafka/data
     elif is_mounted /kafka; then
-        # Its own name has the container's, which changes: what is there already is meant.
+        # The folder's name contains the container's host name, which changes, so prefer an existing folder.
         folder=$(find /kafka -maxdepth 1 -name 'kafka-logs-*' -print -quit 2> /dev/null || true)
         folder=${folder:-/kafka/kafka-logs-$HOSTNAME}
     elif is_mounted /tmp/kraft-combined-logs; then
@@ -166,8 +167,8 @@ choose_data() {
     export KAFKA_LOG_DIRS=$folder
 }
 
-# Keys and certificates: in apache/kafka and cp-kafka variables name files in a folder for secrets, some with passwords,
-# and in bitnami/kafka the files have names of their own.
+# Finds keys and certificates. In apache/kafka and cp-kafka, variables name files in a secrets folder, some of which
+# hold passwords. In bitnami/kafka the files have fixed names.
 choose_stores() {
     local store name folder suffix type
     for store in KEYSTORE TRUSTSTORE; do
@@ -208,7 +209,7 @@ read_secret() { # read_secret VARIABLE VARIABLE_WITH_A_FILE
     export "$1=$(< "$file")"
 }
 
-is_mounted() { # is_mounted FOLDER...: any of them, by itself
+is_mounted() { # is_mounted FOLDER...: whether any of them is itself a mount point
     local point folder
     while read -r _ _ _ _ point _; do
         for folder; do [[ $point != "$folder" ]] || return 0; done
@@ -216,7 +217,7 @@ is_mounted() { # is_mounted FOLDER...: any of them, by itself
     return 1
 }
 
-# A volume of another image has its files, which may belong to another user.
+# A volume that another image wrote may contain files that belong to another user.
 check_data() {
     local folder stray owner
     local -a folders
@@ -225,7 +226,7 @@ check_data() {
         mkdir -p "$folder" 2> /dev/null || true
         while [[ ! -e $folder && $folder == */* ]]; do folder=${folder%/*}; done
         folder=${folder:-/}
-        # Only what is the node's: a volume may have a lost+found.
+        # Check only the node's own files: a volume may have a lost+found.
         stray=$(find "$folder" -maxdepth 1 '(' -path "$folder" -o -name '*-[0-9]*' -o -name meta.properties ')' \
             ! -writable -print -quit 2> /dev/null || true)
         [[ -w $folder ]] || stray=$folder
@@ -242,15 +243,15 @@ check_data() {
     done
 }
 
-# Whether ZooKeeper was started in this container, by the script that Barnabas has in its place: then the node is alone.
-# The script may still be on its way.
+# Whether Barnabas's ZooKeeper stub was started in this container, which means that the node runs alone. The stub may
+# still be starting.
 is_zookeeper_here() { # is_zookeeper_here HOST:PORT,...
     local address=${1%%[,/]*} answer
     case ${address%:*} in localhost | 127.0.0.1 | "$HOSTNAME") ;; *) return 1 ;; esac
     for _ in {1..100}; do
         answer=$( (exec 3<> "/dev/tcp/127.0.0.1/${address##*:}" && echo -n srvr >&3 && cat <&3) 2> /dev/null || true)
         [[ $answer != *Barnabas* ]] || return 0
-        [[ -z $answer ]] || return 1 # A real one, in the network of the host.
+        [[ -z $answer ]] || return 1 # A real ZooKeeper, on the host's network.
         sleep 0.1
     done
     return 1
@@ -263,11 +264,11 @@ write_settings() {
     echo "$settings" > "$1"
 }
 
-# Becomes the node: start_node [ARGUMENT of barnabas serve]...
+# Execs the node: start_node [ARGUMENT of barnabas serve]...
 start_node() {
     local file
     for file in {/opt/bitnami/kafka,/bitnami/kafka}/config/server.properties; do
-        # In bitnami/kafka such a file is all that counts.
+        # In bitnami/kafka, such a file replaces all other settings.
         [[ ! -f $file ]] || exec /opt/kafka/bin/kafka-server-start.sh "$file" "$@"
     done
     if [[ -f $MOUNTED_FILE ]]; then
@@ -278,7 +279,7 @@ start_node() {
     exec barnabas serve "$@"
 }
 
-# Who votes in a quorum that changes is said once, when the directories are formatted.
+# The initial voters of a dynamic quorum are set once, when the directories are formatted.
 format_data() {
     local -a flags
     read -r -a flags <<< "${STORAGE_FORMAT_ARGS-}"

@@ -1,7 +1,7 @@
-"""Stands where tools start ZooKeeper beside a node, in the same container, and wait for its port.
+"""A stub for tools that start ZooKeeper in the same container as a node and wait for its port.
 
-There is no ZooKeeper: the node keeps its metadata itself, and does not ask. From this answer it knows that it is alone.
-`ruok` is answered as ZooKeeper answers; real clients lose their connection.
+No ZooKeeper runs: the node stores its own metadata. The stub's response tells the start script that the node runs
+alone. `ruok` gets ZooKeeper's usual response; real clients are disconnected.
 """
 
 import contextlib
@@ -32,7 +32,7 @@ def main() -> None:
         text = Path(sys.argv[1]).read_text(errors="replace")
         port = int((re.findall(r"^\s*clientPort\s*[=:]\s*(\d+)", text, re.MULTILINE) or [port])[-1])
     with Server(("0.0.0.0", port), Handler) as server:
-        # Tools wait for the last words.
+        # Tools wait for the phrases "binding to port" and "Creating new log file".
         sys.stdout.write(f"no ZooKeeper is needed, and none runs here: only its port is open, binding to port {port}\n")
         sys.stdout.write("Creating new log file: none, the node keeps its metadata itself\n")
         sys.stdout.flush()

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Starts a node with a file, as Apache Kafka does: all is in the file, and variables that name keys do not count.
+# Starts a node from a properties file, as Apache Kafka does. Settings in environment variables are ignored.
 set -o errexit -o nounset
 if [[ $# = 0 ]]; then
     echo "USAGE: $0 [-daemon] server.properties [--override property=value]*"

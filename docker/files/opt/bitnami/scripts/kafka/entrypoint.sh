@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs a command; before the node, what it needs is set up.
+# Runs a command. If the command starts the node, runs the setup first.
 set -o errexit
 if [[ "$*" == *run.sh* ]]; then /opt/bitnami/scripts/kafka/setup.sh; fi
 exec "$@"

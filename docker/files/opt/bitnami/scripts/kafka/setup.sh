@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Writes the node's server.properties from the environment, unless somebody has brought one.
+# Writes the node's server.properties from the environment, unless the user supplied one.
 set -o errexit -o nounset
 . /opt/barnabas/docker/node.sh
 file=/opt/bitnami/kafka/config/server.properties
