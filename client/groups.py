@@ -137,21 +137,29 @@ def list_groups(client: Client, states: Collection[str] = (), types: Collection[
 
 def list_all_groups(client: Client, states: Collection[str] = (), types: Collection[str] = ()) -> list[Listing]:
     """Returns the groups of every type and protocol, in the order of their ids."""
-    from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
-
-    request = ListGroupsRequest(states_filter=sorted(states), types_filter=sorted(types))
 
     def attempt() -> list[Listing]:
-        found: dict[str, Listing] = {}
-        for broker in client.view().nodes:
-            response = client.ask(request, ListGroupsResponse, broker)
-            check(response.error_code)
-            for each in response.groups:
-                group_type = each.group_type or CLASSIC
-                found[each.group_id] = Listing(each.group_id, each.protocol_type, each.group_state, group_type)
+        found = {
+            each.id: each for broker in client.view().nodes for each in list_groups_at(client, broker, states, types)
+        }
         return [found[group] for group in sorted(found)]
 
     return client.retry(attempt)
+
+
+def list_groups_at(
+    client: Client, broker: int, states: Collection[str] = (), types: Collection[str] = ()
+) -> list[Listing]:
+    """Returns the groups that one broker coordinates. Nothing is retried."""
+    from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
+
+    request = ListGroupsRequest(states_filter=sorted(states), types_filter=sorted(types))
+    response = client.ask(request, ListGroupsResponse, broker)
+    check(response.error_code)
+    return [
+        Listing(each.group_id, each.protocol_type, each.group_state, each.group_type or CLASSIC)
+        for each in response.groups
+    ]
 
 
 def describe_group(client: Client, group: str) -> Group:

@@ -9,6 +9,7 @@ from client.any_group import positions_of
 from client.client import Client
 from client.groups import SHARE, Group, Member, Position
 from client.offsets import EARLIEST, LATEST, leaders, list_offsets
+from client.partial_reader import PartialReader
 from protocol.ids import TopicPartition
 
 
@@ -38,9 +39,9 @@ class PartitionLag(NamedTuple):
         return self.end - self.position.offset
 
 
-def describe_lag(client: Client, group: Group) -> list[PartitionLag]:
+def describe_lag(client: Client, group: Group, reader: PartialReader | None = None) -> list[PartitionLag]:
     """Returns the rows of Kafka's command: the partitions of each member, largest assignment first, then unassigned
-    partitions with a committed offset."""
+    partitions with a committed offset. With a `reader`, the ends of unavailable partitions are unknown."""
     positions = positions_of(client, group.id, group.type)
     owners: list[tuple[Member | None, list[TopicPartition]]] = [
         (member, sorted(member.assignment))
@@ -49,7 +50,8 @@ def describe_lag(client: Client, group: Group) -> list[PartitionLag]:
     ]
     owned = {partition for _, partitions in owners for partition in partitions}
     owners.append((None, sorted(positions.keys() - owned)))
-    ends = list_offsets(client, dict.fromkeys({*owned, *positions}, LATEST))
+    wanted = dict.fromkeys({*owned, *positions}, LATEST)
+    ends = list_offsets(client, wanted) if reader is None else reader.offsets(wanted)
     return [
         PartitionLag(partition, positions.get(partition), ends[partition].offset if partition in ends else None, member)
         for member, partitions in owners
@@ -57,15 +59,16 @@ def describe_lag(client: Client, group: Group) -> list[PartitionLag]:
     ]
 
 
-def describe_full_lag(client: Client, group: Group) -> list[PartitionLag]:
+def describe_full_lag(client: Client, group: Group, reader: PartialReader | None = None) -> list[PartitionLag]:
     """Returns the rows of `describe_lag` plus all other partitions of the group's topics, which have records to read
-    although the group has committed nothing there."""
-    reach = describe_lag(client, group)
+    although the group has committed nothing there. The offsets of unavailable partitions are unknown."""
+    reader = reader or PartialReader(client)
+    reach = describe_lag(client, group, reader)
     known = {each.partition for each in reach}
     others = sorted(partitions_of(client, group, known).keys() - known)
-    ends = list_offsets(client, dict.fromkeys(others, LATEST))
+    ends = reader.offsets(dict.fromkeys(others, LATEST))
     reach += [PartitionLag(each, None, ends[each].offset if each in ends else None, None) for each in others]
-    starts = list_offsets(client, {each.partition: EARLIEST for each in reach if each.position is None})
+    starts = reader.offsets({each.partition: EARLIEST for each in reach if each.position is None})
     reach = [each._replace(start=starts[each.partition].offset) if each.partition in starts else each for each in reach]
     return _with_sharers(reach, group.members) if group.type == SHARE else reach
 

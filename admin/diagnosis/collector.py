@@ -42,9 +42,10 @@ from client.client import Client
 from client.cluster import describe_brokers, describe_quorum, observers_of
 from client.configs import BROKER, DEFAULT, TOPIC, Resource, describe_configs
 from client.errors import ClientError, RefusedError, UnreachableError, UnsupportedApiError, check, name_of
-from client.groups import SHARE, list_all_groups
+from client.groups import SHARE
 from client.log_dirs import describe_log_dirs
 from client.offsets import MAX_TIMESTAMP, offsets_from, unusable_logs
+from client.partial_reader import PartialReader
 from client.settings import Settings
 from client.tiered_storage import tiered_partitions_of
 from client.topics import describe_topics
@@ -56,7 +57,7 @@ from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.safeguards import SAFEGUARDS_KEY, Safeguard
 from protocol.tiering_status import STORE_ERROR_KEY
 
-RETRY_TIMEOUT_S: Final = 8.0
+RETRY_TIMEOUT_S: Final = 5.0
 """How long a part is retried after a retriable error."""
 CONFIGS: Final = frozenset(
     {
@@ -301,7 +302,11 @@ class SnapshotCollector:
     def _check_dead_letter_topics(self, client: Client) -> None:
         if not self.snapshot.has_share_groups:
             return
-        groups = [each.id for each in list_all_groups(client, types=[SHARE])]
+        reader = PartialReader(client)
+        reader.failed_brokers = {each.id for each in self.snapshot.brokers} - {
+            each.id for each in reachable(self.snapshot)
+        }
+        groups = [each.id for each in reader.groups(types=[SHARE])]
         names = topics_of_groups(client, groups[:TOPICS_LOOKED_UP_MAX])
         checked = {name: check_topic(client, name) for name in set(names.values())}
         for group, name in names.items():

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Mapping
-from typing import Final
+from functools import partial
+from typing import Final, TypeVar
 
 from admin.diagnosis.collector import ask_metadata, brokers_of, topics_of
 from admin.diagnosis.rates import OffsetSample
@@ -17,14 +18,19 @@ from client.client import Client
 from client.errors import ClientError, UnsupportedApiError, check
 from client.groups import SHARE
 from client.offsets import LATEST, offsets_from
+from client.partial_reader import BROKER_TIMEOUT_S
 from client.share_groups import offsets_request, positions_in
 from protocol.ids import TopicPartition
 from protocol.messages.describe_share_group_offsets import DescribeShareGroupOffsetsResponse
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
 
+T = TypeVar("T")
+
 METADATA_EVERY_SAMPLES: Final = 5
 """Metadata is refreshed once in this many samples."""
+SILENT_S: Final = 15.0
+"""A broker that has let a request time out is not asked again for this long, so that it delays few samples."""
 GROUPS_AT_ONCE: Final = 100
 SINGLE_GROUPS_AT_ONCE: Final = 20
 """The same limit for brokers that accept only one group per request."""
@@ -44,6 +50,7 @@ class ClusterSampler:
         self._types: dict[str, str] = {}
         self._non_consumers: set[str] = set()
         self._turn = 0
+        self._timed_out: dict[int, tuple[float, ClientError]] = {}
         self.snapshot = Snapshot(taken_ms=0)
         """The brokers and topics of the last metadata."""
 
@@ -57,7 +64,8 @@ class ClusterSampler:
         at_s = self._clock()
         for leader, wanted in self._leaders.items():
             try:
-                ends |= {each: told.offset for each, told in offsets_from(self._client, leader, wanted).items()}
+                found = self._ask(leader, partial(offsets_from, self._client, leader, wanted))
+                ends |= {each: told.offset for each, told in found.items()}
             except ClientError as error:
                 silent[leader] = str(error)
         self._read_positions(ends, silent)
@@ -65,6 +73,20 @@ class ClusterSampler:
             self._looks = 0
         states = {group: state for group, (_, state) in self._groups.items()}
         return OffsetSample(at_s, ends, dict(self._positions), states, silent, self._types, self._non_consumers)
+
+    def _ask(self, broker: int, request: Callable[[], T]) -> T:
+        """Raises ClientError."""
+        begun_s = self._clock()
+        until_s, failure = self._timed_out.get(broker, (begun_s, None))
+        if failure is not None and begun_s < until_s and len(self.snapshot.brokers) > 1:
+            raise failure
+        try:
+            with self._client.timeout(BROKER_TIMEOUT_S):
+                return request()
+        except ClientError as error:
+            if isinstance(error.__cause__, TimeoutError):
+                self._timed_out[broker] = self._clock() + SILENT_S, error
+            raise
 
     def _refresh(self) -> None:
         response = self._client.retry(lambda: ask_metadata(self._client))
@@ -80,7 +102,9 @@ class ClusterSampler:
         self._types, self._non_consumers = {}, set()
         for broker in self.snapshot.brokers:
             try:
-                told = self._client.ask(ListGroupsRequest(), ListGroupsResponse, broker.id)
+                told = self._ask(
+                    broker.id, partial(self._client.ask, ListGroupsRequest(), ListGroupsResponse, broker.id)
+                )
             except ClientError:
                 continue  # It is reported as unresponsive if it leads a partition.
             groups |= {each.group_id: (broker.id, each.group_state) for each in told.groups}
@@ -103,8 +127,12 @@ class ClusterSampler:
                 shared = [group for group in groups if self._types[group] == SHARE]
                 others = [group for group in groups if self._types[group] != SHARE]
                 try:
-                    self._positions |= _positions_of(self._client, broker, others) if others else {}
-                    self._positions |= _share_positions(self._client, broker, shared, ends) if shared else {}
+                    if others:
+                        self._positions |= self._ask(broker, partial(_positions_of, self._client, broker, others))
+                    if shared:
+                        self._positions |= self._ask(
+                            broker, partial(_share_positions, self._client, broker, shared, ends)
+                        )
                 except ClientError as error:
                     silent[broker] = str(error)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from admin.name_matching import UnknownNameError, match_names
+from admin.name_matching import UnknownNameError, is_pattern, match_names
 from admin.offsets import (
     HELP,
     offsets_of_group,
@@ -17,9 +17,10 @@ from admin.offsets import (
 from admin.quantities import pluralize
 from client.client import Client
 from client.errors import ClientError, check
-from client.exits import OK
+from client.exits import FAILED, OK
 from client.groups import CLASSIC, SHARE, STREAMS, Group, Listing, Member, delete_group, list_all_groups
 from client.offsets import Offsets, within_log
+from client.partial_reader import PartialReader
 from commands.clusters.arguments import add_action, add_actions, client_of, output_format, wanted_states
 from commands.clusters.attempts import Attempts
 from commands.clusters.partitions import partitions_in
@@ -111,14 +112,15 @@ def _add_change_options(parser: argparse.ArgumentParser) -> None:
 def _run_list(options: argparse.Namespace) -> int:
     wanted = wanted_states(options, _STATES)
     with client_of(options) as client:
-        groups = _find_groups(client, options.names, with_others=options.all)
+        reader = PartialReader(client)
+        groups = _find_groups(client, options.names, reader, with_others=options.all)
     rows = (
         {"group": name, "state": group.state, "type": group.type}
         for name, group in groups.items()
         if (not wanted or group.state.lower() in wanted) and (not options.type or group.type in options.type)
     )
     show(rows, (Column("group"), Column("state"), Column("type")), output_format(options))
-    return OK
+    return OK if reader.is_complete else FAILED
 
 
 def _lag_text(row: Row) -> str:
@@ -155,23 +157,26 @@ _TABLES: Mapping[object, tuple[Sequence[Column], Sequence[Column], Sequence[Colu
 def _run_describe(options: argparse.Namespace) -> int:
     form = output_format(options)
     with client_of(options) as client:
-        for index, name in enumerate(_find_groups(client, options.names)):
-            row = _group_row(client, name)
+        reader = PartialReader(client)
+        names = _find_groups(client, options.names, reader)
+        may_lack_groups = not reader.is_complete and any(map(is_pattern, options.names))
+        for index, name in enumerate(names):
+            row = _group_row(client, name, reader)
             facts, members, partitions = _TABLES[row.get("type")]
             if index and form is OutputMode.TABLE:
                 print()
             show_details([row], facts, {"members": members, "partitions": partitions}, form)
-    return OK
+    return FAILED if may_lack_groups else OK
 
 
-def _group_row(client: Client, name: str) -> Row:
+def _group_row(client: Client, name: str, reader: PartialReader) -> Row:
     from client.any_group import find_group
     from client.lag import describe_full_lag
 
     group = find_group(client, name)
     if group is None:
         raise UnknownNameError(f"There is no group {name} any more")
-    reach = describe_full_lag(client, group)
+    reach = describe_full_lag(client, group, reader)
     return {
         "group": name,
         "state": group.state,
@@ -372,10 +377,19 @@ def _change_rows(group: str, now: Offsets, offsets: Offsets) -> Iterator[Row]:
         yield {"group": group, **partition._asdict(), "offset": old, "new_offset": new, "change": change}
 
 
-def _find_groups(client: Client, names: Sequence[str], *, with_others: bool = False) -> dict[str, Listing]:
+def _find_groups(
+    client: Client, names: Sequence[str], reader: PartialReader | None = None, *, with_others: bool = False
+) -> dict[str, Listing]:
     """Returns the groups that match names and patterns; all if there are none.
 
-    A group that reads no topics must be named exactly, unless `with_others` is set.
+    A group that reads no topics must be named exactly, unless `with_others` is set. With a `reader`, the
+    groups of unavailable coordinators are left out.
     """
-    groups = {each.id: each for each in list_all_groups(client) if each.reads_topics or with_others or each.id in names}
-    return {name: groups[name] for name in match_names(names, groups, "group")}
+    listed = list_all_groups(client) if reader is None else reader.groups()
+    groups = {each.id: each for each in listed if each.reads_topics or with_others or each.id in names}
+    try:
+        return {name: groups[name] for name in match_names(names, groups, "group")}
+    except UnknownNameError:
+        if reader is None or reader.is_complete:
+            raise
+        raise ClientError("The group is not among those that are available now, and may exist nevertheless") from None

@@ -154,24 +154,22 @@ def _run_describe(options: argparse.Namespace) -> int:
 def _topic_rows(client: Client, topics: Collection[Topic]) -> Iterator[Row]:
     from client.configs import DEFAULT, TOPIC, Resource, describe_configs
     from client.log_dirs import leader_sizes
-    from client.offsets import EARLIEST, LATEST, list_offsets
+    from client.offsets import EARLIEST, LATEST
+    from client.partial_reader import PartialReader
     from client.tiered_storage import tiered_partitions
 
-    partitions = [TopicPartition(topic.name, each.number) for topic in topics for each in topic.partitions]
-    first = list_offsets(client, dict.fromkeys(partitions, EARLIEST))
-    end = list_offsets(client, dict.fromkeys(partitions, LATEST))
-    sizes = leader_sizes(
-        client, {TopicPartition(topic.name, each.number): each.leader for topic in topics for each in topic.partitions}
-    )
+    leaders = {TopicPartition(topic.name, each.number): each.leader for topic in topics for each in topic.partitions}
+    reader = PartialReader(client)
+    first, end = (reader.offsets(dict.fromkeys(leaders, place)) for place in (EARLIEST, LATEST))
+    leaders = {key: leader for key, leader in leaders.items() if leader not in reader.failed_brokers}
+    sizes = leader_sizes(client, leaders)
     configs = describe_configs(client, [Resource(TOPIC, topic.name) for topic in topics])
     tiered_topics = {
         resource.name
         for resource, entries in configs.items()
         if any(each.name == "remote.storage.enable" and each.value == "true" for each in entries)
     }
-    tiered = tiered_partitions(
-        client, (each.leader for topic in topics if topic.name in tiered_topics for each in topic.partitions)
-    )
+    tiered = tiered_partitions(client, (leader for key, leader in leaders.items() if key.topic in tiered_topics))
 
     def remote_fields(key: TopicPartition) -> Row:
         found = tiered.get(key)
@@ -197,11 +195,12 @@ def _topic_rows(client: Client, topics: Collection[Topic]) -> Iterator[Row]:
     for topic in topics:
         keys = [TopicPartition(topic.name, each.number) for each in topic.partitions]
         own = [entry for entry in configs[Resource(TOPIC, topic.name)] if entry.config_source != DEFAULT]
+        is_known = all(key in first and key in end for key in keys)
         yield {
             "topic": topic.name,
             "id": None if topic.id == ZERO_UUID else uuid_to_string(topic.id),
-            "records": sum(end[key].offset - first[key].offset for key in keys if key in first and key in end),
-            "bytes": sum(sizes.get(key, 0) for key in keys),
+            "records": sum(end[key].offset - first[key].offset for key in keys) if is_known else None,
+            "bytes": sum(sizes.get(key, 0) for key in keys) if is_known else None,
             **(remote_total(keys) if topic.name in tiered_topics else {}),
             "settings": entry_rows(own),
             "partitions": [partition_row(topic.name, each) for each in topic.partitions],

@@ -1,0 +1,110 @@
+"""Reads from the brokers that respond, for displays that must work during an outage.
+
+The other calls of this package need every broker concerned, and retry for a minute. Here a broker that fails is not
+asked again, and its part of the result is missing. Nothing that changes the cluster may rely on such a result.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Collection, Mapping
+from functools import partial
+from typing import Final, TypeVar
+
+from client.client import Client
+from client.errors import RefusedError, UnreachableError
+from client.groups import Listing, list_groups_at
+from client.listing import some_of
+from client.offsets import Offset, leaders, offsets_from
+from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
+from protocol.ids import TopicPartition
+
+T = TypeVar("T")
+
+BROKER_TIMEOUT_S: Final = 5.0
+"""A broker that takes longer for one request counts as unavailable."""
+ELECTION_S: Final = 2.0
+"""How long a partition or a coordinator is asked again, because its leader may be changing."""
+PAUSE_S: Final = 0.2
+
+
+class PartialReader:
+    """Tells the client's `warn` what is missing, once for each cause."""
+
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self.failed_brokers: set[int] = set()
+        self.is_complete = True
+        self._warnings: set[str] = set()
+        self._has_waited = False
+
+    def offsets(self, wanted: Mapping[TopicPartition, int]) -> dict[TopicPartition, Offset]:
+        """Like `list_offsets`."""
+        found: dict[TopicPartition, Offset] = {}
+
+        def attempt() -> list[str]:
+            by_leader: dict[int, dict[TopicPartition, int]] = {}
+            for partition, leader in leaders(self._client, {each.topic for each in wanted}).items():
+                if leader is not None and partition in wanted and partition not in found:
+                    by_leader.setdefault(leader, {})[partition] = wanted[partition]
+            for leader, asked in by_leader.items():
+                found.update(self._ask(leader, partial(offsets_from, self._client, wanted=asked)) or {})
+            responding = [asked for leader, asked in by_leader.items() if leader not in self.failed_brokers]
+            return [str(each) for asked in responding for each in asked if each not in found]
+
+        if missing := self._repeat(attempt):
+            self._warn(f"the leaders of {some_of(missing)} do not report offsets; too few replicas may be in sync")
+        return found
+
+    def groups(self, types: Collection[str] = ()) -> list[Listing]:
+        """Like `list_all_groups`."""
+        found: dict[str, Listing] = {}
+
+        def attempt() -> list[str]:
+            loading = []
+            for broker in self._client.retry(self._client.view).nodes:
+                try:
+                    listed = self._ask(broker, lambda each: list_groups_at(self._client, each, types=types))
+                except RefusedError as error:
+                    if not error.is_retriable:
+                        raise
+                    loading.append(f"broker {broker}")
+                else:
+                    found.update((each.id, each) for each in listed or ())
+            return loading + self._offline_coordinators()
+
+        if missing := self._repeat(attempt):
+            self._warn(f"the groups of {some_of(missing)} are not available")
+        return [found[group] for group in sorted(found)]
+
+    def _offline_coordinators(self) -> list[str]:
+        try:
+            partitions = leaders(self._client, [GROUP_METADATA_TOPIC])
+        except RefusedError:
+            return []  # Listing groups needs no permission for this topic.
+        return [str(partition) for partition, leader in sorted(partitions.items()) if leader is None]
+
+    def _repeat(self, attempt: Callable[[], list[str]]) -> list[str]:
+        """`attempt` returns what is still missing."""
+        until_s = time.monotonic() + ELECTION_S
+        while (missing := attempt()) and not self._has_waited:
+            self._has_waited = time.monotonic() > until_s
+            time.sleep(PAUSE_S)
+        return missing
+
+    def _ask(self, broker: int, request: Callable[[int], T]) -> T | None:
+        if broker in self.failed_brokers:
+            return None
+        try:
+            with self._client.timeout(BROKER_TIMEOUT_S):
+                return request(broker)
+        except UnreachableError as error:
+            self.failed_brokers.add(broker)
+            self._warn(f"broker {broker} does not respond, so its part is unknown: {error}")
+            return None
+
+    def _warn(self, text: str) -> None:
+        self.is_complete = False
+        if text not in self._warnings:
+            self._warnings.add(text)
+            self._client.warn(text)
