@@ -99,8 +99,16 @@ class NodeRestore:
         }
         for name, backup, part in log_sources(self._point, names, self._tiered, self.losses):
             config = configs[name.topic]
+            start_offset = max(backup.log_start_offset, 0 if part is None else part.log_start_offset)
             yield _Log(
-                lay_out(name, backup, config.segment_bytes, 0 if part is None else part.end_offset), config, part
+                lay_out(
+                    name,
+                    replace(backup, log_start_offset=start_offset),
+                    config.segment_bytes,
+                    0 if part is None else part.end_offset,
+                ),
+                config,
+                part,
             )
 
     def _destinations(self) -> Iterator[tuple[Range, _Destination]]:

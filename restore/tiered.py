@@ -69,6 +69,8 @@ class TieredPart(NamedTuple):
     downloads: list[RemoteRange]
     open_transactions: dict[int, int]
     """The first offsets of the transactions that `seed_files` have as open, by producer id."""
+    log_start_offset: int = 0
+    """Set if the offsets before it are lost."""
 
     @property
     def download_size(self) -> int:
@@ -140,7 +142,9 @@ class TieredSource:
         if self._mode is Mode.FORK:
             return TieredPart(part.end_offset, {}, _ranges(name, remote, start_offset, lineage, losses), {})
         if not self._is_state_whole:
-            _ranges(name, remote, start_offset, lineage, losses)  # It reports the segments that are no longer known.
+            # This reports the segments that are no longer known. The log starts at the first one that is.
+            known = _ranges(name, remote, start_offset, lineage, losses)
+            return part._replace(log_start_offset=known[0].start_offset if known else 0)
         return part
 
     def _part_up_to(self, last: RemoteSegment) -> tuple[TieredPart, Lineage]:

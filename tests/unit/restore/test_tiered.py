@@ -10,7 +10,7 @@ from restore.plan import Mode
 from restore.tiered import TieredAccess
 from restore.verification import verify
 from storage.backup.chain import Chain
-from storage.checkpoints import EpochEntry, encode_leader_epochs
+from storage.checkpoints import LOG_START_OFFSET_CHECKPOINT, EpochEntry, decode_offsets, encode_leader_epochs
 from storage.log import Log
 from storage.log_config import LogConfig
 from storage.producer_entry import ProducerStateEntry
@@ -183,3 +183,15 @@ def test_a_partial_copy_has_the_list_of_remote_segments(tiered, topics):
     backup, files, _ = tiered
     restore_node(backup.store, files, CONFIG, mode=Mode.READ_ONLY, topics=topics)
     assert len(records_of(open_log(files, METADATA))) == 4
+
+
+def test_a_log_starts_after_remote_segments_whose_records_in_the_list_are_lost(tiered):
+    backup, files, _ = tiered
+    (listed,) = backup.partitions[METADATA, 0].ranges
+    data = bytearray(backup.store.get(listed.key))
+    data[listed.position + 70] ^= 1
+    backup.store.put(listed.key, [data])
+    _, lost = restore_skipping_damage(backup.store, files, CONFIG)
+    assert lost == [(METADATA, 0, 2), ("events", 0, 1)]
+    assert decode_offsets(files.read_bytes(f"{DATA}/{LOG_START_OFFSET_CHECKPOINT}"))[TopicPartition("events", 0)] == 1
+    assert not damage_in(files, [DATA])
