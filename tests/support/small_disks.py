@@ -40,8 +40,9 @@ def filled(folder: Path) -> Iterator[None]:
     try:
         with (folder / FILLER).open("wb") as file:
             while free := shutil.disk_usage(folder).free:
-                with suppress(OSError):  # The node has written meanwhile.
-                    os.posix_fallocate(file.fileno(), os.fstat(file.fileno()).st_size, free)
+                # Asking for all that is free would fail again and again while the node writes.
+                with suppress(OSError):
+                    os.posix_fallocate(file.fileno(), os.fstat(file.fileno()).st_size, max(free // 2, 1))
         yield
     finally:
         (folder / FILLER).unlink(missing_ok=True)
