@@ -33,7 +33,7 @@ SCREEN: Final = {"width": 1200, "height": 700}
 
 @contextmanager
 def busy_shop() -> Iterator[str]:
-    """Yields the address of its console."""
+    """Yields the address of the shop's console."""
     with ExitStack() as stack:
         directory = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         node = stack.enter_context(running_node(directory, {**PATIENT, "metrics.port": str(free_ports(1)[0])}))
