@@ -1,4 +1,4 @@
-"""ACLs that could hold for nobody, as people write them."""
+"""ACLs that can never match anybody, in the forms that users write."""
 
 from __future__ import annotations
 

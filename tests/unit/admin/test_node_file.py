@@ -1,4 +1,4 @@
-"""A node's own file serves its commands in place of a client's."""
+"""Commands accept a node's own properties file in place of a client's."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What tests of the broker share: a client, and a process that stays as it was."""
+"""Shared fixtures of the broker tests: a client, and protection of the process state."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.unit.broker.mini_node import MiniNode, WireClient, connected
 
 @pytest.fixture(autouse=True)
 def signals_left_as_they_were() -> Iterator[None]:
-    """A command has the process to itself, and handles its signals; here many tests share one."""
+    """A command owns its process and handles its signals, but here many tests share one process."""
     handlers = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP)}
     yield
     for number, handler in handlers.items():
@@ -21,6 +21,6 @@ def signals_left_as_they_were() -> Iterator[None]:
 
 @pytest.fixture
 async def client(node: MiniNode) -> AsyncIterator[WireClient]:
-    """Of the node that the file of the test makes."""
+    """A client of the node that the test file creates."""
     async with connected(node) as made:
         yield made

@@ -51,7 +51,7 @@ class MiniCluster:
         return node
 
     async def stop(self) -> None:
-        for node in self.nodes.values():  # before any server stops, which lets those wait that are parked there
+        for node in self.nodes.values():  # before any server stops, which would leave parked requests waiting
             await node.replicas.fetchers.close()
         for node in self.nodes.values():
             await node.stop()
@@ -72,7 +72,7 @@ class MiniCluster:
     # Metadata.
 
     async def publish(self, *records: Message, order: tuple[int, ...] = ()) -> None:
-        """`order`: who is told first."""
+        """`order` is the order in which the nodes are notified."""
         async with self._turn:
             self._told += records
             for node_id in sorted(
@@ -130,7 +130,7 @@ class MiniCluster:
         if replica.state.partition_epoch == epoch:
             await self.change(*replica.topic_partition, isr=list(isr))
 
-    # Looking.
+    # Inspection.
 
     def replica(self, node_id: int, topic: str, partition: int = 0) -> Replica:
         return self.nodes[node_id].replicas.replica(topic, partition)

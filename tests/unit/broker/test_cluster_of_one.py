@@ -213,7 +213,7 @@ async def test_a_snapshot_stands_for_the_log_before_it() -> None:
         await until(lambda: len(disk.snapshots) > 1 and not node.snapshots.is_writing)
         image = node.cache.image
         snapshot_id = max(disk.snapshots)
-    # Only what the newest snapshot does not hold is left of the log.
+    # The log keeps only the records that the newest snapshot lacks.
     MemoryLog(disk).delete_before(snapshot_id)
     async with running(disk, 2) as node:
         assert set(node.cache.image.topics.by_name) == set(image.topics.by_name)

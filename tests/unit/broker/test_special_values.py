@@ -1,8 +1,7 @@
-"""Numbers that mean something else than their size: 0, -1, and the largest, in every key that takes them.
+"""The special values 0, -1 and the maximum, in every key that accepts them.
 
-A node serves with them, and those that say "never" or "no limit" are no limits of nothing. What Apache Kafka makes of
-each was read in its source.
-"""
+A node works with them, and a value that means "never" or "no limit" is not treated as a limit of zero. Apache Kafka's
+meaning of each value was taken from its source."""
 
 from __future__ import annotations
 
@@ -40,15 +39,15 @@ TIMEOUTS: Final = frozenset(
         "controller.quorum.request.timeout.ms",
     }
 )
-"""Nobody can keep them, if they are nothing."""
+"""Limits that nobody can meet if they are zero."""
 REFUSES: Final = frozenset(
     {"max.connections", "message.max.bytes", "log.message.timestamp.before.max.ms", "offset.metadata.max.bytes"}
 )
-"""0 or less means that nobody, or nothing, is let in."""
+"""Keys for which 0 or less refuses every client or request."""
 
 
 COUNTS: Final = frozenset({"offsets.topic.num.partitions", "offsets.topic.replication.factor"})
-"""A node cannot make as many."""
+"""A node cannot create that many."""
 
 
 def settings_of(value: int | None) -> dict[str, str]:

@@ -1,7 +1,6 @@
-"""How often a start waits for the disk. Each sync is waited for, one after the other, and some disks take 10 ms for it.
+"""How often a start waits for the disk. Syncs run one at a time, and each takes 10 ms on some disks.
 
-That all which has to be durable is durable, tests/crash finds out.
-"""
+tests/crash checks that everything that must be durable is durable."""
 
 from __future__ import annotations
 
@@ -30,7 +29,7 @@ FIRST_START = Counter(
         LOG: 6,
     }
 )
-# After a kill nobody knows what was synced of the topic's id.
+# After a kill, it is unknown whether the topic's id was synced.
 RESTART = Counter(
     {
         DATA: 2,

@@ -41,7 +41,7 @@ VERSIONS = (3, 10, 11, 12, 13)
 
 
 class Coordinator:
-    """Answers what was put in, one after the other, and then NONE."""
+    """Returns the queued error codes in order, and then NONE."""
 
     def __init__(self) -> None:
         self.asked: list[tuple[ProducerTransaction, list[TopicPartition], bool]] = []
@@ -119,7 +119,7 @@ async def end(node: MiniNode, *, is_commit: bool = True, epoch: int = 0, version
     assert response.markers[0].topics[0].partitions[0].error_code == 0
 
 
-# ---- who is asked
+# ---- requests to the coordinator
 
 
 @pytest.mark.parametrize("version", VERSIONS)
@@ -168,12 +168,12 @@ async def test_verification_can_be_turned_off_while_the_node_runs(
     )
     assert (await send(node, client, transactional(b"a"), version=11)).error_code == 0
     assert coordinator.asked == []
-    # Who leaves adding to the broker has added nothing.
+    # A producer that leaves adding partitions to the broker has added none itself.
     assert (await send(node, client, transactional(b"b", epoch=1), version=12)).error_code == 0
     assert len(coordinator.asked) == 1
 
 
-# ---- what is refused
+# ---- refusals
 
 
 async def test_transactional_records_need_a_transactional_id(

@@ -1,4 +1,4 @@
-"""Transactions without their coordinator: records that count as verified, markers, and what a coordinator answers."""
+"""Transactions without a coordinator: records that count as verified, markers, and coordinator responses."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A broker on a thread that answers as a test says, for clients that block."""
+"""A scripted broker on a thread, for blocking clients."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ class ScriptedBroker:
                 threading.Thread(target=self._serve, args=(connection,), daemon=True).start()
 
     def _serve(self, connection: socket.socket) -> None:
-        # What is no request of Kafka's ends the connection.
+        # Anything but a Kafka request closes the connection.
         with (
             suppress(ConnectionError, DecodeError, UnsupportedVersionError),
             connection,

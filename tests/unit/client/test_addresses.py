@@ -1,4 +1,4 @@
-"""Where a client begins, as Kafka reads it."""
+"""Bootstrap addresses, parsed as Kafka parses them."""
 
 from __future__ import annotations
 

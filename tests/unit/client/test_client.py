@@ -1,4 +1,4 @@
-"""Asking a cluster: whom, how often, and what is told when nothing comes of it."""
+"""Requests to a cluster: the choice of broker, retries, and error messages."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ AUTHORITY = Authority()
 
 
 class Time:
-    """Passes while somebody sleeps."""
+    """A clock that advances only during sleeps."""
 
     def __init__(self) -> None:
         self.now = 0.0
@@ -121,8 +121,8 @@ def test_an_address_at_which_nobody_ever_answered_is_given_up_sooner() -> None:
 
 
 class Misled:
-    """A cluster whose first broker tells its clients to connect to another address than the one where it answers.
-    `others` are more brokers that it tells of."""
+    """A cluster whose first broker advertises an address other than the one where it responds. `others` are further
+    brokers that it lists."""
 
     def __init__(self, advertised: Address, *others: Address) -> None:
         self.addresses = [advertised, *others]
@@ -222,7 +222,7 @@ def test_who_is_no_broker_is_told(answer: bytes | None, problem: str) -> None:
 )
 async def test_who_is_not_let_in_is_told_why_and_does_not_try_again(client: dict[str, str], cause: str) -> None:
     demanding = ListenerSecurity("SSL", {**AUTHORITY.identity(), **AUTHORITY.trust, "ssl.client.auth": "required"})
-    # Only what may pass is tried again until its time is over.
+    # Only transient errors are retried until the timeout.
     patience = Settings(api_timeout_s=60 if client else 1)
     settings = settings_of({"security.protocol": "SSL", **client} if client else {}, patience)
 

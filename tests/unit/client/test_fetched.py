@@ -1,4 +1,4 @@
-"""Which records of an answer a reader gets to see."""
+"""Which records of a fetch response a reader receives."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def offsets(fetched: Fetched) -> list[int]:
 def test_markers_are_no_records_and_the_next_request_goes_on_behind_them() -> None:
     data = batch(3, 2, producer_id=7) + marker(5, 7, is_commit=True)
     fetched = Fetched(HERE, 4, data)
-    assert offsets(fetched) == [3, 4]  # The batch is whole; what lies before the start is for the caller to leave out.
+    assert offsets(fetched) == [3, 4]  # The batch is whole. The caller has to skip the records before the start.
     assert next_offset(fetched) == 6
     assert next_offset(Fetched(HERE, 4, data[:-1])) == 5  # The last batch is cut off.
     assert next_offset(Fetched(HERE, 4, data[:30])) == 4

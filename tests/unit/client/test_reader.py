@@ -1,4 +1,4 @@
-"""Reading without a group: from whom, what is tried again, and what is never asked."""
+"""Reading without a group: the choice of broker, retries, and requests that are never sent."""
 
 from __future__ import annotations
 

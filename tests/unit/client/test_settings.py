@@ -1,4 +1,4 @@
-"""Properties of a client: what is taken, and what is refused rather than left out."""
+"""Client properties are either applied or refused, never silently ignored."""
 
 from __future__ import annotations
 

@@ -41,7 +41,7 @@ log.dirs={directory}/a,{directory}/b
 
 
 class FakeNode:
-    """What `serve` needs of a node; `on_start` is what happens while it starts."""
+    """The part of a node that `serve` needs. `on_start` runs while it starts."""
 
     started: ClassVar[list[FakeNode]] = []
     on_start: BaseException | signal.Signals | None = None

@@ -1,4 +1,4 @@
-"""What a shell is offered. A process of its own answers, since that ends with the answer."""
+"""Shell completion. It runs in a separate process, because the process exits after responding."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def _library() -> None:
     ],
 )
 def test_a_shell_is_offered_commands_and_options(line: str, words: str, tmp_path: Path) -> None:
-    """Names in the cluster, too, where one answers; none does here."""
+    """Names from the cluster are offered too if one responds, but none does here."""
     answer = tmp_path / "answer"
     asked = {
         "_ARGCOMPLETE": "1",

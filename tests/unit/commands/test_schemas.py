@@ -1,4 +1,4 @@
-"""Files of schemas, and the way to the registry."""
+"""Schema files, and the connection to the registry."""
 
 from __future__ import annotations
 

@@ -281,7 +281,7 @@ def test_ignoring_what_is_not_there_is_warned_about() -> None:
     ],
 )
 def test_what_is_set_for_no_listener_is_told(key: str, said: str | None) -> None:
-    """Who asks for certificates there would otherwise believe that the listener does."""
+    """Otherwise a user who requires certificates there would believe that the listener requires them."""
     names = ("listeners=INTERNAL://:1", "listener.security.protocol.map=INTERNAL:SSL,CONTROLLER:PLAINTEXT")
     warnings = load_node_config(overrides=[*names, f"{key}=required"]).warnings
     assert warnings == ([] if said is None else [f"{key} applies to no listener: {said}"])
@@ -293,7 +293,7 @@ def test_super_users_with_a_comma_between_them_are_told() -> None:
 
 
 def test_an_authorizer_that_is_not_served_is_told_alone() -> None:
-    """What depends on it is not to blame."""
+    """The settings that depend on it are not reported as errors."""
     with pytest.raises(ConfigError) as refusal:
         config_of("authorizer.class.name=kafka.security.authorizer.AclAuthorizer", "super.users=User:admin")
     assert "super.users" not in str(refusal.value)

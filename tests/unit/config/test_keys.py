@@ -86,7 +86,7 @@ def test_generated_files_are_fresh() -> None:
     assert document == configuration_document(), "stale: run `make docs`"
 
 
-# What config/ itself makes use of: it ends up in attributes of NodeConfig with other names.
+# Keys that config/ itself uses. They end up in NodeConfig attributes with other names.
 USED_BY_CONFIG = {
     "barnabas.backup.generation",
     "group.streams.max.standby.replicas",
@@ -117,7 +117,7 @@ USED_BY_CONFIG = {
 }
 
 
-# Keys that code reads already, for what is not served: a version of InitProducerId that may change.
+# Keys that code already reads for a feature that is not served: an unstable version of InitProducerId.
 READ_AHEAD = {
     "transaction.partition.verification.enable",
     "transaction.two.phase.commit.enable",
@@ -125,7 +125,7 @@ READ_AHEAD = {
 
 
 def test_the_keys_with_effect_are_those_that_are_read() -> None:
-    """The table must not promise what no code reads, nor deny what some code does."""
+    """The table must mark a key as supported exactly if some code reads it."""
     rooms = ("broker", "client", "protocol", "zookeeper/discovery")
     paths = [path for room in rooms for path in (ROOT / room).rglob("*.py")]
     # The broker takes the names of the keys of dead letters from this file, which it shares with the commands.

@@ -1,4 +1,4 @@
-"""Settings that do not say what they were meant to: each is named, with what was meant."""
+"""Each mistaken setting is reported, together with the likely intent."""
 
 from __future__ import annotations
 

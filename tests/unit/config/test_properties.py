@@ -217,7 +217,7 @@ def test_listeners_follow_from_the_advertised_ones_as_in_kafkas_image() -> None:
     assert [endpoint.listener_name for endpoint in config.controller_listeners] == ["CONTROLLER"]
 
 
-# What the Kafka module of Testcontainers sends.
+# The input that the Kafka module of Testcontainers sends.
 TESTCONTAINERS = {
     "KAFKA_LISTENERS": "PLAINTEXT://0.0.0.0:9092,BROKER://0.0.0.0:9093,CONTROLLER://0.0.0.0:9094",
     "KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://localhost:32768,BROKER://abc:9093",

@@ -1,4 +1,4 @@
-"""Who is a quorum by itself, and so formats its directories by itself."""
+"""Which nodes form a quorum alone, and therefore format their own directories."""
 
 from __future__ import annotations
 

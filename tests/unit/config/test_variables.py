@@ -1,4 +1,4 @@
-"""What the environments of containers mean, written as people have them in compose files."""
+"""Environment variables of containers, as users write them in compose files."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def config_of(environ: Mapping[str, str]) -> NodeConfig:
 
 
 def told(config: NodeConfig) -> tuple[list[str], list[str]]:
-    """Where clients' listeners are opened, and what clients are told."""
+    """Returns the bound and the advertised addresses of client listeners."""
     return [str(each) for each in config.broker_listeners], [str(each) for each in config.advertised_listeners]
 
 

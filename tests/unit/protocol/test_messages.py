@@ -1,4 +1,4 @@
-"""Every message in every version: what is encoded comes back, and no bytes do harm."""
+"""Every message in every version survives a round trip, and arbitrary bytes do no harm."""
 
 from __future__ import annotations
 

@@ -88,7 +88,7 @@ def test_the_name_of_a_message_is_its_class() -> None:
     assert FetchRequest.SPEC.listeners == ("broker", "controller")
 
 
-# What a version cannot carry.
+# Fields that a version cannot carry.
 
 
 def test_an_unknown_version_is_the_callers_mistake() -> None:
@@ -137,7 +137,7 @@ def test_null_where_the_version_has_none() -> None:
         encode(MetadataRequest(topics=None), 0)
 
 
-# Records stay where they are.
+# Records are not copied.
 
 
 def test_decoded_records_are_views() -> None:
@@ -303,7 +303,7 @@ def test_a_compact_string_is_no_longer_than_an_old_one() -> None:
 
 
 def test_a_lying_count_costs_nothing() -> None:
-    """A count is believed only as far as the smallest elements could fill the data."""
+    """A count is accepted only if that many of the smallest elements would fit in the data."""
     begin = time.perf_counter()
     for count in (2**31 - 1, 1_000_000):
         data = count.to_bytes(4, "big") + bytes(1000)
@@ -313,7 +313,7 @@ def test_a_lying_count_costs_nothing() -> None:
 
 
 def test_an_array_is_no_longer_than_anybody_needs() -> None:
-    """CVE-2026-111108: two bytes of a request become an object of fifty times that."""
+    """CVE-2026-111108: two bytes of a request become an object fifty times that size."""
     count = ARRAY_LENGTH_MAX + 1
     with pytest.raises(DecodeError, match="longer than any array may be"):
         decode(MetadataRequest, 1, count.to_bytes(4, "big") + bytes(2 * count))
@@ -326,7 +326,7 @@ def test_arrays_within_arrays_are_no_way_around_that() -> None:
     with pytest.raises(DecodeError, match="left for a request's arrays"):
         decode(ProduceRequest, 9, data)
     assert decode(ProduceRequest, 9, encode(ProduceRequest(topic_data=many[:100]), 9)).topic_data == many[:100]
-    # Answers are as long as the cluster is large.
+    # Responses grow with the cluster.
     nodes = [1] * (ARRAY_LENGTH_MAX // 2 + 1)
     partition_of_many = MetadataResponse.MetadataResponsePartition(replica_nodes=nodes, isr_nodes=nodes)
     answer = MetadataResponse(topics=[MetadataResponse.MetadataResponseTopic(partitions=[partition_of_many])])
@@ -334,7 +334,7 @@ def test_arrays_within_arrays_are_no_way_around_that() -> None:
 
 
 def test_tagged_fields_are_no_more_than_anybody_needs() -> None:
-    """CVE-2026-111115: they are read even of strangers, whatever the request is."""
+    """CVE-2026-111115: tagged fields are parsed in every request, even from untrusted clients."""
     tags = b"".join(encode_unsigned_varint(100 + number) + b"\0" for number in range(TAGS_MAX + 1))
     section = encode_unsigned_varint(TAGS_MAX + 1) + tags
     header = b"\0\x12\0\x03\0\0\0\x07\xff\xff"

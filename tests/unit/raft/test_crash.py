@@ -1,5 +1,5 @@
-"""A quorum of one on a disk that loses power at each step that changes anything: what was committed is there, the epoch
-never goes back, and the node leads again."""
+"""A quorum of one loses power at each step that changes the disk: committed records survive, the epoch never decreases,
+and the node becomes leader again."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ DIRECTORY = f"{LOG_DIR}/{DIRECTORY_NAME}"
 
 
 class Machine:
-    """A disk, and what the processes on it were told is committed."""
+    """A disk, and the records that were reported as committed to the processes on it."""
 
     def __init__(self, seed: int | None) -> None:
         self.files = MemoryFiles(seed=seed)
@@ -111,7 +111,7 @@ class Process:
         self.driver._clean()
 
     def die(self) -> None:
-        """Stop all tasks where they are, without a goodbye."""
+        """Stop all tasks abruptly, without a clean shutdown."""
         for feed in self.driver._listener_contexts.values():
             if feed.task is not None:
                 feed.task.cancel()

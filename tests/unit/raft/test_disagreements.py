@@ -1,4 +1,4 @@
-"""Quorums that cannot agree say why, once a minute, and ask each other ever more seldom."""
+"""Quorums that cannot agree log the reason once a minute, and retry with a growing backoff."""
 
 from __future__ import annotations
 

@@ -65,7 +65,7 @@ class InlineExecutor:
 
 
 class Recorder:
-    """A listener that writes down what it is told."""
+    """A listener that records its notifications."""
 
     def __init__(self) -> None:
         self.told: list[Any] = []

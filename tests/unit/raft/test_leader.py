@@ -1,4 +1,4 @@
-"""What a leader makes of its replicas' progress."""
+"""How a leader tracks the progress of its replicas."""
 
 from __future__ import annotations
 

@@ -108,7 +108,7 @@ def test_start_anew_from_a_snapshot() -> None:
 
 
 def history(random: Random) -> list[int]:
-    """Draws the epochs of records, one for each offset."""
+    """Generates the epochs of records, one for each offset."""
     epochs: list[int] = []
     epoch = 0
     for _ in range(random.randrange(6)):

@@ -305,8 +305,8 @@ def test_what_people_put_beside_the_segments_is_left_alone(tmp_path: Path) -> No
 @pytest.mark.parametrize("is_synced", [True, False])
 @pytest.mark.parametrize("end_offset", [5, 80])
 def test_power_is_lost_at_every_step_of_taking_a_snapshot_for_the_log(end_offset: int, is_synced: bool) -> None:
-    """An observer syncs nothing, so what it had may be torn, while the snapshot in its place is whole. With 80 records
-    the log has parted from the leader's, and has a segment behind the snapshot's end."""
+    """An observer syncs nothing, so its old log may be torn while the snapshot that replaces it is whole. With 80
+    records the log has diverged from the leader's, and has a segment after the snapshot's end."""
     for seed in range(6):
         step = 0
         while True:

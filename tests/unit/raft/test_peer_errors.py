@@ -1,4 +1,4 @@
-"""Troubles with others are told once they last, then once a minute, and when they are over."""
+"""Peer errors are logged once they persist, then once a minute, and when they end."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class Bench:
         self._caplog = caplog
 
     def lasts(self, seconds: int, cause: str = "hangs", detail: str = "") -> list[str]:
-        """Report a trouble ten times a second, and return what is logged."""
+        """Report an error ten times per second, and return the log messages."""
         self._caplog.clear()
         for _ in range(seconds * 10):
             self.peer_errors.report("key", "node 2", cause, detail=detail)

@@ -1,4 +1,4 @@
-"""The machine by itself: what each state answers, what it does when time passes, in which order its effects come."""
+"""The state machine alone: the responses of each state, its timeouts, and the order of its effects."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Control batches, metadata batches, and what a follower takes of a response."""
+"""Control batches, metadata batches, and the part of a response that a follower accepts."""
 
 from __future__ import annotations
 

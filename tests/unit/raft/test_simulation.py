@@ -1,5 +1,4 @@
-"""Quorums of one to five machines under drawn faults: Raft's promises hold throughout, and the quorum recovers
-after."""
+"""Quorums of one to five machines under random faults: Raft's invariants always hold, and the quorum recovers."""
 
 from __future__ import annotations
 
@@ -17,7 +16,7 @@ FAULTS_MS = 4_000
 
 
 def some_fault(simulation: Simulation) -> None:
-    """Do one of the many things that can go wrong, or be asked for."""
+    """Inject a random fault or request."""
     random = simulation.random
     node = random.choice(list(simulation.nodes.values()))
     match random.randrange(8):
@@ -112,7 +111,7 @@ def assert_logs_match(simulation: Simulation) -> None:
 
 
 def change_voters(simulation: Simulation) -> None:
-    """Ask whoever leads to add or remove one of the five."""
+    """Ask the current leader to add or remove one of the five."""
     leader = simulation.leader
     if leader is not None and leader.quorum is not None:
         node_id = 1 + simulation.random.randrange(5)
@@ -199,7 +198,7 @@ def test_a_node_that_lost_its_disk_is_a_stranger_and_catches_up() -> None:
 
 
 def test_leader_that_is_cut_off_resigns(caplog: pytest.LogCaptureFixture) -> None:
-    """Without a majority that fetches, a leader resigns, and what it appended meanwhile is cut (KAFKA-15489)."""
+    """Without a majority that fetches, a leader resigns, and its appends in that time are truncated (KAFKA-15489)."""
     simulation = Simulation(3)
     simulation.add_static_quorum(3)
     simulation.start_all()

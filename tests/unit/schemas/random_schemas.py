@@ -1,8 +1,7 @@
-"""Draws schemas, changed versions of them, and values.
+"""Generates schemas, changed versions of them, and values.
 
-Each function takes a `Random`, which Hypothesis supplies and shrinks. A changed version is drawn from the first,
-because two independent schemas are hardly ever compatible.
-"""
+Each function takes a `Random`, which Hypothesis supplies and shrinks. A changed version is derived from the first,
+because two independent schemas are hardly ever compatible."""
 
 from __future__ import annotations
 

@@ -10,7 +10,7 @@ from hypothesis import HealthCheck, settings
 
 from schemas import Schema, parse
 
-# SCHEMA_EXAMPLES=5000 draws that many, and other ones each time.
+# SCHEMA_EXAMPLES=5000 generates that many examples, and different ones each time.
 _EXAMPLES = int(os.environ.get("SCHEMA_EXAMPLES", 0))
 drawn = settings(
     max_examples=_EXAMPLES or 60, derandomize=not _EXAMPLES, database=None, suppress_health_check=list(HealthCheck)

@@ -1,4 +1,4 @@
-"""What random tests of a log share: a log over a disk in memory, and its start after whatever has ended it."""
+"""The shared base of random log tests: a log on a disk in memory, and its restart after any kind of stop."""
 
 from __future__ import annotations
 

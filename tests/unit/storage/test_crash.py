@@ -1,8 +1,7 @@
-"""A crash at every step that changes the disk: what was synced is there afterwards, and nothing that was never written.
+"""A crash at every step that changes the disk: synced records survive, and no unwritten record appears.
 
 A scenario runs once to count its steps, then once for each step up to which it comes. After each crash the log is
-opened as a restart opens it, from the checkpoint on the same disk, and again after writing more.
-"""
+opened as a restart opens it, from the checkpoint on the same disk, and again after writing more."""
 
 from __future__ import annotations
 
@@ -25,12 +24,12 @@ CHECKPOINT = f"/data/{checkpoints.RECOVERY_POINT_CHECKPOINT}"
 
 
 class Scenario:
-    """Writes to a log, and remembers what a restart must find."""
+    """Writes to a log, and remembers the records that a restart must find."""
 
     def __init__(self, files: MemoryFiles) -> None:
         self.files = files
         self.appended: dict[int, bytes] = {}
-        """What was ever given to the log, by offset; the value may have been truncated and written anew since."""
+        """All values ever appended, by offset. An offset may have been truncated and rewritten."""
         self.synced_end = 0
         self.written_end = 0
         self.start_max = 0
@@ -165,8 +164,7 @@ def crash(run: Callable[[Scenario], None], step: int, seed: int | None) -> Scena
 
 
 def check(scenario: Scenario) -> None:
-    """Check that a restart finds everything that was synced, in order, and only what was written, and that the log can
-    go on."""
+    """Check that a restart finds all synced records in order, only records that were written, and a writable log."""
     log = scenario.open()
     assert log.log_end_offset >= scenario.synced_end
     assert log.log_start_offset <= max(scenario.start_max, 0)

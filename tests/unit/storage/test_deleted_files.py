@@ -1,4 +1,4 @@
-"""A deleted segment holds no disk space, whatever still refers to the segment or its file."""
+"""A deleted segment holds no disk space, even while references to the segment or its file remain."""
 
 from __future__ import annotations
 

@@ -296,7 +296,7 @@ class TestDeletion:
 
     @pytest.mark.parametrize("meanwhile", ["checkpoint", "restart", "nothing", "checkpoint under way"])
     def test_recreated_topic_inherits_no_offsets(self, meanwhile: str) -> None:
-        """A new topic must not get what the checkpoints say of a deleted one with the same name."""
+        """A new topic must not inherit the checkpoint entries of a deleted one with the same name."""
         files = MemoryFiles()
         made = directories(files)
         log = create(made)

@@ -20,7 +20,7 @@ T0, T1 = TopicPartition("a", 0), TopicPartition("a", 1)
 
 
 class Life:
-    """Synced ends by topic id and partition: what a restart must find, unless the log was deleted."""
+    """The synced end offsets by topic id and partition. A restart must find them, unless the log was deleted."""
 
     def __init__(self, files: MemoryFiles) -> None:
         self.files = files

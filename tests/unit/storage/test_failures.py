@@ -1,4 +1,4 @@
-"""What a host refuses is told with what can be done about it."""
+"""Errors from the operating system are reported with advice on how to fix them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The real disk, and the one in memory held against it: both do the same as long as nothing fails."""
+"""The real disk and the in-memory disk behave the same as long as nothing fails."""
 
 from __future__ import annotations
 
@@ -110,7 +110,7 @@ def test_lock(place: tuple[Files, str]) -> None:
 
 
 def test_a_lock_is_known_by_other_names_of_its_file(tmp_path: Path) -> None:
-    """To open the file for a second lock would undo the first."""
+    """Opening the file for a second lock would release the first."""
     lock = DiskFiles().lock(str(tmp_path / ".lock"))
     os.link(tmp_path / ".lock", tmp_path / "link")
     with pytest.raises(BlockingIOError):
@@ -305,8 +305,8 @@ def refuse_nowait(fd: int, size: int, offset: int) -> Buffer:
 
 
 def forgets(path: Path) -> bool:
-    """Whether what the file system is told to forget is no longer cached. To look begins to read it again, so this
-    takes a file of its own."""
+    """Whether the file system really evicts a file from the cache on request. The check starts to read the file again,
+    so it needs a separate file."""
     path.write_bytes(bytes(5000))
     with path.open("rb") as file:
         forget_cached(file.fileno())
@@ -314,7 +314,7 @@ def forgets(path: Path) -> bool:
 
 
 def test_a_file_system_that_cannot_read_without_waiting(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Another way finds out what is cached, including what was written since the last look."""
+    """A fallback detects the cached pages, including those written since the last check."""
     monkeypatch.setattr("storage.files.read_cached", refuse_nowait)
     file = DiskFiles().open(str(tmp_path / "a"), create=True)
     assert isinstance(file, DiskFile)

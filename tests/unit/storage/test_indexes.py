@@ -1,4 +1,4 @@
-"""The three index files: entries, lookups, bytes, and what cannot be one."""
+"""The three index files: entries, lookups, bytes, and invalid files."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Users' folders and files in a log directory stay as they are, whatever their names."""
+"""Users' folders and files in a log directory stay untouched, regardless of their names."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A log against a list of batches: whatever is done to it, and however it is stopped, it holds what the list holds."""
+"""A log compared with a list of batches: after any operations and any kind of stop, both hold the same records."""
 
 from __future__ import annotations
 
@@ -141,7 +141,7 @@ class LogMachine(MachineOfOneLog):
         self.synced = min(self.synced, self.end)
         self.epoch = max(self.epoch, log.leader_epochs.latest)
 
-    # looking
+    # checks
 
     @invariant()
     def same_batches(self) -> None:

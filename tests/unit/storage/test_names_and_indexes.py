@@ -1,4 +1,4 @@
-"""What has to be on disk although no batch is left to sync: completed indexes, and the names of new files."""
+"""Data that must be synced even if no batch is left to sync: completed indexes, and the names of new files."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def test_a_clean_stop_right_after_a_roll_leaves_everything_on_disk() -> None:
     log = synced_one_by_one(files, 3)
     log.roll(NOW)
     expected = records_of(stored(log))
-    # A producer snapshot that says that there are none may be lost.
+    # An empty producer snapshot may be lost.
     content = {name: files.read_bytes(f"/data/t-0/{name}") for name in names(files) if not name.endswith(".snapshot")}
     log.close(NOW)
     files.sync_dir("/data")
@@ -66,7 +66,7 @@ def test_a_log_that_was_closed_empty_and_then_written() -> None:
 
 @pytest.mark.parametrize("is_killed", [False, True])
 def test_aborted_transactions_outlast_a_clean_stop(is_killed: bool) -> None:
-    """The file that names them is written when the node stops, and has not been there before."""
+    """The file that lists them is first written when the node stops."""
     files = MemoryFiles()
     log = open_log(files, LogConfig())
     append_transactions(log)

@@ -1,4 +1,4 @@
-"""The short way into the log ends as the long one does, segment by segment; and it is taken."""
+"""The fast path of appends gives the same segments as the general path, and is actually used."""
 
 from __future__ import annotations
 

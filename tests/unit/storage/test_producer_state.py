@@ -77,7 +77,7 @@ def append(
     guard: VerificationGuard | None = None,
     version: int = 0,
 ) -> ProducerAnalysis:
-    """Do what a log does before and after its write."""
+    """Make the calls that a log makes before and after its write."""
     analysis = state.analyze(batches, origin, guard=guard, transaction_version=version)
     if analysis.duplicate is None:
         state.update(analysis)

@@ -1,4 +1,4 @@
-"""Readers on other threads beside an owner who changes the log in every way: what they get is always right."""
+"""Readers on other threads always get correct data while the owner changes the log in every way."""
 
 from __future__ import annotations
 

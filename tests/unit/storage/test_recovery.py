@@ -1,4 +1,4 @@
-"""What a log makes of its directory after an unclean stop, and of files that are torn, damaged or missing."""
+"""Log recovery after an unclean stop, and with torn, damaged or missing files."""
 
 from __future__ import annotations
 
@@ -114,8 +114,8 @@ def test_garbage_behind_the_end(tail: bytes) -> None:
 
 
 def test_flipped_bits_are_never_served() -> None:
-    """Each byte of a small log is damaged in turn. What comes after it is cut off, what lies before stays, and nothing
-    is altered."""
+    """Each byte of a small log is damaged in turn. Later data is truncated, earlier data stays, and nothing is
+    altered."""
     files = MemoryFiles()
     log = written(files, 4)
     good = files.read_bytes(log.active.path())
@@ -130,7 +130,7 @@ def test_flipped_bits_are_never_served() -> None:
         kept = [bytes(each.buffer) for each in stored(again)]
         within = position % size
         if within < 8 or 12 <= within < 16:
-            # Base offset and leader epoch lie outside of the CRC; all the same the records are what they were.
+            # The base offset and the leader epoch are outside the CRC, but the records are still unchanged.
             assert [each[16:] for each in kept] == [bytes(each.buffer[16:]) for each in whole[: len(kept)]]
         else:
             assert kept == [bytes(each.buffer) for each in whole[: position // size]]

@@ -1,4 +1,4 @@
-"""Segments that take the place of others, beside whatever else happens to the log, and with a crash at every step."""
+"""Segment replacement during other operations on the log, and with a crash at every step."""
 
 from __future__ import annotations
 
@@ -156,7 +156,7 @@ def test_what_was_found_before_is_read_to_its_end() -> None:
 
 
 class Switching(Log):
-    """A log whose segments are replaced when a reader has just looked which there are."""
+    """A log whose segments are replaced just after a reader has listed them."""
 
     on_look: Callable[[], None] | None = None
 
@@ -382,7 +382,7 @@ def checkpoint(log: Log) -> None:
 
 
 class Life:
-    """A log that is filled, compacted and written to, twice over, and what it was told."""
+    """A log that is filled, compacted and written to, twice over, with a record of the writes."""
 
     def __init__(self, files: MemoryFiles) -> None:
         self.files = files

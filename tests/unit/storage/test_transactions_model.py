@@ -1,5 +1,5 @@
-"""What who reads committed records gets of a log, whatever was done to it: all that was committed below the last stable
-offset, nothing else, and the same from a replica."""
+"""After any operations on a log, a read_committed consumer gets exactly the committed records below the last stable
+offset, and gets the same from a replica."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ def committed(batches: Sequence[RecordBatch]) -> list[int]:
 
 
 def read_committed(log: Log, offset: int, max_bytes: int) -> tuple[list[int], int]:
-    """Return what a consumer makes of one answer: the batches that it takes, and where it goes on."""
+    """Return the batches that a consumer accepts from one response, and its next offset."""
     found = log.read(offset, max_bytes, max_offset=log.last_stable_offset)
     aborted = sorted(log.aborted_in(found, offset), key=lambda each: each.first_offset)
     taken: list[int] = []
@@ -173,7 +173,7 @@ class TransactionsMachine(MachineOfOneLog):
         self.files.power_cut()
         self.reopen(clean=False)
 
-    # looking
+    # checks
 
     @invariant()
     def consumers_get_what_was_committed(self) -> None:

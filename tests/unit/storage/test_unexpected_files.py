@@ -1,4 +1,4 @@
-"""What people, and other programs, leave in log directories: it harms no log, or is named in a refusal."""
+"""Files that users and other programs leave in log directories harm no log, or are named in an error."""
 
 from __future__ import annotations
 

@@ -180,7 +180,7 @@ class TestRecompression:
         assert sizes[0] > sizes[1]
 
     def test_a_record_may_be_too_large_once_it_is_decompressed(self) -> None:
-        """What comes uncompressed has only the limit of its batch, as in Kafka."""
+        """Uncompressed records are limited only by the batch size, as in Kafka."""
         many = [Record(index, NOW, None, bytes(900)) for index in range(5)]
         rules = ValidationRules(max_record_bytes=1000)
         for codec in (0, 4):
@@ -290,7 +290,7 @@ class TestRefused:
 
     @pytest.mark.parametrize("codec", CODECS[1:])
     def test_bombs(self, codec: int) -> None:
-        """CVE-2026-114349: the limit holds for every codec, and for what the batch really unpacks to."""
+        """CVE-2026-114349: the limit applies to every codec, and to the actual decompressed size."""
         data = build_batch([Record(0, NOW, None, bytes(200_000))], compression=codec)
         assert refused(data, ValidationRules(max_decompressed_bytes=200_000)).code == ErrorCode.INVALID_RECORD
         written(append(data, ValidationRules(max_decompressed_bytes=200_100)))

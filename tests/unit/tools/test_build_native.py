@@ -1,4 +1,4 @@
-"""The C extension is built where that can be, and its absence is no failure."""
+"""The C extension is built where possible, and its absence is not an error."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is asked of a cluster, and what is made of the answers."""
+"""The requests that the collector sends to a cluster, and how it interprets the responses."""
 
 from __future__ import annotations
 

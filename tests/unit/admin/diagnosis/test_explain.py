@@ -1,4 +1,4 @@
-"""What follows from the facts about a group, a partition, a transaction."""
+"""The explanations derived from the facts about a group, a partition or a transaction."""
 
 from __future__ import annotations
 

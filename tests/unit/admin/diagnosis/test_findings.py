@@ -1,4 +1,4 @@
-"""Each mistake alone in a cluster that is healthy otherwise: it is found, and nothing else is."""
+"""Each mistake, made alone in an otherwise healthy cluster, produces its own finding and no other."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def advertised(snapshot: Snapshot, outcome: Outcome) -> Probe:
 
 
 def away(snapshot: Snapshot, number: int) -> None:
-    """A broker has ended; the others lead."""
+    """One broker has stopped, and the others lead its partitions."""
     snapshot.brokers.remove(at(snapshot, number))
     for each in (part for found in snapshot.topics for part in found.partitions):
         each.isr = [replica for replica in each.isr if replica != number]
@@ -104,7 +104,7 @@ def one_replica(snapshot: Snapshot) -> None:
 
 
 def alone(snapshot: Snapshot) -> None:
-    """The forum's first: a single broker with the factors of a cluster."""
+    """The most common mistake in forums: a single broker with the replication factors of a cluster."""
     snapshot.brokers, snapshot.topics = [broker(1)], []
 
 
@@ -124,7 +124,7 @@ def fenced(snapshot: Snapshot) -> None:
 
 
 def lost_disk(snapshot: Snapshot) -> None:
-    """Controller 3 has come back with an empty one."""
+    """Controller 3 has come back with an empty disk."""
     assert snapshot.quorum is not None
     snapshot.quorum.observers = [msgspec.structs.replace(snapshot.quorum.voters[2])]
     voter(silent_ms=90 * SECOND)(snapshot)
@@ -244,9 +244,9 @@ BROKEN: Final[dict[str, Break]] = {
     "dead-letter-topic-unusable": lambda snapshot: snapshot.dead_letter_problems.update(workers="it is missing"),
     "group-rebalances": group(generations=12, minutes=9.5, why="reader-1 at 10.0.0.9 left"),
 }
-"""How a healthy cluster is broken, by the finding that this leads to."""
+"""For each finding, the function that breaks a healthy cluster to produce it."""
 BRINGS: Final = {"under-min-isr": {"under-replicated"}}
-"""What else a mistake leads to, and rightly."""
+"""Additional findings that a mistake correctly causes."""
 
 
 def kinds(snapshot: Snapshot) -> set[str]:
@@ -367,7 +367,7 @@ def test_topics_may_have_any_name() -> None:
 
 
 def test_the_commands_of_remedies_work_when_copied() -> None:
-    """They name the address that answered and the file with the login, and their words are quoted for a shell."""
+    """The commands name the address that responded and the credentials file, and are quoted for a shell."""
     snapshot = healthy()
     snapshot.bootstrap.insert(0, probe("kafka-9", Outcome.REFUSED))
     snapshot.groups = [Group(id="it's all", generations=GENERATIONS_MANY, minutes=10)]

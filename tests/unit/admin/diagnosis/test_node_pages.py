@@ -1,4 +1,4 @@
-"""Nodes that tell of themselves over HTTP: ours, Apache Kafka's with an exporter beside them, and others."""
+"""Nodes that report their state over HTTP: ours, Apache Kafka's with an exporter, and others."""
 
 from __future__ import annotations
 

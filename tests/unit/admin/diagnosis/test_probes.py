@@ -1,4 +1,4 @@
-"""Ports that are not what a client takes them for."""
+"""Probes of ports that do not speak the protocol that the client expects."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def outcome(address: Address, settings: Settings = Settings()) -> Outcome:  # no
 
 
 def broker(*, is_open: bool = True) -> ScriptedBroker:
-    """One that answers, or one that wants a login first."""
+    """Returns a broker that responds, or one that requires authentication first."""
 
     def answer(_: Message) -> Message | None:
         return MetadataResponse() if is_open else None

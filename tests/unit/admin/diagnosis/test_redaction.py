@@ -1,4 +1,4 @@
-"""Secrets in every place in which people have them, none of which gets through."""
+"""Secrets are redacted in every place where users put them."""
 
 from __future__ import annotations
 

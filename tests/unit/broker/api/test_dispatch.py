@@ -1,4 +1,4 @@
-"""From frames to answers: what is served in which version, what closes the connection, and the shape of errors."""
+"""Request dispatch: the served APIs and versions, requests that close the connection, and error responses."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def test_each_row_has_its_handler(kind: ListenerKind) -> None:
 
 
 WITHOUT_A_PLACE_FOR_AN_ERROR = {("describe_log_dirs", 1), ("describe_log_dirs", 2)}
-"""Answers that have errors of log directories only: empty, as Apache Kafka's are."""
+"""Responses that have error fields only per log directory. They are empty, as in Apache Kafka."""
 
 
 @pytest.mark.parametrize(("api", "version"), VERSIONS, ids=[f"{api.name}-{version}" for api, version in VERSIONS])

@@ -1,4 +1,4 @@
-"""Clients that have to pause: what their answers say, what their connection does, and what others notice of it."""
+"""Throttled clients: their responses, their connections, and the effect on other clients."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ from tests.unit.broker.mini_node import (
 )
 
 SECOND = {"quota.window.num": "2"}
-"""Clients may use what one second allows at once, and have to pause for more."""
+"""Clients may use one second's quota at once, and are throttled beyond that."""
 node = node_fixture(SECOND, topics={"t": 1})
 
 

@@ -1,4 +1,4 @@
-"""What the log says of topics that could not be created by themselves: clients only hear that they are unknown."""
+"""The log explains why a topic could not be auto-created, because clients only learn that it is unknown."""
 
 from __future__ import annotations
 

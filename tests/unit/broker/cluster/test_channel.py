@@ -1,5 +1,4 @@
-"""The way to a controller in another process, over real sockets: requests of the broker's own, and clients' in
-envelopes."""
+"""The channel to a controller in another process, over real sockets: the broker's own and forwarded requests."""
 
 from __future__ import annotations
 
@@ -46,7 +45,7 @@ class RemoteController:
         self.id = node_id
         self.port = 0
         watch = BrokerMonitor(node_id, self.node.controller, "PLAINTEXT", self._accepts)
-        # Raft's own requests are tried elsewhere.
+        # Raft's own requests are tested elsewhere.
         self.quotas = no_quotas(SystemClock())
         self.requests = ControllerRequests(self.node.controller, cast(Any, None), watch, self.quotas.mutations)
         self.server: Server | None = None
@@ -81,7 +80,7 @@ class RemoteController:
 
 
 class Bench:
-    """A broker, node 9, and two controllers; `leader` is what Raft tells it."""
+    """A broker (node 9) and two controllers. `leader` is the leader that Raft reports to the broker."""
 
     def __init__(self) -> None:
         self.controllers = [RemoteController(1), RemoteController(2)]
@@ -149,7 +148,7 @@ async def test_what_a_client_asked_for_is_answered_in_its_version(bench: Bench) 
 async def test_an_election_is_waited_out(bench: Bench) -> None:
     first, second = bench.controllers
     asked = bench.channel.forward(creation("t"), 7, ORIGIN)
-    bench.lead(first)  # who is not active yet, and says so
+    bench.lead(first)  # It is not active yet, and reports that.
     await asyncio.sleep(0.06)
     assert not asked.done()
     second.node.quorum.elect()
@@ -194,7 +193,7 @@ async def test_without_a_leader_time_runs_out(bench: Bench) -> None:
 
 
 async def envelope_of(bench: Bench, envelope: EnvelopeRequest) -> EnvelopeResponse:
-    """As the first controller answers it."""
+    """Returns the first controller's response to the envelope."""
     first, _ = bench.controllers
     bench.lead(first)
 

@@ -1,4 +1,4 @@
-"""Reports of where replicas lie: gathered, and only where the cluster's metadata.version knows directories."""
+"""Directory assignments are batched, and sent only if the cluster's metadata.version supports directories."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ TOPIC, DIRECTORY = Uuid(b"t" * 16), Uuid(b"d" * 16)
 
 
 class Controller:
-    """Takes every report."""
+    """Accepts every report."""
 
     def __init__(self) -> None:
         self.asked: list[AssignReplicasToDirsRequest] = []

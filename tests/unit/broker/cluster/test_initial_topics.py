@@ -1,4 +1,4 @@
-"""Topics of KAFKA_CREATE_TOPICS: created once, and again only while they want more brokers than there are."""
+"""Topics of KAFKA_CREATE_TOPICS are created once, and retried only while there are too few brokers."""
 
 from __future__ import annotations
 

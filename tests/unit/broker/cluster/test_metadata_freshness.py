@@ -1,4 +1,4 @@
-"""When a node may rely on its metadata: the controller has committed a record since it was asked, and that has come."""
+"""A node may rely on its metadata once it has received a record that the controller committed after it asked."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ BLOCK = 1000
 
 
 class World:
-    """A controller that gives blocks, and news of them that come at once, or when they are told."""
+    """A controller that allocates blocks. Their records arrive at once, or when the test releases them."""
 
     def __init__(self, refusal: ErrorCode | None = None, *, news_come: bool = True) -> None:
         self.refusal = refusal

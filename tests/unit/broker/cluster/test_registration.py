@@ -1,4 +1,4 @@
-"""The broker's life as it is told to the controller, against a controller that answers by a script."""
+"""The broker's registration and heartbeats, against a scripted controller."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from tests.support.waiting import until
 
 
 class ScriptedController:
-    """Answers with what `answer` says: a response, or an error to raise."""
+    """Responds with the result of `answer`: a response, or an error to raise."""
 
     def __init__(self) -> None:
         self.requests: list[Any] = []

@@ -32,7 +32,7 @@ class Connection:
 
 
 class Bench:
-    """Brokers 1 (of this process) and 2, both unfenced; `refuses` says what the listener of 2 does. It accepts at
+    """Brokers 1 (of this process) and 2, both unfenced; `refuses` controls the listener of broker 2. It accepts at
     first, unless `is_reachable` is false."""
 
     def __init__(self, *, is_reachable: bool = True, listener_name: str = "PLAINTEXT") -> None:

@@ -1,4 +1,4 @@
-"""AlterClientQuotas: entities, keys and values, and the records that come of them. Its answers are compared with Apache
+"""AlterClientQuotas: entities, keys and values, and the records that they produce. Its answers are compared with Apache
 Kafka's in tests/conformance/test_client_quotas.py."""
 
 from __future__ import annotations
@@ -84,7 +84,7 @@ def test_what_makes_no_sense_is_refused_as_a_whole(entity: dict[str, str | None]
 
 
 def test_the_highest_numbers_stand_for_no_limit() -> None:
-    """A request has them as doubles, of which none is Java's highest long."""
+    """Requests carry the values as doubles, and no double equals Java's largest long."""
     highest = entry({"user": "u"}, producer_byte_rate=float(2**63 - 1), request_percentage=1.7976931348623157e308)
     assert altered(highest, entry({"ip": None}, connection_creation_rate=2.0**31 - 1))[1] == [0, 0]
 
@@ -102,7 +102,7 @@ def test_addresses_and_names_may_have_a_quota(address: str) -> None:
     assert altered(entry({"ip": address}, connection_creation_rate=10.0))[1] == [0]
 
 
-# What changes to topics are charged.
+# Quota charges for changes to topics.
 
 
 class Charged:

@@ -85,6 +85,6 @@ def test_all_values_in_force(rules: NodeConfigRules) -> None:
     assert sources["retention.ms"] == ("5", 1)
     assert sources["segment.bytes"] == ("2000000", 3)
     assert sources["min.insync.replicas"] == ("2", 4)
-    # Internal keys are told where they are set.
+    # Internal keys are reported where they are set.
     assert len(rules.effective_topic_config({"internal.segment.bytes": "5"}, {}, {})) == 38
     assert sources["flush.ms"] == (str((1 << 63) - 1), 5)

@@ -215,7 +215,7 @@ def large(name: str, partitions: int = 10) -> CreateTopicsRequest:
 
 @pytest.fixture
 async def hurried(monkeypatch: pytest.MonkeyPatch) -> Node:
-    """A controller that is interrupted wherever it can be, with a broker."""
+    """A controller that yields at every possible point, with a broker."""
     node = Node(clock=HurriedClock())
     node.quorum.elect()
     await until(lambda: node.controller.is_active)

@@ -1,4 +1,4 @@
-"""Users and delegation tokens: what the controller writes for each request, and what it refuses."""
+"""Users and delegation tokens: the records that the controller writes for each request, and its refusals."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""One thing after the other, each in as many turns of the loop as it needs."""
+"""Events run one at a time, each for as many loop iterations as it needs."""
 
 from __future__ import annotations
 

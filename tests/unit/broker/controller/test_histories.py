@@ -1,9 +1,8 @@
-"""Drawn histories of a cluster: whatever is asked of the controller, what it writes keeps the promises of the metadata.
+"""Random cluster histories: after any requests, the controller's records keep the invariants of the metadata.
 
 Each step is a request or an event against the controller's functions; its records are replayed, and the image is
 checked. Without ELR: an ISR is never empty and within the replicas; the leader is in the ISR and alive, or there is
-none; epochs never go back; what cannot be replayed is never written.
-"""
+none; epochs never decrease; a record that cannot be replayed is never written."""
 
 from __future__ import annotations
 
@@ -194,7 +193,7 @@ class Histories(RuleBasedStateMachine):
             if partition.has_leader:
                 assert partition.leader in partition.isr, (topic.name, index, partition)
                 broker = self.image.cluster.brokers[partition.leader]
-                # On its way down, a broker leads on only if nobody else is in sync.
+                # During shutdown, a broker stays leader only if no other replica is in sync.
                 assert not broker.fenced, (topic.name, index, partition)
 
     @invariant()

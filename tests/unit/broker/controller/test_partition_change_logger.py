@@ -1,4 +1,4 @@
-"""The log lines of the active controller about partitions: who leads and why, what moves from where to where."""
+"""The active controller's log lines about partitions: elections with their reasons, and replica moves."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Which throttles go when a reassignment ends."""
+"""Which throttles are removed when a reassignment ends."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def ended(*partitions: int, topic: int = 1) -> list[VersionedRecord]:
 
 
 def gone(image: MetadataImage, records: Sequence[VersionedRecord]) -> set[str]:
-    """The topics and brokers that lose settings by what follows on these records."""
+    """Returns the topics and brokers that lose settings as a consequence of these records."""
     after = replayed(image, records)
     following = ended_throttles(image, after, records)
     replayed(after, following)

@@ -214,7 +214,7 @@ def test_collisions(name: str, other: str) -> None:
 
 @pytest.mark.parametrize("ignores_letter_case", [False, True])
 def test_names_that_share_folders(ignores_letter_case: bool) -> None:
-    """They do on most Macs. The second topic is refused there, be the first an older one or of the same request."""
+    """They do on most Macs. There the second topic is refused, whether the first is older or in the same request."""
     view = view_of(*cluster(1), *topic_records("orders", 1, [partition_record([1])]))
     view = view._replace(settings=view.settings._replace(ignores_letter_case=ignores_letter_case))
     records, response = create(view, *(Topic(name=name, **NAMED) for name in ("Orders", "bills", "BILLS")))

@@ -1,4 +1,4 @@
-"""The process that compacts logs beside a node: what it does, and what the node hears when it cannot."""
+"""The compaction process of a node: its work, and how it reports failures to the node."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ async def test_it_does_one_pass_after_the_other(tmp_path: Path, compactor: Compa
 
 
 async def test_it_takes_no_more_memory_than_it_was_given(tmp_path: Path, compactor: CompactorProcess) -> None:
-    """For keys: what the interpreter takes, and the buffers, come on top."""
+    """The limit covers the keys. The interpreter and the buffers need additional memory."""
     needs_linux("it tells how much memory a process has had at most")
     log = filled_log(tmp_path, batches=400, records=100, keys=1 << 30)
     await do(compactor, job_of(log, map_bytes=1000, io_buffer_bytes=16384))
@@ -109,7 +109,7 @@ async def test_it_takes_no_more_memory_than_it_was_given(tmp_path: Path, compact
 async def test_it_is_killed(tmp_path: Path, compactor: CompactorProcess) -> None:
     await do(compactor, job_of(filled_log(tmp_path / "one")))
     await compactor.begin(job_of(filled_log(tmp_path / "two"), max_bytes_per_second=1000))
-    process_of(compactor).send_signal(signal.SIGTERM)  # which is for the node
+    process_of(compactor).send_signal(signal.SIGTERM)  # meant for the node
     assert not compactor.is_gone
     process_of(compactor).kill()
     with pytest.raises(CompactorDiedError, match=r"SIGKILL, possibly by the OOM killer"):
@@ -132,7 +132,7 @@ async def test_a_damaged_batch(tmp_path: Path, compactor: CompactorProcess) -> N
 
 
 async def test_there_is_no_room(tmp_path: Path, compactor: CompactorProcess) -> None:
-    """Only what was reported stays of the pass, and the next one finds the room that there is by then."""
+    """Only the reported results of the pass remain, and the next pass uses the space that is free by then."""
     if sys.platform != "linux":
         pytest.skip("only Linux limits the files of another process")
     await do(compactor, job_of(filled_log(tmp_path / "one")))

@@ -1,4 +1,4 @@
-"""A result that is handed on in the call that brings it."""
+"""A result that is passed on synchronously, in the call that sets it."""
 
 from __future__ import annotations
 

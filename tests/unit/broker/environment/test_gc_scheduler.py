@@ -1,4 +1,4 @@
-"""Old garbage goes, and old objects that are in use are looked at no more than once."""
+"""Old garbage is collected, and old live objects are scanned at most once."""
 
 from __future__ import annotations
 

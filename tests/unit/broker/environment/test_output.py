@@ -1,4 +1,4 @@
-"""Standard output that nobody reads, or that cannot be written: whoever speaks does not wait."""
+"""Writers never block on a standard output that is not read or cannot be written."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ LINE = "x" * 999
 
 
 class Pipe:
-    """What is said goes into one end, and is read from the other."""
+    """Output is written to one end, and read from the other."""
 
     def __init__(self) -> None:
         reader, writer = os.pipe()
@@ -37,7 +37,7 @@ class Pipe:
         return text
 
     def close(self) -> None:
-        self.reader.close()  # first, for the thread may be waiting for somebody to read
+        self.reader.close()  # first, because the thread may be waiting for a reader
         self.said.stop()
         self.writer.close()
 
@@ -70,7 +70,7 @@ def test_who_speaks_does_not_wait_and_a_line_tells_what_is_missing(pipe: Pipe) -
     assert all(line.endswith(LINE) for line in kept)
     missing = re.match(r"\((\d+) lines are missing here", gap)
     assert missing is not None and int(missing[1]) == count - len(kept)
-    assert len(text) <= WAITING_BYTES_MAX + 200_000  # what the pipe itself holds comes on top
+    assert len(text) <= WAITING_BYTES_MAX + 200_000  # plus the capacity of the pipe
     said.write("again\n")
     assert pipe.read_until(lambda text: text) == "again\n"
 
@@ -92,7 +92,7 @@ def test_the_end_does_not_wait_for_who_reads_nothing_or_is_gone(pipe: Pipe) -> N
 
 
 def test_a_full_disk_cuts_no_line(pipe: Pipe, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It takes a part of a line, then nothing for a while."""
+    """The output accepts part of a line, then nothing for a while."""
     real_write, room = os.write, [3, 0, 0, 1000]
 
     def write(fd: int, data: bytes) -> int:
@@ -138,7 +138,7 @@ def test_a_stream_that_somebody_has_put_in_place_stays(monkeypatch: pytest.Monke
 
 
 def test_nothing_is_written_once_it_is_stopped(pipe: Pipe, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The number of a closed descriptor goes to the next file."""
+    """The number of a closed descriptor is reused for the next file."""
     monkeypatch.setattr(output, "RETRY_S", 0.001)
     pipe.reader.close()
     pipe.said.write("nobody hears this\n")

@@ -1,4 +1,4 @@
-"""Jobs that come again, whatever becomes of one run."""
+"""Periodic jobs run again, regardless of the outcome of one run."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How long an answer takes to leave, as its connection tells."""
+"""The time to send a response, as measured by its connection."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.support.waiting import until
 
 
 class Line:
-    """A connection with answers in line, and bytes that the socket has not taken."""
+    """A connection with queued responses, and bytes that the socket has not accepted."""
 
     def __init__(self) -> None:
         self.is_open = True
@@ -21,7 +21,7 @@ class Line:
 
 
 class Time:
-    """A loop of which only the clock and the timers are there."""
+    """A loop that has only a clock and timers."""
 
     def __init__(self) -> None:
         self.now_s = 0.0
@@ -46,7 +46,7 @@ class Time:
 
 
 def about(durations: DurationHistogram) -> float:
-    """Of the one that was counted, within the width of its bucket."""
+    """Returns the time of the one counted response, within the width of its bucket."""
     (bucket,) = (index for index, count in enumerate(durations.counts) if count)
     return BOUNDS_S[bucket]
 

@@ -1,4 +1,4 @@
-"""What is tried again waits longer each time, until it succeeds."""
+"""The backoff grows with each retry, until an attempt succeeds."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Records in, images out: replay of every record, sharing, snapshots, and what a publish means for one broker."""
+"""Metadata images: replay of every record, sharing, snapshots, and the changes that concern one broker."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ def test_one_delta_or_many_end_in_the_same_image(records: list[VersionedRecord])
 def test_replay_leaves_the_image_alone(records: list[VersionedRecord], more: list[VersionedRecord]) -> None:
     image = apply(EMPTY_IMAGE, records)
     written = list(image_records(image))
-    with contextlib.suppress(ValueError):  # `more` was drawn for another history
+    with contextlib.suppress(ValueError):  # `more` belongs to another history
         apply(image, more)
     assert list(image_records(image)) == written
 

@@ -1,4 +1,4 @@
-"""What is in force when metadata changes; the layers themselves are tested in tests/unit/config."""
+"""The effective configuration after metadata changes. The layers themselves are tested in tests/unit/config."""
 
 from __future__ import annotations
 

@@ -240,7 +240,7 @@ async def test_long_work_is_done_in_slices() -> None:
 
 
 class _SlowClock:
-    """Every look at it takes 3 ms."""
+    """The clock advances 3 ms per reading."""
 
     def __init__(self, clock: ManualClock) -> None:
         self._clock = clock

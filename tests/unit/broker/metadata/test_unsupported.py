@@ -55,7 +55,7 @@ def test_the_publisher_stops_everything_behind_it() -> None:
 
 
 def test_acls_that_come_later_stop_nobody() -> None:
-    """So nodes get their authorizers one after the other, while the first ACLs are made."""
+    """This lets nodes get their authorizers one at a time, while the first ACLs are created."""
     said: list[str] = []
     open_node, secured = (
         UnsupportedMetadataPublisher(on_ignored=said.append),

@@ -1,4 +1,4 @@
-"""What is known of a listener that cannot be reached."""
+"""The reported cause when a listener cannot be reached."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""One node's requests to another: versions, order, limits, and what is left of a connection that breaks."""
+"""Requests from one node to another: versions, order, limits, and cleanup after a broken connection."""
 
 from __future__ import annotations
 
@@ -31,8 +31,8 @@ HEARTBEAT = 12
 
 
 class Server:
-    """Knows ApiVersions up to `api_versions_max` and Heartbeat in `heartbeats`; answers a heartbeat when `answer`
-    says so, by whatever it returns: a response, or bytes of its own, or None for nothing at all."""
+    """Supports ApiVersions up to `api_versions_max`, and Heartbeat in `heartbeats`. A heartbeat is answered with the
+    result of `answer`: a response, raw bytes, or None for no response."""
 
     def __init__(self) -> None:
         self.port = 0
@@ -45,7 +45,7 @@ class Server:
         )
         self.is_hanging_up = False
         self.greeting = b""
-        """What it says before anybody asks, as other protocols do."""
+        """The bytes that it sends before any request, as other protocols do."""
         self._writers: set[asyncio.StreamWriter] = set()
 
     @asynccontextmanager

@@ -1,4 +1,4 @@
-"""Whom a node cannot reach: by address and node id, with the cause in plain words."""
+"""Unreachable peers are reported by address and node id, with the cause in plain words."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Where a listener with a name listens: on every address that clients may find behind the name."""
+"""A listener with a host name listens on every address that the name may resolve to for clients."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ needs_ipv6 = pytest.mark.skipif(not socket.has_ipv6, reason="no IPv6 here")
 
 @pytest.fixture
 def names(monkeypatch: pytest.MonkeyPatch) -> dict[str, list[tuple[int, str]]]:
-    """What /etc/hosts says, a line after the other."""
+    """The entries of /etc/hosts, in order."""
     hosts: dict[str, list[tuple[int, str]]] = {}
     real = socket.getaddrinfo
 
@@ -101,7 +101,7 @@ def test_the_first_address_has_to_be_free_and_of_others_the_log_tells(
 def test_a_free_port_is_free_at_all_addresses(
     names: dict[str, list[tuple[int, str]]], opened: ExitStack, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The system draws a port that is free at the first one: here the second has it, once."""
+    """The system picks a port that is free on the first address. Here it is taken on the second, once."""
     needs_linux(ONE_LOOPBACK)
     [taken] = bound(opened, OTHER_V4[1])
     taken.listen()

@@ -1,4 +1,4 @@
-"""When a node that stops may know that there is nobody left to hand over to."""
+"""When a stopping node can be sure that no node is left to take over."""
 
 from __future__ import annotations
 

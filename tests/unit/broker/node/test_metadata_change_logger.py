@@ -1,4 +1,4 @@
-"""What the log tells of changes in the metadata."""
+"""The log messages about metadata changes."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.support.controller import uuid
 
 
 class Teller:
-    """A publisher that has heard of the first image, and what the log says of what comes then."""
+    """A publisher that has received the first image, and the log messages about later changes."""
 
     def __init__(self, caplog: pytest.LogCaptureFixture, first: Sequence[Message] = ()) -> None:
         caplog.set_level(logging.INFO, "broker.node.metadata_change_logger")

@@ -1,4 +1,4 @@
-"""A node's parts come up and down in order, whatever one of them does."""
+"""A node's components start and stop in order, even if one of them fails."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def test_a_start_that_fails_half_way_gives_everything_back(monkeypatch: pytest.M
 
 @pytest.mark.parametrize("starts", [1, 2])
 def test_clients_are_served_from_the_moment_that_the_port_accepts(starts: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Whoever was told of a cluster without brokers might ask again only after minutes."""
+    """A client that sees a cluster without brokers might not ask again for minutes."""
     machine = Machine(1)
     for _ in range(starts - 1):
         machine.run(_nothing)

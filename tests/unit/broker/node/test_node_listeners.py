@@ -52,7 +52,7 @@ class Bench:
 
 @asynccontextmanager
 async def opened(settings: Mapping[str, str] | None = None) -> AsyncIterator[Bench]:
-    """`settings` are in force before the listeners open, as those in the metadata at a start."""
+    """`settings` take effect before the listeners open, like those in the metadata at startup."""
     layers = ConfigLayers(load_node_config(overrides=STATIC).config)
     listeners, executor = NodeListeners(layers.static), ThreadExecutor()
     servers = [Server(Toy().start, server_limits(layers.static), SystemClock(), executor) for _ in range(2)]
@@ -204,7 +204,7 @@ async def test_a_port_that_another_takes_during_the_start_names_the_key() -> Non
 
 
 def test_who_has_set_no_port_is_told_how(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Those of the quick start, as if they were taken."""
+    """The ports of the quick start behave as if they were in use."""
 
     def refuse(host: str | None, port: int) -> list[socket.socket]:
         raise OSError(errno.EADDRINUSE, f"cannot listen on {host}:{port}: Address already in use")

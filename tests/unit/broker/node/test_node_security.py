@@ -1,4 +1,4 @@
-"""A node's keys and certificates: what stops the start, and what may change while listeners are open."""
+"""A node's keys and certificates: errors that prevent a start, and changes while listeners are open."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ async def secured(properties: Mapping[str, str], *more: str) -> AsyncIterator[tu
 
 
 def is_trusted(security: NodeSecurity, layers: ConfigLayers, authority: Authority) -> bool:
-    """Whether who trusts the authority comes together with the listener SSL."""
+    """Whether a client that trusts the authority can connect to the listener SSL."""
     [endpoint] = layers.static.broker_listeners
     client = outgoing.Outgoing("SSL", {**authority.trust, "ssl.endpoint.identification.algorithm": ""}).tls()
     server = security.incoming(endpoint).tls()
@@ -95,7 +95,7 @@ def test_brokers_that_would_not_accept_each_other_do_not_start() -> None:
 
 
 async def test_a_key_store_of_both_directions_is_read_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """To decrypt one takes many milliseconds."""
+    """Decrypting a key takes many milliseconds."""
     monkeypatch.setattr(node_security, "CHECK_INTERVAL_S", 0.01)
     file, read = tmp_path / "key.pem", DiskFiles.read_bytes
     file.write_text(pem_file(AUTHORITY.issue()))

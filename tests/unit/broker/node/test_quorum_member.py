@@ -1,4 +1,4 @@
-"""What a node's configuration means to its part in the quorum."""
+"""How a node's configuration determines its role in the quorum."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a node makes of an old broker's directories, interrupted wherever it may be."""
+"""A node takes over an old broker's directories, with an interruption at every possible point."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What several signals mean together."""
+"""The combined effect of several stop signals."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What producers are told of appends that wait for replicas, and of what comes behind them on the same connection."""
+"""Responses to appends that wait for replicas, and to later requests on the same connection."""
 
 from __future__ import annotations
 

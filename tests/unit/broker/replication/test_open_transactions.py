@@ -1,4 +1,4 @@
-"""Open transactions where brokers restart, leaders change and logs are cut: what is stable, and what a marker ends."""
+"""Open transactions across restarts, leader changes and truncation: the last stable offset, and markers."""
 
 from __future__ import annotations
 

@@ -92,7 +92,8 @@ def test_the_proposed_isr_counts() -> None:
 
 
 def test_metadata_that_says_what_is_known_forgets_no_proposal() -> None:
-    """The answer to the change before has overtaken it. Whoever is added may be elected once that is committed."""
+    """The response to the previous change has overtaken the metadata. An added replica may be elected once the proposal
+    is committed."""
     made = partition(isr=(1,))
     fetch(made, 2, 5, 5, 1.0)
     made.propose_isr((1, 2))
@@ -246,7 +247,8 @@ STEPS = st.lists(
 
 @given(STEPS)
 def test_what_is_below_the_high_watermark_is_on_every_member_of_the_isr(steps: list[tuple[str, object]]) -> None:
-    """Invariant: the high watermark never passes what a member of the committed or proposed ISR has acknowledged."""
+    """Invariant: the high watermark never passes the offset acknowledged by a member of the committed or proposed
+    ISR."""
     made = partition()
     end, now_s, mark, epoch = 0, 0.0, -1, 1
     for kind, value in steps:

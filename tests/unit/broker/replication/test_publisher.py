@@ -1,4 +1,4 @@
-"""What metadata does to replicas and their logs on disk: created, found again, set aside, deleted, offline."""
+"""The effect of metadata on replicas and their logs: created, found again, set aside, deleted, offline."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from tests.unit.broker.mini_node import batch, connected, fetch, mini_node, prod
 
 
 def has_no_room(files: DiskFiles, path: str) -> None:
-    """In the place of `DiskFiles.make_dirs`."""
+    """Replaces `DiskFiles.make_dirs`."""
     raise OSError(errno.ENOSPC, "a test", path)
 
 

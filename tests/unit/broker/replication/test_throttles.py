@@ -1,4 +1,4 @@
-"""Replication quotas: rates over windows, which replicas count, and brokers that hold each other back."""
+"""Replication quotas: rates over windows, throttled replicas, and throttling between brokers."""
 
 from __future__ import annotations
 
@@ -158,7 +158,7 @@ SIDES = {
     "leader": "1",
     "follower": "3",
 }
-"""Whose quota holds broker 3 back from what broker 1 leads."""
+"""The broker whose quota throttles broker 3's replication from broker 1."""
 
 
 @pytest.mark.parametrize("side", SIDES)

@@ -1,5 +1,5 @@
-"""The ACLs beside a plain set of them, of which each question is asked anew: whatever comes, goes and is loaded again
-from a snapshot. Mistakes that are planted must be found."""
+"""ACLs compared with a plain set that is searched for each query, across additions, removals and reloads from a
+snapshot. Planted bugs must be detected."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ ACLS = st.builds(
     st.sampled_from((Permission.ALLOW, Permission.DENY)),
 )
 STEPS = st.lists(ACLS | st.integers(0, 20) | st.just("snapshot"), max_size=14)
-"""An ACL comes, the one at that place goes, or all of them are loaded anew."""
+"""Adds an ACL, removes the one at that index, or reloads all of them."""
 
 
 def is_about(acl: Acl, resource: ResourceType, name: str) -> bool:
@@ -189,7 +189,7 @@ def check_answers(cluster: Cluster, default: bool) -> None:
 def test_acls_decide_as_a_plain_set_of_them(
     changes_at_once: int, steps: list[Any], default: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """CVE-2024-27309: to remove one ACL changes nothing about the others, also after a snapshot."""
+    """CVE-2024-27309: removing one ACL does not affect the others, even after a snapshot."""
     monkeypatch.setattr(authorizer, "CHANGES_AT_ONCE", changes_at_once)
     monkeypatch.setattr(authorizer, "FEW", 0)
     check(steps, default)
@@ -205,7 +205,7 @@ class DropsNeighbours(AclStore):
 
 
 class ForgetsOfTwo(AclStore):
-    """Of two equal ACLs with different ids, both go."""
+    """Removes both of two equal ACLs with different ids."""
 
     def remove(self, acl: Acl) -> None:
         super().remove(acl)

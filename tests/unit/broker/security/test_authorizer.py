@@ -1,4 +1,4 @@
-"""What the authorizer makes of ACLs and settings, and what it tells the log. `test_acls.py` has the ACLs themselves."""
+"""The authorizer's decisions from ACLs and settings, and its log. `test_acls.py` tests the ACLs themselves."""
 
 from __future__ import annotations
 
@@ -111,7 +111,7 @@ def test_the_log_has_kafkas_words(caplog: pytest.LogCaptureFixture) -> None:
 async def test_refusals_of_many_names_are_written_down_a_little_later(
     caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Nobody else waits for as many lines, and a client that asks faster than they are written fills no memory."""
+    """Other clients do not wait for these lines, and a client that outpaces the writer cannot fill the memory."""
     monkeypatch.setattr(module, "UNLOGGED_MAX", 500)
     caplog.set_level(logging.INFO, "kafka.authorizer.logger")
     authorizer = loaded(record())

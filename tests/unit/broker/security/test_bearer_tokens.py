@@ -1,4 +1,4 @@
-"""Whom a bearer token is accepted from: signatures, times, audience, issuer, and keys that change."""
+"""Validation of bearer tokens: signatures, times, audience, issuer, and key rotation."""
 
 from __future__ import annotations
 
@@ -115,8 +115,8 @@ async def test_signed_tokens() -> None:
 )
 @pytest.mark.filterwarnings("ignore:The HMAC key is")
 async def test_tokens_that_are_refused(claims: dict[str, Any], why: str) -> None:
-    """CVE-2026-33557, CVE-2026-110985: no token counts without the signature of the issuer. CVE-2026-110952: nor one of
-    another issuer, or for somebody else."""
+    """CVE-2026-33557, CVE-2026-110985: a token without the issuer's signature is refused. CVE-2026-110952: so is a
+    token of another issuer, or for another audience."""
     issuer = await loaded()
     with pytest.raises(InvalidTokenError, match=why):
         issuer.check(issuer.token(**claims))
@@ -140,7 +140,7 @@ async def test_the_first_login_waits_for_the_keys() -> None:
 async def test_nobody_is_refused_before_the_keys_are_known() -> None:
     issuer = Issuer()
     issuer.is_broken = True
-    for _ in range(2):  # The second time nobody is asked, for the first was a moment ago.
+    for _ in range(2):  # No second request is made, because the first was a moment ago.
         with pytest.raises(AuthenticationPendingError):
             await issuer.judge(issuer.token())
     assert issuer.times_read == 1
@@ -154,7 +154,7 @@ REMOTE = {"sasl_oauthbearer_jwks_endpoint_url": "https://elsewhere"}
 
 @pytest.fixture
 def remote(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Has what is read from https://elsewhere be the file."""
+    """Makes reads of https://elsewhere return the file."""
     monkeypatch.setattr(bearer_tokens, "reader", lambda url, read, context: lambda: read("/etc/keys.json"))
 
 
@@ -208,7 +208,7 @@ UNUSABLE = [X25519, {"kty": "RSA", "kid": "one", "n": "?"}, {"kty": "new", "kid"
     ],
 )
 async def test_sets_of_keys(keys: list[Any], signing: Any, key_id: str | None, algorithm: str) -> None:
-    """RFC 7517: what is not understood is passed over, and names and algorithms of keys may be left out."""
+    """RFC 7517: unknown entries are ignored, and the ids and algorithms of keys are optional."""
     issuer = Issuer()
     issuer.keys = keys
     assert (await issuer.judge(issuer.token(signing, key_id, algorithm))).name == "alice"
@@ -233,7 +233,7 @@ NOT_SET = {"sasl_oauthbearer_expected_audience": "", "sasl_oauthbearer_expected_
 
 
 async def test_without_an_expected_audience_and_issuer(caplog: pytest.LogCaptureFixture) -> None:
-    """As Apache Kafka 4.3, which starts so, and not as 4.4, which does not."""
+    """Apache Kafka 4.3 starts with this configuration, and 4.4 does not. We follow 4.3."""
     issuer = await loaded(**NOT_SET, oauthbearer_sasl_oauthbearer_expected_audience="kafka")
     assert "expected.audience" not in caplog.text
     assert "sasl.oauthbearer.expected.issuer is not set" in caplog.text
@@ -253,7 +253,7 @@ async def test_every_audience_and_issuer(caplog: pytest.LogCaptureFixture) -> No
     for audience in (None, "payroll", ["payroll", "kafka"]):
         assert (await issuer.judge(issuer.token(aud=audience, iss="https://another"))).name == "alice"
     issuer = await loaded(**allowed)
-    with pytest.raises(InvalidTokenError):  # What is expected counts all the same.
+    with pytest.raises(InvalidTokenError):  # The expected claims are still checked.
         issuer.check(issuer.token(aud="payroll"))
 
 
@@ -283,7 +283,7 @@ async def test_known_keys_count_on_while_the_issuer_is_away() -> None:
 
 
 def test_addresses_must_be_allowed() -> None:
-    """CVE-2025-27817: a configuration alone makes the node read no file and ask no address."""
+    """CVE-2025-27817: a configuration alone cannot make the node read a file or contact an address."""
     for url in ("https://issuer/keys", "file:///etc/keys.json/", "ftp://elsewhere", "/etc/keys.json"):
         with pytest.raises(CredentialsError):
             Issuer(sasl_oauthbearer_jwks_endpoint_url=url)
@@ -299,7 +299,7 @@ def unsigned(claims: Any, algorithm: str = "none", signature: str = "") -> str:
 
 
 def test_tokens_without_a_signature(caplog: pytest.LogCaptureFixture) -> None:
-    """CVE-2026-33557, CVE-2026-110985: they count only where the operator has asked for it, and the log says so."""
+    """CVE-2026-33557, CVE-2026-110985: they are accepted only if the operator has enabled them, and the log says so."""
     clock = ManualClock()
     options = 'unsecuredValidatorRequiredScope="LOGIN KAFKA" unsecuredValidatorAllowableClockSkewMs="1000"'
     given = {"oauthbearer.sasl.jaas.config": f"{OAUTHBEARER} required {options};"}

@@ -1,4 +1,4 @@
-"""A client's way to a session on a SASL listener, and from one session to the next."""
+"""Authentication and re-authentication of a client on a SASL listener."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whatever strangers send, each mechanism answers or refuses; nothing else comes out, and no time is lost."""
+"""Each mechanism promptly answers or refuses any input from untrusted clients, and raises nothing else."""
 
 from __future__ import annotations
 

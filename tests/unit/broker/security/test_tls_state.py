@@ -1,4 +1,4 @@
-"""Brokers that trust each other by their own certificates, and nobody who has signed them."""
+"""Brokers that trust each other's own certificates, and not the authority that signed them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Records that a share group gives up, on their way to its dead letter topic."""
+"""Records that a share group gives up on are written to its dead letter topic."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Metrics as clients push them, and as they should not."""
+"""Valid and invalid metrics pushed by clients."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What is kept of the metrics that clients push: names, room, and for how long."""
+"""The storage of metrics that clients push: names, size limits and expiry."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Metrics on their way from a client to the page: what a request may hold, packed and unpacked."""
+"""Pushed metrics from the client to the metrics page, with compressed and decompressed size limits."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ async def push(client: WireClient, codec: int, metrics: bytes) -> ErrorCode:
 
 @pytest.mark.parametrize("codec", CompressionType)
 async def test_metrics_are_no_larger_unpacked_than_packed(tmp_path: Path, codec: CompressionType) -> None:
-    """CVE-2026-111073: `telemetry.max.bytes` bounds what a client's metrics unpack to, and the memory for it."""
+    """CVE-2026-111073: `telemetry.max.bytes` limits the decompressed size of a client's metrics, and their memory."""
     zeros = bytes(BOMB_BYTES)
     bomb = gzip.compress(zeros, 1) if codec == CompressionType.GZIP else compress(codec, zeros)
     assert len(bomb) < MEGABYTE or codec == CompressionType.NONE

@@ -1,4 +1,4 @@
-"""What clients are asked to push, and when they may."""
+"""The metrics that clients are asked to push, and when they may push them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Cut connections between nodes behave as a broken cable does, until it is mended."""
+"""Cut connections between nodes behave like a broken cable, until they are restored."""
 
 from __future__ import annotations
 

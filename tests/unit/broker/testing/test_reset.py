@@ -1,4 +1,4 @@
-"""A reset leads back from whatever users have made, with nothing forgotten."""
+"""A reset undoes everything that users have created or changed."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.unit.broker.metadata.strategies import record_sequences
 
 
 def of_users(image: MetadataImage) -> MetadataImage:
-    """Returns the image without what the nodes write by themselves."""
+    """Returns the image without the metadata that the nodes write on their own."""
     return MetadataImage(
         topics=image.topics,
         configs=image.configs,

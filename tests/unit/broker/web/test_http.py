@@ -1,4 +1,4 @@
-"""What scrapers, browsers and strangers may do to the HTTP listener."""
+"""The HTTP listener with scrapers, browsers and untrusted clients."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class Served:
         return await asyncio.open_connection("127.0.0.1", self.port)
 
     async def say(self, data: bytes) -> bytes:
-        """All that comes back until the server hangs up."""
+        """Returns all bytes received until the server closes the connection."""
         reader, writer = await self.connect()
         writer.write(data)
         answer = await asyncio.wait_for(_until_the_end(reader), DEADLINE_S)

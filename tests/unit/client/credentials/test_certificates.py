@@ -1,4 +1,4 @@
-"""What is read from a certificate's bytes."""
+"""The fields that are parsed from a certificate's bytes."""
 
 from __future__ import annotations
 

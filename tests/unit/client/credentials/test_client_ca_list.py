@@ -1,4 +1,4 @@
-"""A listener that wants certificates tells clients whose: the names are in plain text in a handshake of TLS 1.2."""
+"""A listener that requests client certificates names the accepted issuers, in plain text in a TLS 1.2 handshake."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ pytestmark = pytest.mark.skipif(not has_openssl_for_others(), reason="this Pytho
 
 
 def told(trusted: str, wanted: str = "required") -> bytes:
-    """Returns what a listener answers to the first words of a client."""
+    """Returns a listener's response to a ClientHello."""
     trust = {"ssl.truststore.type": "PEM", "ssl.truststore.certificates": trusted, "ssl.client.auth": wanted}
     properties = {**SERVER.identity(), **trust}
     context = server_context(properties, read_stores(properties, read_file))
@@ -44,7 +44,7 @@ def told(trusted: str, wanted: str = "required") -> bytes:
 
 
 def names(certificate: str) -> tuple[bytes, bytes]:
-    """Returns the owner's, and that of who has signed it."""
+    """Returns the subject and the issuer."""
     read = x509.load_pem_x509_certificate(certificate.encode())
     return read.subject.public_bytes(), read.issuer.public_bytes()
 
@@ -57,7 +57,7 @@ def test_authorities_are_named(wanted: str) -> None:
 
 
 def test_who_has_signed_the_only_client_is_named() -> None:
-    """Else clients do not show the certificate, though it is trusted."""
+    """Otherwise clients do not present the certificate, although it is trusted."""
     assert all(name in told(CLIENT) for name in names(CLIENT))
 
 

@@ -1,6 +1,6 @@
-"""Names of certificates' owners, character by character as Java writes them.
+"""Subject names of certificates, character by character as Java writes them.
 
-What is expected here is what `X500Principal.getName()` of a JDK 17 returned for the same certificates."""
+The expected values are the results of `X500Principal.getName()` in JDK 17 for the same certificates."""
 
 from __future__ import annotations
 

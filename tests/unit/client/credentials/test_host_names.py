@@ -1,4 +1,4 @@
-"""Which certificates are for which hosts: each line is as clients in Java see it."""
+"""Host name verification. Each case matches the behaviour of Java clients."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ KEY_TEXT = KEY.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).
 
 
 def certificate(names: str, common_name: str) -> str:
-    """`names` are the alternative ones; those of hosts, and addresses."""
+    """`names` are the subject alternative names: host names and addresses."""
     owner = [x509.NameAttribute(x509.NameOID.COMMON_NAME, each) for each in ("Tests", common_name) if each]
     now = datetime.now(UTC)
     builder = x509.CertificateBuilder(x509.Name(owner), x509.Name(owner), KEY.public_key(), 1)
@@ -40,7 +40,7 @@ def certificate(names: str, common_name: str) -> str:
 
 
 def connect(host: str | None, text: str, **more: str) -> None:
-    """Raises CredentialsError if a client that wants to speak to this host does not take the certificate."""
+    """Raises CredentialsError if a client that connects to this host rejects the certificate."""
     key = {"ssl.keystore.type": "PEM", "ssl.keystore.key": KEY_TEXT, "ssl.keystore.certificate.chain": text}
     trust = {"ssl.truststore.type": "PEM", "ssl.truststore.certificates": text, **more}
     client = client_context(trust, read_stores(trust, read_file))

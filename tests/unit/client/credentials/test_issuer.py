@@ -1,4 +1,4 @@
-"""Tokens from an issuer: what it is asked, and answers that are none."""
+"""Token requests to an issuer, and invalid responses."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ class Asked(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
     def log_message(self, format: str, *arguments: object) -> None:
-        """Says nothing."""
+        """Logs nothing."""
 
 
 @contextmanager
@@ -106,7 +106,7 @@ def test_a_token_for_a_secret() -> None:
 def test_an_issuer_of_a_private_authority(
     tmp_path: Path, of_client: str | None, of_module: str | None, is_trusted: bool
 ) -> None:
-    """As in Kafka, options of the login module count in place of all else."""
+    """As in Kafka, options of the login module override all other settings."""
     authorities = {"its own": trustme.CA(), "another": trustme.CA()}
     for name, authority in authorities.items():
         authority.cert_pem.write_to_path(str(tmp_path / name))

@@ -1,4 +1,4 @@
-"""The forms of JAAS that Kafka documents, and what is refused."""
+"""The forms of JAAS that Kafka documents, and invalid ones."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a client's properties say of who it is, by each mechanism."""
+"""The identity that a client's properties define, for each mechanism."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the properties of key stores and trust stores lead to, and which of them Kafka does not let stand together."""
+"""The properties of key stores and trust stores, and the combinations that Kafka refuses."""
 
 from __future__ import annotations
 

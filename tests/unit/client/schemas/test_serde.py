@@ -44,7 +44,7 @@ class Prepared(ThreadingHTTPServer):
         self.hangs_up = False
 
     def handle_error(self, *_: object) -> None:
-        """A refused handshake is no news."""
+        """A refused handshake is expected, and is not logged."""
 
 
 class _Handler(BaseHTTPRequestHandler):

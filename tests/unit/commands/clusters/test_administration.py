@@ -1,4 +1,4 @@
-"""Every action of the commands that administer, at a node in this process."""
+"""Every action of the administration commands, against an in-process node."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Properties of Java's clients in the words of the client library. The library itself says whether it takes them."""
+"""Java client properties translated for the client library. The library itself checks that it accepts them."""
 
 from __future__ import annotations
 

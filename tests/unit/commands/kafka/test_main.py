@@ -1,4 +1,4 @@
-"""Names that are no command of ours."""
+"""Names that are not among our commands."""
 
 from __future__ import annotations
 

@@ -13,7 +13,7 @@ from commands.kafka.stoppable_input import StoppableInput
 
 @pytest.fixture
 def pipe() -> Iterator[tuple[int, int]]:
-    """The signals of the process are given back."""
+    """Restores the signal handlers of the process."""
     before = [(number, signal.getsignal(number)) for number in (signal.SIGINT, signal.SIGTERM)]
     ends = os.pipe()
     yield ends

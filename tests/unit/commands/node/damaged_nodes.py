@@ -1,4 +1,4 @@
-"""A whole node in memory, with a metadata log that knows its two topics, to be damaged and mended."""
+"""A whole node in memory, with a metadata log that knows its two topics, to be damaged and repaired."""
 
 from __future__ import annotations
 

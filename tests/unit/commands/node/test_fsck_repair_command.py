@@ -1,4 +1,4 @@
-"""`barnabas fsck --repair` as a command: what it prints and asks, and what it leaves alone."""
+"""The command `barnabas fsck --repair`: its output, its prompts, and the files that it leaves alone."""
 
 from __future__ import annotations
 

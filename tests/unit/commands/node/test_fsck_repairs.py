@@ -1,4 +1,4 @@
-"""Repairs of what a node keeps beside its partitions: the metadata log, its identity, its vote."""
+"""Repairs of a node's files other than partitions: the metadata log, its identity, its vote."""
 
 from __future__ import annotations
 
@@ -79,7 +79,7 @@ class Case(NamedTuple):
     damage: Callable[[MemoryFiles], object]
     lost: Sequence[str] = ()
     told: str = ""
-    """A part of what is told besides."""
+    """A part of the additional message."""
 
 
 CASES = [

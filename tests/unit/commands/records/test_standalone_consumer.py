@@ -1,4 +1,4 @@
-"""What a consumer without a group takes of the library's settings."""
+"""The library settings that a consumer without a group uses."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Records that no node takes."""
+"""Records that no node accepts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""One damage at a time: it is found where it is, and nothing else is."""
+"""One kind of damage at a time: it is reported at the right place, and nothing else is reported."""
 
 from __future__ import annotations
 
@@ -334,7 +334,7 @@ def test_a_log_start_behind_the_end_does_not_hide_that_synced_records_are_gone()
     assert found_in(files) == [Found(DAMAGE, "orders-0", None, END)]
 
 
-# what the findings promise
+# the claims that findings make
 
 
 def start_and_stop(files: MemoryFiles) -> list[tuple[int, int]]:

@@ -1,4 +1,4 @@
-"""Leftovers, folders that are no logs, and what can only be told of several directories together."""
+"""Leftovers, folders that are not logs, and findings that involve several directories."""
 
 from __future__ import annotations
 

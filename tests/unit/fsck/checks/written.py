@@ -1,4 +1,4 @@
-"""A log directory in memory, as a node leaves it, for tests that damage it and look what is found."""
+"""A log directory in memory, as a node leaves it, for tests that damage it and check the findings."""
 
 from __future__ import annotations
 

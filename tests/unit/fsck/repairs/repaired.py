@@ -1,4 +1,4 @@
-"""Repairs in memory, as `barnabas fsck --repair` does them, and what a node finds afterwards."""
+"""Repairs in memory, as `barnabas fsck --repair` does them, and the records that a node finds afterwards."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def plan(
 
 
 def repair(files: MemoryFiles, *paths: str, name: str = "fsck-1.tar", cluster: ClusterInfo | None = None) -> list[str]:
-    """Returns what is lost."""
+    """Returns the losses."""
     made, _ = plan(files, *paths, cluster=cluster)
     assert not made.left, made.left
     archives = {path: Archive(files, path, name) for path in paths or (DATA,)}

@@ -1,4 +1,4 @@
-"""Each damage that the check finds is mended, and all that was not damaged is served."""
+"""All damage that the check finds is repaired, and all undamaged records are served."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The key of a console that can do more than its visitors."""
+"""The access key of a console that has more permissions than its users."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The header Authorization."""
+"""The Authorization header."""
 
 from __future__ import annotations
 

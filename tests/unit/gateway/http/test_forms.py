@@ -1,4 +1,4 @@
-"""Forms are taken from pages of this server alone."""
+"""Forms are accepted only from this server's own pages."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whose requests are served."""
+"""Which requests the guard admits."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Sessions end, and guessers wait."""
+"""Sessions expire, and password guessing is slowed down."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Hypothesis strategies of records and of payloads, sound and damaged."""
+"""Hypothesis strategies of records and of payloads, valid and damaged."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A wheel is tagged cp311-abi3: whichever Python builds its C extension, Python 3.11 must be able to run it."""
+"""A wheel is tagged cp311-abi3, so Python 3.11 must be able to run a C extension built by any later Python."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""Batches as views: what the builder writes is what the view reads, and nothing malformed gets through."""
+"""Batches as views: a view reads back the builder's input, and malformed batches are refused."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Codecs: round trips, the framings that clients use, and bounds on what a small input can cost."""
+"""Codecs: round trips, the framings that clients use, and limits on the cost of a small input."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A C extension that does not fit is left out."""
+"""An incompatible C extension is not used."""
 
 from __future__ import annotations
 

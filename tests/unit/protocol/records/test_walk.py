@@ -1,4 +1,4 @@
-"""The walk over records: what it finds, and that the compiled and the pure one never differ."""
+"""The walk over records: its results, and the equality of the compiled and the pure Python version."""
 
 from __future__ import annotations
 

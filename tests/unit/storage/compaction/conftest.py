@@ -1,4 +1,4 @@
-"""Compaction is tested twice: with the compiled loops, and with their pure twins."""
+"""Compaction is tested twice: with the compiled loops, and with their pure Python versions."""
 
 from __future__ import annotations
 

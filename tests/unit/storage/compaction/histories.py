@@ -1,10 +1,9 @@
-"""Histories of a compacted log, and a plain model of what is left of its records.
+"""Histories of a compacted log, and a plain model of the records that remain.
 
 A history is a list of steps: producers write records, end transactions, time passes, segments are rolled, and now and
-then a pass compacts the log, or is cut off by a crash and done again. The model keeps the records in a dictionary, and
-knows nothing of batches, segments or maps. After each pass `check` compares the two, and asks of the log what its
-readers, its replicas and its next start need.
-"""
+then a pass compacts the log, or is interrupted by a crash and done again. The model keeps the records in a dictionary,
+and knows nothing of batches, segments or maps. After each pass `check` compares the two, and checks the requirements of
+the log's readers, its replicas and its next start."""
 
 from __future__ import annotations
 
@@ -86,12 +85,12 @@ class Compact(NamedTuple):
 
 
 class Crashed(NamedTuple):
-    """A pass that is cut off at some step of the disk's, by the end of the process or of the power, and done again."""
+    """A pass that is interrupted at some disk operation, by a process crash or a power loss, and then repeated."""
 
     at_step: int
     is_power_cut: bool
     at_recovery_step: int
-    """Where the start after that is cut off as well, if it takes so many steps."""
+    """The step at which the following start is interrupted too, if it takes that many steps."""
     again: Compact = Compact()
 
 
@@ -170,14 +169,14 @@ class World:
         if start_offset:
             self.log.truncate_fully_and_start_at(start_offset, NOW)
         self.left: dict[int, Written] = {}
-        """By offset, what the log should hold."""
+        """The records that the log should hold, by offset."""
         self.undecided: dict[int, list[int]] = {}
         """The offsets of open transactions, by producer."""
         self.aborted: set[int] = set()
         self.horizons: dict[int, int] = {}
-        """Of each tombstone that a pass has met, until when it stays."""
+        """The delete horizon of each tombstone that a pass has seen."""
         self.old_tombstones: dict[int, int] = {}
-        """When those of the old formats were written that no pass has met."""
+        """The write times of old-format tombstones that no pass has seen."""
         self.epochs = dict.fromkeys(range(4), 0)
         self.first_dirty_offset = start_offset
 
@@ -296,8 +295,7 @@ class World:
         self.log.update_high_watermark(FAR)
 
     def expect(self, mapped_end_offset: int, cleaned_end_offset: int) -> None:
-        """Do to the model what a pass does to the log, which knows the keys below the one offset, and writes the
-        segments up to the other anew."""
+        """Apply to the model a pass that knows the keys below one offset, and rewrites the segments up to the other."""
         latest = latest_offsets(self, mapped_end_offset)
         for offset, record in list(self.left.items()):
             if offset >= cleaned_end_offset:
@@ -312,7 +310,8 @@ class World:
                 self.horizons.setdefault(offset, self.now_ms + RETENTION_MS)
 
     def crash(self, step: Crashed) -> bool:
-        """Cut off a pass: what a reader takes of the log must be there at any time. Returns False if it has ended."""
+        """Interrupt a pass. The records that a reader needs must exist at all times. Returns False if the pass
+        finished."""
         self.write(Write(((0, True),)))  # Without anything new a flush does nothing, not even for rolled segments.
         job = self.job(step.again)
         if job is None:
@@ -394,12 +393,12 @@ def latest_offsets(world: World, end_offset: int) -> dict[bytes | None, int]:
 
 
 def latest_values(world: World, records: dict[int, Written]) -> dict[bytes, bytes]:
-    """Return what a reader from the start knows in the end."""
+    """Return the final state of a reader that starts at the beginning."""
     latest = {record.key: record.value for offset, record in sorted(records.items()) if offset not in world.aborted}
     return {key: value for key, value in latest.items() if key is not None and value is not None}
 
 
-# what has to be right
+# invariants
 
 
 def records_of(log: Log) -> dict[int, Written]:
@@ -443,7 +442,7 @@ def check_batches(batches: list[RecordBatch], log: Log) -> None:
 
 
 def read_committed(log: Log, start_offset: int) -> list[int]:
-    """Return what a consumer takes of the log, which is told only of the transactions that were aborted."""
+    """Return the records that a consumer accepts when it is told only of the aborted transactions."""
     coming = sorted(log.aborted_transactions(start_offset, log.last_stable_offset), key=lambda each: each.first_offset)
     aborting: set[int] = set()
     taken: list[int] = []
@@ -462,7 +461,7 @@ def read_committed(log: Log, start_offset: int) -> list[int]:
 
 
 def check_files(log: Log) -> None:
-    """What `barnabas fsck` says of the log after a clean stop: indexes that lie, producers that are unknown."""
+    """Check the log with `barnabas fsck` after a clean stop, for wrong indexes and unknown producers."""
     found: list[Finding] = []
     state = LogState(is_clean=True, recovery_point=log.log_end_offset, log_start_offset=log.log_start_offset)
     LogCheck(log.files, log.directory, state, Findings(found.append)).run()
@@ -470,7 +469,8 @@ def check_files(log: Log) -> None:
 
 
 def check_recovery(log: Log, world: World) -> None:
-    """What a replica makes of the batches alone: no transaction that stays open, no producer that may send twice."""
+    """Check the state that a replica builds from the batches alone: no transaction stays open, and no producer can
+    write duplicates."""
     files = MemoryFiles()
     files.make_dirs(log.directory)
     for name in log.files.list_dir(log.directory):

@@ -1,4 +1,4 @@
-"""Passes over logs in memory, and what an owner does with their replacements."""
+"""Passes over logs in memory, and the installation of their replacement segments."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def replacements(log: Log, job: CompactionJob) -> Iterator[SegmentReplacement | 
 
 
 def run(log: Log, job: CompactionJob) -> CompactionResult:
-    """Do the pass, and put all that comes of it into the log."""
+    """Run the pass, and install all its results in the log."""
     for step in replacements(log, job):
         if isinstance(step, CompactionResult):
             return step

@@ -1,4 +1,4 @@
-"""A pass over a log, by what stays of it."""
+"""The records that remain after a pass over a log."""
 
 from __future__ import annotations
 

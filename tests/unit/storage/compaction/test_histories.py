@@ -19,7 +19,7 @@ from tests.unit.storage.compaction.passes import unhurried
 
 
 class Twins(World):
-    """Has each pass done by the compiled loops and by the pure ones first, which must write the same bytes."""
+    """Runs each pass with both the compiled and the pure Python loops first, which must write the same bytes."""
 
     def run(self, job: CompactionJob) -> CompactionResult:
         if self.files.crash_at_step is None:
@@ -30,7 +30,7 @@ class Twins(World):
 
 
 def outcome(files: Files, job: CompactionJob) -> tuple[list[Any], dict[str, bytes]]:
-    """Return what a pass reports, and the files that it writes, which are removed."""
+    """Return the reports of a pass and the files that it writes, and remove the files."""
     reports = [each for each in compact(files, job, unhurried()) if each is not None]
     paths = [f"{job.directory}/{name}" for name in files.list_dir(job.directory) if name.endswith(CLEANED)]
     written = {path: files.read_bytes(path) for path in paths}

@@ -1,4 +1,4 @@
-"""The memory that the map of keys lies in."""
+"""The memory of the key map."""
 
 from __future__ import annotations
 

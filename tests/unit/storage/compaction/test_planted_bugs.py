@@ -49,7 +49,7 @@ def changed_rules(patch: Patch, change: Callable[[Any], dict[str, int]]) -> None
 
 
 def only_pure_loops(patch: Patch) -> None:
-    """A mistake in what is compiled is planted in its twin."""
+    """A bug in compiled code is planted in its pure Python version."""
     patch.setattr("storage.compaction.key_map._native", None)
 
 
@@ -168,7 +168,7 @@ def markers_go_before_their_records(patch: Patch) -> None:
     patch.setattr(TransactionTracker, "is_needless", lambda self, batch: True)
 
 
-# where a crash tells
+# bugs that only a crash reveals
 
 
 def indexes_are_not_synced(patch: Patch) -> None:

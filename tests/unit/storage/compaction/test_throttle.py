@@ -1,4 +1,4 @@
-"""How fast a pass may go."""
+"""The rate limit of a pass."""
 
 from __future__ import annotations
 

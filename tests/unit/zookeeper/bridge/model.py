@@ -1,7 +1,6 @@
-"""A cluster as the bridge sees it, which does at once what it is asked for, and a tool that knows ZooKeeper only.
+"""A cluster as the bridge sees it, which carries out requests at once, and a tool that knows only ZooKeeper.
 
-The tool writes what Kafka's own tools write there.
-"""
+The tool writes the same znodes as Kafka's own tools."""
 
 from __future__ import annotations
 
@@ -64,7 +63,7 @@ class ModelCluster(Client):
         self.is_away = False
         self._ids = 0
 
-    # ---- what people do there
+    # ---- users' actions
 
     def create(self, name: str, replicas: Sequence[Sequence[int]]) -> ModelTopic:
         self._ids += 1
@@ -77,7 +76,7 @@ class ModelCluster(Client):
         self.moves = {each: replicas for each, replicas in self.moves.items() if each.topic != name}
 
     def finish_moves(self) -> None:
-        """Has all replicas arrive that are on their way."""
+        """Completes all replica moves in progress."""
         for (name, number), replicas in self.moves.items():
             self.topics[name].replicas[number] = replicas
             self.elect(name, number)

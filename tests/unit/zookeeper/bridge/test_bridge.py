@@ -1,4 +1,5 @@
-"""The bridge between a cluster and a ZooKeeper in memory: what tools find there, and what comes of what they want."""
+"""The bridge between a cluster and a ZooKeeper in memory: the znodes that tools read, and the effect of their
+writes."""
 
 from __future__ import annotations
 
@@ -39,7 +40,7 @@ class World:
         )
 
     def look(self) -> None:
-        """Lets the bridge look until it has nothing more to do."""
+        """Lets the bridge poll until it has nothing more to do."""
         for _ in range(10):
             if self.bridge.sync():
                 return

@@ -1,4 +1,4 @@
-"""Changes on both sides, and bridges that end anywhere, as seeds draw them: in the end both sides are alike."""
+"""Random changes on both sides, and bridges that are killed at any point: eventually both sides agree."""
 
 from __future__ import annotations
 

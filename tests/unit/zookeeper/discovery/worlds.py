@@ -1,4 +1,4 @@
-"""Short ways to write down a ZooKeeper. Node N has the directory `dN` at first, and `eN` after it has lost that."""
+"""Helpers that build ZooKeeper states. Node N has the directory `dN` at first, and `eN` after it has lost that."""
 
 from __future__ import annotations
 

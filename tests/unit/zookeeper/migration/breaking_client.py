@@ -9,7 +9,7 @@ from tests.support.zookeeper_in_memory import MemoryClient
 
 
 class Client(MemoryClient):
-    """With what kazoo does by itself: it connects again, and asks again."""
+    """Behaves like kazoo: it reconnects and retries on its own."""
 
     breaks_at = -1
     """The call in which the connection is lost."""

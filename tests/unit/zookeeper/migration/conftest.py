@@ -1,4 +1,4 @@
-"""A ZooKeeper in memory that has what a cluster left there."""
+"""A ZooKeeper in memory with the znodes that a cluster left there."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Many requests at once, and what becomes of those that are lost."""
+"""Many concurrent requests, and the handling of lost ones."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ PATHS = [f"/{number}" for number in range(2 * AT_ONCE + 1)]
 
 
 class Questions:
-    """Answers each path with itself, but for those that are missing, and those whose answer is lost."""
+    """Answers each path with itself, except for missing paths and lost responses."""
 
     def __init__(self, missing: set[str], lost: set[str]) -> None:
         self._missing = missing

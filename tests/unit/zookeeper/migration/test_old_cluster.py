@@ -1,4 +1,4 @@
-"""What clusters of Apache Kafka left in ZooKeeper, as metadata, and as znodes again."""
+"""The znodes of Apache Kafka clusters, converted to metadata and back."""
 
 from __future__ import annotations
 

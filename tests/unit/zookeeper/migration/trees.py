@@ -1,4 +1,4 @@
-"""What clusters of Apache Kafka had in ZooKeeper, as tests/zookeeper/record.py has written it down."""
+"""The znodes of Apache Kafka clusters, as recorded by tests/zookeeper/record.py."""
 
 from __future__ import annotations
 

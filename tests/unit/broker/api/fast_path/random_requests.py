@@ -1,4 +1,4 @@
-"""Requests to Produce and Fetch as they are drawn, one after the other: most of them plain, and some wrong."""
+"""A generator of random Produce and Fetch requests. Most are ordinary, and some are invalid."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ PRODUCE_VERSIONS: Final = (3, 5, 7, 8, 9, 10, 12, 13, 13, 13)
 FETCH_VERSIONS: Final = (10, 11, 12, 13, 15, 17, 17, 17, 18)
 NOISE: Final = random.Random(0).randbytes(1 << 17)
 WAIT_MS: Final = 600_000
-"""No request waits so long: the test ends each wait."""
+"""No request waits this long, because the test ends each wait."""
 IN_TRANSACTION: Final = 7
 """The id of a producer whose transaction never ends."""
 
@@ -28,7 +28,7 @@ class Requests:
     def __init__(self, seed: int, ids: dict[str, Uuid]) -> None:
         self.random = random.Random(seed)
         self.is_tame = seed % 2 == 1
-        """Then nearly all is plain."""
+        """If true, nearly all requests are ordinary."""
         self._ids = ids
         self._next: dict[tuple[str, int, int], tuple[int, int]] = {}
         """The producer id and the next sequence of two producers in each partition."""
@@ -126,7 +126,7 @@ class Requests:
         return request
 
     def waiting_fetch(self) -> FetchRequest:
-        """For what comes at the ends of logs, or for the time to be up."""
+        """Returns a fetch that waits for new records at the log ends, or for its timeout."""
         request = self.fetch()
         request.max_wait_ms, request.min_bytes, request.session_id, request.session_epoch = WAIT_MS, 1, 0, -1
         for topic in request.topics:
@@ -145,7 +145,7 @@ class Requests:
         return self.random.choice((end, end, max(0, end - 1), other, other if self.is_tame else end + 1))
 
     def learn(self, twin: Twin, request: ProduceRequest | FetchRequest, answer: bytes, version: int) -> None:
-        """Takes note of where logs end, or of the session that an answer to a fetch goes on with."""
+        """Records the log end offsets, or the fetch session that a response continues."""
         if isinstance(request, ProduceRequest):
             for topic in request.topic_data:
                 for each in topic.partition_data:

@@ -1,6 +1,6 @@
-"""Plain requests end as all others do: two nodes get the same drawn requests, and one of them knows no short way.
+"""The fast path equals the general path: two nodes get the same random requests, and one has no fast path.
 
-Answers, files, state and counters have to be equal. `--drawn-rounds 834` sends a million requests."""
+Responses, files, state and counters must be equal. `--random-rounds 834` sends a million requests."""
 
 from __future__ import annotations
 
@@ -27,14 +27,14 @@ from tests.unit.broker.api.fast_path.twins import NOW_MS, TRANSACTIONAL_ID, Time
 REQUESTS = 600
 """For each pair of nodes."""
 WAITING_EVERY = 6
-"""Of so many requests, one is a fetch that waits, and one is produced meanwhile."""
+"""Once in this many requests, a fetch waits while a produce request arrives."""
 STATE_EVERY = 60
 PAUSES_S = (0, 0, 0, 0.1, 3)
-"""Between requests. Clients use up their quotas and get them back."""
+"""Pauses between requests, so that clients use up their quotas and regain them."""
 
 
 def count_short(twin: Twin, counts: Counter[str]) -> None:
-    """Counts the requests that are answered in the short way."""
+    """Counts the requests that the fast path handles."""
 
     def counted(served: ServedApi) -> None:
         answer = served.handle_fast_path

@@ -1,4 +1,4 @@
-"""Two nodes that are asked the same, of which one answers plain requests as all others."""
+"""Two nodes that get the same requests. One of them handles all requests on the general path."""
 
 from __future__ import annotations
 
@@ -36,17 +36,18 @@ TOPICS: Final[Mapping[str, Mapping[str, str]]] = {
     "packed": {"compression.type": "lz4"},
 }
 REPLICATED: Final = {"pair": [1, FOLLOWER], "lonely": [1]}
-"""Topics with a follower, and who is in sync."""
+"""The topics that have a follower, with their in-sync replicas."""
 FORBIDDEN: Final = "strict"
-"""What nobody may read or write where there are rights."""
+"""The topic that nobody may read or write when ACLs are enabled."""
 TRANSACTIONAL_ID: Final = "allowed"
 SETTINGS: Final = {"connections.max.idle.ms": "-1", "transaction.partition.verification.enable": "false"}
-"""A timer of the loop closes idle connections, and that follows the machine's time. No coordinator could verify."""
+"""A timer of the loop closes idle connections, and it uses real time. No coordinator is there to verify
+transactions."""
 TURNS_TO_WAKE: Final = 8
 
 
 class Answers:
-    """A transport that keeps what is written."""
+    """A transport that stores the bytes written to it."""
 
     def __init__(self) -> None:
         self.data = bytearray()
@@ -111,7 +112,7 @@ class Line:
         return self.answers.is_closed or len(data) >= 4 + int.from_bytes(data[:4] or b"\1", "big")
 
     async def settle(self) -> None:
-        """Returns when the request is answered, or waits for records, followers or its time."""
+        """Returns when the request is answered, or is waiting for records, followers or its timeout."""
         while not (self.is_answered or self.connection.awaited):
             await asyncio.sleep(0)
 
@@ -126,7 +127,8 @@ class Twin:
         self._followed = [replica for replica in self._replicas if replica.state.followers]
 
     async def ask(self, frame: bytes, *, refuses: bool = False) -> bytes:
-        """Returns the answer; nothing if the node hangs up. With `refuses`, a wait for followers ends in an error."""
+        """Returns the response, empty if the node disconnects. With `refuses`, a wait for followers ends in an
+        error."""
         await self._start(0, frame, refuses=refuses)
         if not self._lines[0].is_answered:
             self._end_waits()
@@ -137,7 +139,8 @@ class Twin:
         up."""
         await self._start(1, waiting)
         await self._send(0, produced)
-        # The two ways take different numbers of turns, so the follower waits until the append has woken the fetch.
+        # The two paths take different numbers of loop iterations, so the follower waits until the append has woken the
+        # fetch.
         await self._let_wake()
         self._follow()
         answer = await self._answer(0)
@@ -160,7 +163,7 @@ class Twin:
             await asyncio.sleep(0)
 
     def _follow(self, *, refuses: bool = False) -> None:
-        """Has the follower fetch all that the node has appended."""
+        """Makes the follower fetch everything that the node has appended."""
         for replica in self._followed:
             if refuses:
                 replica.high_watermark_waiters.fail(ErrorCode.NOT_LEADER_OR_FOLLOWER)
@@ -170,7 +173,7 @@ class Twin:
                 replica.advance_high_watermark()
 
     def _end_waits(self) -> bool:
-        """Does what the timers of waiting fetches do. Returns whether any was waiting."""
+        """Expires the waiting fetches, as their timers would. Returns whether any was waiting."""
         fetches = {fetch for replica in self._replicas if replica.fetches for fetch in replica.fetches}
         for fetch in fetches:
             self.node.replicas._make_ready(fetch)
@@ -192,7 +195,7 @@ class Twin:
                 yield replica.topic_partition, segment.base_offset, bytes(segment.file().pread(segment.size, 0))
 
     def state(self) -> Iterator[Any]:
-        """Yields all that requests change, but for the files."""
+        """Yields all state that requests change, except the files."""
         for replica in self.node.replicas:
             log, segment = replica.log, replica.log.active
             yield replica.topic_partition, log.log_end_offset, log.high_watermark, log.log_start_offset
@@ -224,7 +227,7 @@ class Twin:
 
 
 def _run_in_next_turn(_: ThreadExecutor, function: Callable[..., Any], *arguments: object) -> asyncio.Future[Any]:
-    """Stands in for the threads of a node, which would end in another order each time."""
+    """Replaces a node's threads, which would finish in a different order each time."""
 
     async def run() -> Any:
         return function(*arguments)
@@ -236,7 +239,7 @@ def _run_in_next_turn(_: ThreadExecutor, function: Callable[..., Any], *argument
 async def twins(
     directory: Path, patch: pytest.MonkeyPatch, time: Time, *, is_secured: bool
 ) -> AsyncIterator[tuple[Twin, Twin]]:
-    """The first of them answers plain requests in the short way."""
+    """The first of the two nodes uses the fast path."""
     # Before the nodes are made: some of their parts keep the function.
     patch.setattr(SystemClock, "monotonic", time.monotonic)
     patch.setattr(SystemClock, "wall_ms", lambda _: NOW_MS)
@@ -269,7 +272,7 @@ async def twins(
 
 
 async def _secure(node: MiniNode) -> None:
-    """Sets rights, and quotas that clients now and then exceed."""
+    """Sets ACLs, and quotas that clients occasionally exceed."""
     node.services.authorizer = authorizer = Authorizer(())
     node._quorum.loader.install(authorizer)
     await node.publish(

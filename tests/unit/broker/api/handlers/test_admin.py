@@ -149,7 +149,7 @@ async def test_levels_of_logs(client: WireClient) -> None:
     assert await alter("root", 1, None) == ErrorCode.INVALID_REQUEST
     assert await alter("server", 0, "INFO", broker="2") == ErrorCode.INVALID_REQUEST
     assert logging.getLogger("broker.network.server").level == logging.DEBUG
-    # What has no level of its own follows the root.
+    # A logger without its own level inherits that of the root logger.
     assert await alter("root", 0, "ERROR") == ErrorCode.NONE
     assert logging.getLogger("broker.network.server").level == logging.DEBUG
     assert logging.getLogger("raft").level == logging.ERROR

@@ -1,4 +1,4 @@
-"""What is refused without security, producers and configuration resources, and what goes to the controller."""
+"""Requests refused without security, producers, configuration resources, and forwarding to the controller."""
 
 from __future__ import annotations
 

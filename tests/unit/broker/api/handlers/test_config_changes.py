@@ -1,4 +1,4 @@
-"""Changes of configuration: what the broker refuses, and what the controller says, in one answer."""
+"""Configuration changes: one response combines the broker's refusals and the controller's results."""
 
 from __future__ import annotations
 

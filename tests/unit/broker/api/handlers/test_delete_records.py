@@ -1,4 +1,4 @@
-"""Deleting records: here, on followers, on disk; and who has to wait."""
+"""DeleteRecords on the leader, on followers and on disk, and when its response has to wait."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ async def test_the_beginning_is_on_disk_when_it_is_told(node: MiniNode, client: 
     for offset in (1, 2, 5):
         await delete(client, "t", offset)
         assert checkpointed(node) == {TopicPartition("t", 0): offset}
-    # Many at once share the writing.
+    # Concurrent requests share one write.
     await node.create_topic("u")
     await fill(client, "u")
     for offset in (1, 3, 2, 4):
@@ -227,7 +227,7 @@ async def test_a_disk_that_fails(node: MiniNode, client: WireClient) -> None:
 
 
 async def test_no_room_to_store_it(node: MiniNode, client: WireClient, monkeypatch: pytest.MonkeyPatch) -> None:
-    """The promise is that the beginning is on disk; and the next checkpoint makes it good."""
+    """Success promises that the log start offset is on disk. The next checkpoint stores it."""
     await fill(client, "t")
 
     def write_atomically(files: DiskFiles, path: str, data: Buffer, *, sync_directory: bool = True) -> None:

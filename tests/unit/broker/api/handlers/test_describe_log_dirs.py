@@ -1,4 +1,4 @@
-"""Log directories: what is in them, how much room there is, which of them failed."""
+"""DescribeLogDirs: the contents of log directories, their free space, and their failures."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What an envelope says of its own, and what it leaves to the answer inside."""
+"""Which errors an envelope reports itself, and which it leaves to the response inside."""
 
 from __future__ import annotations
 
@@ -38,7 +38,8 @@ async def answered(
     envelope: EnvelopeRequest | None = None,
     authorizer: Authorizer | None = None,
 ) -> EnvelopeResponse:
-    """To a forwarded request, DescribeQuorum by default, that the controller answers with `response`."""
+    """Returns the response to a forwarded request (default: DescribeQuorum) that the controller answers with
+    `response`."""
 
     def answer(request: Message, version: int, origin: Origin) -> asyncio.Future[Message]:
         future: asyncio.Future[Message] = asyncio.get_running_loop().create_future()
@@ -79,7 +80,7 @@ async def test_other_answers_are_for_the_client() -> None:
 
 @pytest.mark.parametrize("is_by_token", [False, True])
 async def test_who_came_with_a_token_gets_none(is_by_token: bool) -> None:
-    """The broker in between may be one that does not look."""
+    """The forwarding broker may not have checked this."""
     request = RenewDelegationTokenRequest(hmac=b"x")
     origin = Origin(1, "client", "User:alice", "127.0.0.1", "CLIENTS", is_by_token=is_by_token)
     result = await answered(RenewDelegationTokenResponse(expiry_timestamp_ms=5), wrap(request, 2, origin))

@@ -1,4 +1,4 @@
-"""Error responses of whole requests that say it item by item."""
+"""Error responses for whole requests, in APIs that report errors per item."""
 
 from __future__ import annotations
 

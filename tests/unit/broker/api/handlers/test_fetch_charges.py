@@ -25,7 +25,7 @@ async def test_a_topic_that_an_answer_names_twice_counts_twice(tmp_path: Path, m
             return 0
 
         monkeypatch.setattr(Quota, "record", record)
-        request = fetch_request("a", 0, session_epoch=0)  # A new session takes the general way.
+        request = fetch_request("a", 0, session_epoch=0)  # A new session takes the general path.
         request.topics += fetch_request("b", 0).topics + fetch_request("a", 0, partition=1).topics
         async with connected(node) as client:
             response = await client.ask(request, 12, FetchResponse)

@@ -65,7 +65,7 @@ def topic_id_of(node: MiniNode) -> Uuid:
 
 @pytest.mark.parametrize("version", versions_of(10))
 async def test_coordinator_is_found_once_its_topic_is_there(node: MiniNode, client: WireClient, version: int) -> None:
-    """The first answer waits for it: clients that have to ask again do so after up to a second."""
+    """The first response waits for the topic, because clients may take up to a second to retry."""
     response = await find(client, version)
     topic = node.metadata.image.topics.by_name["__consumer_offsets"]
     assert len(topic.partitions) == 3

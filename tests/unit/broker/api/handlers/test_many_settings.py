@@ -1,4 +1,4 @@
-"""Quotas, users and ACLs, of which there are so many that the answer is made in parts."""
+"""Quotas, users and ACLs that are so numerous that the response is built in parts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Metadata, DescribeTopicPartitions, DescribeCluster: the image as clients see it; topics made by asking for them."""
+"""Metadata, DescribeTopicPartitions and DescribeCluster: the image as clients see it, and auto-created topics."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from tests.unit.broker.mini_node import MiniNode, WireClient, connected, mini_no
 
 NOT_REQUESTED = -(2**31)
 METADATA = 3
-"""Its key."""
+"""The API key."""
 
 
 node = node_fixture(topics={"b": 2, "a": 1, "c": 3})

@@ -1,4 +1,4 @@
-"""Produce and Fetch over sockets, logs and all: errors by partition, waiting, limits."""
+"""Produce and Fetch over sockets with real logs: errors per partition, waiting and limits."""
 
 from __future__ import annotations
 
@@ -276,7 +276,7 @@ async def test_a_fetch_waits_for_data_and_is_woken(node: MiniNode, client: WireC
 
 
 async def test_fetches_that_waited_leave_no_cycles_behind(node: MiniNode, client: WireClient) -> None:
-    """Each would be garbage until the collector comes, and holds up everybody to clear away thousands."""
+    """Cycles stay until the garbage collector runs, and collecting thousands of them stalls all clients."""
     rounds = 20
     async with connected(node) as producer:
         gc.collect()
@@ -410,7 +410,7 @@ async def test_a_batch_that_grows_a_lot_is_checked_off_the_loop(client: WireClie
 
 
 async def test_a_decompression_bomb_is_refused(tmp_path: Path) -> None:
-    """CVE-2023-34455: a small batch takes no more memory than the limit, whatever it would unpack to."""
+    """CVE-2023-34455: a small batch takes no more memory than the limit, regardless of its decompressed size."""
     limit = {"barnabas.decompressed.batch.max.bytes": "8000000"}
     async with mini_node(tmp_path, limit) as node, connected(node) as client:
         await node.create_topic("t")

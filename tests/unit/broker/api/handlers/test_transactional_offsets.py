@@ -65,7 +65,7 @@ async def init(client: WireClient) -> tuple[int, int]:
 
 
 async def add_offsets(client: WireClient, producer_id: int, epoch: int) -> None:
-    """As clients do that do not leave it to the broker."""
+    """Sends AddOffsetsToTxn, like clients that do not leave this to the broker."""
     request = AddOffsetsToTxnRequest(transactional_id=ID, producer_id=producer_id, producer_epoch=epoch, group_id=GROUP)
     async with asyncio.timeout(10):
         while (response := await client.ask(request, 3, AddOffsetsToTxnResponse)).error_code:
@@ -76,7 +76,7 @@ async def add_offsets(client: WireClient, producer_id: int, epoch: int) -> None:
 async def commit(
     node: MiniNode, client: WireClient, producer_id: int, epoch: int, version: int, *topics: tuple[str, int]
 ) -> dict[tuple[str, int], int]:
-    """Commits the same offset for each topic. One that is not there has an id that nobody knows."""
+    """Commits the same offset for each topic. A topic that does not exist gets an unknown id."""
     by_name = node.metadata.image.topics.by_name
     ids = {name: by_name[name].id if name in by_name else UNKNOWN_ID for name in ("t", "nope")}
     request = TxnOffsetCommitRequest(
@@ -101,7 +101,7 @@ async def commit(
 
 
 async def end(client: WireClient, producer_id: int, epoch: int, version: int, *, is_commit: bool) -> tuple[int, int]:
-    """With the epoch that the next transaction has."""
+    """Ends the transaction. The result includes the epoch of the next one."""
     request = EndTxnRequest(transactional_id=ID, producer_id=producer_id, producer_epoch=epoch, committed=is_commit)
     response = await client.ask(request, version, EndTxnResponse)
     return response.error_code, response.producer_epoch if version >= 5 else epoch

@@ -234,7 +234,7 @@ async def test_a_new_producer_aborts_what_the_one_before_left(client: WireClient
     assert await init(client) == (NONE, producer_id, 2)
 
 
-# ---- looking
+# ---- describing and listing
 
 
 async def test_description(client: WireClient) -> None:

@@ -1,4 +1,4 @@
-"""Offsets expire, and groups go that have neither members nor offsets."""
+"""Offsets expire, and groups without members and offsets are deleted."""
 
 from __future__ import annotations
 
@@ -191,7 +191,7 @@ async def test_nobody_records_that_a_group_is_empty_once_it_is_not() -> None:
 
 
 async def test_offsets_without_a_group_expire_by_their_own_age() -> None:
-    """Older coordinators have left such. Nobody sees them, but they would stay in the log."""
+    """Older coordinators left such offsets. No client sees them, but they would stay in the log."""
     bench = Bench()
     put(bench, offset(5), (GroupMetadataKey(group=GROUP), GroupMetadataValue(), 3))
     put(bench, (GroupMetadataKey(group=GROUP), None, 0))

@@ -1,9 +1,8 @@
-"""Whatever happens to groups: the log says all that the live state says, and every request is answered once.
+"""In any history of groups, the log matches the live state, and every request is answered once.
 
-Histories are drawn at random: members come, go, restart, fall silent, commit, under a high watermark that stands still
-now and then and a log that refuses; the shard is lost and loaded. After each step the hard state must be that of the
-log, and the working state must make sense; in the end, given time, nothing is left unanswered.
-"""
+Histories are random: members join, leave, restart, fall silent and commit, while the high watermark sometimes stalls
+and appends fail; the shard is unloaded and loaded. After each step the hard state must equal that of the log, and the
+working state must be consistent. Eventually every request is answered."""
 
 from __future__ import annotations
 
@@ -224,7 +223,7 @@ def test_log_and_state_stay_one(history: list[tuple[str, tuple[Any, ...]]], left
 
 @pytest.mark.parametrize("is_held", [False, True])
 def test_one_busy_history(is_held: bool) -> None:
-    """What every drawn history is made of, at least once."""
+    """Runs each kind of step of the random histories at least once."""
     history: list[tuple[str, tuple[Any, ...]]] = [("g0", ("hold", is_held))]
     for _ in range(2):
         for number in range(MEMBERS):

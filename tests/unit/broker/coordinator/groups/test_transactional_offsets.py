@@ -1,4 +1,4 @@
-"""TxnOffsetCommit and the markers that end its transactions: who may commit, what is pending until when."""
+"""TxnOffsetCommit and transaction markers: which members may commit, and how long offsets stay pending."""
 
 from __future__ import annotations
 
@@ -211,7 +211,7 @@ async def test_markers_that_come_twice_or_for_nothing() -> None:
     assert stable(bench) == [(5, ErrorCode.NONE)]
 
 
-# ---- groups and topics that go while a transaction is open
+# ---- groups and topics that are deleted while a transaction is open
 
 
 async def test_deleted_group_is_not_brought_back() -> None:
@@ -280,7 +280,7 @@ async def test_offsets_of_a_deleted_topic_go_though_a_transaction_has_later_ones
     assert bench.offsets() == ({T0: 5} if is_commit else {})
 
 
-# ---- who may commit
+# ---- validation of the committing member
 
 
 async def test_members_are_checked_by_what_they_tell() -> None:

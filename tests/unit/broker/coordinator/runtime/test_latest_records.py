@@ -1,4 +1,4 @@
-"""A load by the last record of each key ends with the state that all records of the log lead to."""
+"""Loading only the last record of each key gives the same state as replaying the whole log."""
 
 from __future__ import annotations
 

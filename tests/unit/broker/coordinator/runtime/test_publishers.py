@@ -1,4 +1,4 @@
-"""What coordinators are told of new metadata, and when."""
+"""The metadata updates that coordinators receive, and their timing."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ MANIFEST = LoaderManifest(is_snapshot=False)
 
 
 class Told:
-    """A coordinator that records what it is told."""
+    """A coordinator that records the calls that it receives."""
 
     def __init__(self) -> None:
         self.heard: list[object] = []

@@ -1,4 +1,4 @@
-"""The runtime with a shard that only counts: when replies leave, what unloads it, how it loads."""
+"""The runtime with a shard that only counts: the timing of replies, unloading and loading."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def batch_of(name: str, **settings: Any) -> bytes:
 
 
 class CountingShard:
-    """Hard: a sum for each name, which its last record tells. Adding "poison" fails its replay."""
+    """The hard state is a sum for each name, stored in its last record. Adding "poison" makes the replay fail."""
 
     def __init__(self, topic_partition: TopicPartition, timers: ShardTimers) -> None:
         self.timers = timers
@@ -591,7 +591,7 @@ async def test_loading_lets_others_run() -> None:
     def slow_clock() -> float:
         nonlocal calls
         calls += 1
-        return real() + calls * 0.002  # each look at the clock finds 2 ms gone
+        return real() + calls * 0.002  # the clock advances 2 ms per reading
 
     bench.time.monotonic = slow_clock  # type: ignore[method-assign]
     bench.log.partition(PARTITION).leader_epoch = 1
@@ -601,7 +601,7 @@ async def test_loading_lets_others_run() -> None:
     assert turns > reads
 
 
-# ---- state and log have parted
+# ---- state and log have diverged
 
 
 async def test_shard_whose_replay_failed_is_loaded_again() -> None:

@@ -1,4 +1,4 @@
-"""A sweep over more entries than one turn of the event loop can look at."""
+"""A sweep over more entries than one iteration of the event loop can check."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Timers:
 
 
 class Swept:
-    """Entries that are numbers, of which some are over, and each slice with what it has looked at."""
+    """Numbered entries, some of them expired, and the entries that each slice has checked."""
 
     def __init__(self, count: int, over: set[int]) -> None:
         self.over = over
@@ -47,7 +47,7 @@ class Swept:
         return (CoordinatorRecord(GroupMetadataKey(group=str(number)), None, 0),) if number in self.over else ()
 
     def slice(self, error: ErrorCode = ErrorCode.NONE) -> tuple[int, list[int]]:
-        """Returns how many entries were looked at, and what was removed."""
+        """Returns the number of checked entries, and the removed ones."""
         before = self.looks
         operation, self.timers.next = self.timers.next or self.sweep.run_slice, None
         outcome: CoordinatorResult[None] = operation(0)

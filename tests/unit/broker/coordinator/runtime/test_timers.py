@@ -1,4 +1,4 @@
-"""Alarms of the event loop that are due together, and may be too much for one turn of it."""
+"""Timers that are due together, and may be too many for one iteration of the event loop."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The client of share coordinators: order, merging, repetition, limits, and the way to another broker."""
+"""The client of share coordinators: ordering, merging, retries, limits, and requests to another broker."""
 
 from __future__ import annotations
 

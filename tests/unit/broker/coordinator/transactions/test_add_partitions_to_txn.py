@@ -1,5 +1,4 @@
-"""Questions to coordinators on other brokers: those that share a request, those that are replaced, and those without an
-answer."""
+"""Requests to coordinators on other brokers: batched, replaced and unanswered ones."""
 
 from __future__ import annotations
 

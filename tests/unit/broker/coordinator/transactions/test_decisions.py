@@ -197,7 +197,7 @@ def test_partitions_are_verified() -> None:
 
 # ---- EndTxn
 
-# What a client asks in a state: the same epoch as the transaction's, or the one before it.
+# The client's request in each state has the transaction's epoch, or the previous one.
 BEFORE_VERSION_2 = [
     (EMPTY, True, 5, INVALID),
     (EMPTY, False, 5, INVALID),

@@ -1,8 +1,8 @@
-"""Drawn histories of producers, failing appends, held replication and lost leaderships: what must hold after each step.
+"""Invariants after each step of random histories with producers, failing appends, stalled replication and lost
+leadership.
 
-The log says what the shard says. A decision that any marker has carried out is never taken back. Epochs of a producer
-id never go back, and no two producers hold the same one. In the end every decided transaction is complete.
-"""
+The log matches the shard. A decision that any marker has carried out is never reversed. Epochs of a producer id never
+decrease, and no two producers hold the same one. Eventually every decided transaction is complete."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class History:
         self.version = self.chance.choice((0, 2))
         self.bench = Bench(transaction_version=self.version, write_timeout_ms=500)
         self.holders: dict[str, tuple[int, int]] = {}
-        """Who has what InitProducerId, or the end of a transaction, gave last."""
+        """For each producer, the id and epoch that it last got from InitProducerId or the end of a transaction."""
         self.given: set[tuple[int, int]] = set()
         self.decisions: dict[tuple[int, int], bool] = {}
         self.epochs: dict[int, int] = {}
@@ -61,7 +61,7 @@ class History:
         if self.chance.random() < 0.5 and partition.high_watermark < partition.end_offset:
             self.bench.coordinator.on_resignation(0, self.bench.leader_epoch + 1)
             self.bench.log.truncate(PARTITION, partition.high_watermark)
-        self.epochs.clear()  # what was not committed may come again
+        self.epochs.clear()  # uncommitted ones may recur
         await self.bench.fail_over()
 
     def begin(self, transactional_id: str) -> None:
@@ -111,7 +111,7 @@ class History:
     def wait(self, transactional_id: str) -> None:
         self.bench.time.pass_ms(self.chance.choice((0, 100, 1_000, 11_000)))
 
-    # ---- what must hold
+    # ---- invariants
 
     def look(self) -> None:
         for shard in self.bench.coordinator.active_shards():

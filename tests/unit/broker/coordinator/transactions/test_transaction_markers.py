@@ -1,4 +1,4 @@
-"""The writing of markers by a leader: what they end, which are refused, and when they are answered."""
+"""Markers on a leader: the transactions that they end, their refusal, and the timing of the response."""
 
 from __future__ import annotations
 
@@ -97,7 +97,7 @@ async def test_markers_of_transaction_version_2_come_with_a_new_epoch(node: Mini
     assert await write_one(node, epoch=1, version=2) == ErrorCode.INVALID_PRODUCER_EPOCH
     assert await write_one(node, epoch=2, version=2) == ErrorCode.NONE
     end_offset = log_of(node).log.log_end_offset
-    # The same once more, because its answer was lost.
+    # The same request again, because its response was lost.
     assert await write_one(node, epoch=2, version=2) == ErrorCode.NONE
     assert log_of(node).log.log_end_offset == end_offset + 1
     append(node, b"b", epoch=2)

@@ -36,7 +36,7 @@ def values(bench: Bench) -> list[TransactionLogValue]:
     return found
 
 
-# ---- a life
+# ---- lifecycle
 
 
 async def test_a_transaction_from_beginning_to_end() -> None:
@@ -147,7 +147,7 @@ async def test_while_there_is_no_producer_id() -> None:
     assert bench.records() == []
 
 
-# ---- appends that fail, and such that take long
+# ---- failed and slow appends
 
 
 @pytest.mark.parametrize(
@@ -386,7 +386,7 @@ async def test_ids_that_nobody_uses_are_forgotten() -> None:
     assert now(bench.init("0")) == ProducerReply(ErrorCode.NONE, P + 451, 0)
 
 
-# ---- looking
+# ---- describing and listing
 
 
 async def test_description() -> None:

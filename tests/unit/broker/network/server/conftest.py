@@ -1,4 +1,5 @@
-"""Connections are tested on both event loops: uvloop in production, asyncio's own in the simulator's likeness."""
+"""Connections are tested on both event loops: uvloop, as in production, and asyncio's, which is like the
+simulator's."""
 
 from __future__ import annotations
 

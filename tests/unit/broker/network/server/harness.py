@@ -1,4 +1,4 @@
-"""A server with a toy protocol: the first byte of a frame says what becomes of it, and how it is answered."""
+"""A server with a toy protocol: the first byte of a frame selects how it is handled and answered."""
 
 from __future__ import annotations
 

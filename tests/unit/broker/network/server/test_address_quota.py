@@ -1,4 +1,4 @@
-"""How many connections a second an address may open."""
+"""The limit on new connections per second from one address."""
 
 from __future__ import annotations
 

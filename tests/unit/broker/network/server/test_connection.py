@@ -1,4 +1,4 @@
-"""The order of requests and answers, and what bounds a connection; over real sockets."""
+"""The order of requests and responses, and the limits of a connection, over real sockets."""
 
 from __future__ import annotations
 
@@ -173,7 +173,7 @@ SendCached = Callable[[int, Buffer, int, int, int], int]
 
 
 def reluctant(send_cached: SendCached) -> SendCached:
-    """Takes nothing, or a part of the head, or of the file's, as a full socket and a cold page do; by a fixed draw."""
+    """Sends nothing, or part of the header or file, like a full socket or a cold page. The random seed is fixed."""
     random = Random(7)
 
     def send(socket: int, head: Buffer, file: int, offset: int, size: int) -> int:
@@ -308,7 +308,7 @@ async def test_a_connection_above_the_limit_waits_until_another_has_gone() -> No
             client.send(b"a%d" % number)
         assert [await client.receive() for client in clients[:2]] == [b"0", b"1"]
         await until(lambda: harness.server.quota.waiting == 3)
-        clients[2].writer.close()  # It takes no place from those behind it, although it has asked.
+        clients[2].writer.close()  # It gives up its place in the queue, although it has sent a request.
         await until(lambda: harness.server.quota.waiting == 2)
         clients[0].writer.close()
         assert await clients[3].receive() == b"3"

@@ -1,4 +1,4 @@
-"""Turns and deadlines of those who have yet to show who they are."""
+"""Queueing and deadlines of connections that have not authenticated yet."""
 
 from __future__ import annotations
 

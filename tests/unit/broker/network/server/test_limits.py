@@ -1,4 +1,4 @@
-"""Memory of requests, and the wheel that finds silent peers; without sockets."""
+"""The memory limit of requests, and the timer wheel that finds idle peers, without sockets."""
 
 from __future__ import annotations
 

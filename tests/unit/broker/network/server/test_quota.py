@@ -1,4 +1,4 @@
-"""How many connections are served, of whom, and how fast; without sockets."""
+"""Limits on the number, the sources and the rate of connections, without sockets."""
 
 from __future__ import annotations
 
@@ -105,7 +105,7 @@ def test_turns_come_at_a_rate() -> None:
 
 
 def test_who_would_wait_for_too_long_takes_no_turn() -> None:
-    """Else whoever connects and hangs up, again and again, would keep all others out for hours."""
+    """Otherwise a client that keeps connecting and disconnecting would lock all others out for hours."""
     pace = RateLimiter()
     delays = [pace.delay_s(10, 100.0) for _ in range(10_000)]
     assert max(delay for delay in delays if delay < math.inf) == pytest.approx(TURN_WAIT_MAX_S, abs=0.1)

@@ -1,4 +1,4 @@
-"""What the log says of a connection whose first bytes are no request."""
+"""The log message for a connection whose first bytes are not a request."""
 
 from __future__ import annotations
 

@@ -65,7 +65,7 @@ def test_nothing_behind_the_end_of_the_file(pair: tuple[socket.socket, socket.so
 
 
 def is_cached(file: int) -> bool:
-    """Whether the kernel holds the file's first page; looking does not make it read."""
+    """Whether the kernel has cached the file's first page. The check does not cause a read."""
     libc = ctypes.CDLL(None, use_errno=True)
     state = ctypes.create_string_buffer(1)
     with mmap.mmap(file, mmap.PAGESIZE) as mapped:

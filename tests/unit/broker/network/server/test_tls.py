@@ -1,4 +1,4 @@
-"""TLS on a server: the same requests and answers, who the client is, and what becomes of handshakes that go wrong."""
+"""TLS on a server: requests and responses, the client's identity, and failed handshakes."""
 
 from __future__ import annotations
 
@@ -96,7 +96,7 @@ async def test_why_a_handshake_failed_is_told(client: Outgoing, cause: str, capl
 
 
 def test_a_reason_is_heard_that_comes_right_before_the_end() -> None:
-    """Handshakes take turns, and the end of a connection does not."""
+    """Handshakes are queued, but closing a connection is not."""
     steps: list[Callable[[], None]] = []
     owner, socket_transport = Mock(), Mock()
     context = server_context(SERVER, read_stores(SERVER, read_file))

@@ -34,7 +34,7 @@ PROPERTIES = {"log.cleaner.backoff.ms": "2"}
 
 
 class ClockAhead(SystemClock):
-    """The clock of the host, as much ahead as a test wants."""
+    """The host's clock, advanced as far as a test wants."""
 
     def __init__(self) -> None:
         self.ahead_s = 0.0
@@ -47,18 +47,18 @@ class ClockAhead(SystemClock):
 
 
 class Compactors:
-    """What a cleaner gets when it wants a compactor, and what has come of each."""
+    """The cleaner's factory of compactors, which records the outcome of each."""
 
     def __init__(self, node: MiniNode) -> None:
         self._environment = Environment(node.clock, node.random, DiskFiles(), node.executor)
         self.may_go_on = asyncio.Event()
-        """Cleared, it stops each compactor before the next report."""
+        """While cleared, it pauses each compactor before its next report."""
         self.may_go_on.set()
         self.failures: dict[str, Exception] = {}
-        """What is raised for the passes over a topic."""
+        """The exception to raise in passes over each topic."""
         self.jobs: list[CompactionJob] = []
         self.waiting: set[Held] = set()
-        """Those that have been stopped."""
+        """The compactors that are paused."""
         self.alive: set[Held] = set()
         self.made = 0
 
@@ -69,7 +69,7 @@ class Compactors:
         return compactor
 
     def topics(self) -> list[str]:
-        """Those of the passes so far, in their order."""
+        """The topics of the passes so far, in order."""
         return [topic_of(job) for job in self.jobs]
 
 
@@ -117,7 +117,7 @@ class Held(LocalCompactor):
 
 
 class Cleaning:
-    """The cleaner of a node, and what a test asks of it."""
+    """A node's cleaner, with helpers for tests."""
 
     def __init__(self, node: MiniNode) -> None:
         self.node = node
@@ -142,7 +142,7 @@ class Cleaning:
         await until(lambda: not self.cleaner._passes)
 
     async def is_done(self, topic: str) -> None:
-        """Waits until all that can be compacted is."""
+        """Waits until everything that can be compacted has been compacted."""
         await until(lambda: self.is_clean(topic), f"{topic} is compacted")
 
     def is_clean(self, topic: str) -> bool:

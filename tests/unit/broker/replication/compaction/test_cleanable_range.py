@@ -1,4 +1,4 @@
-"""Which part of a log may be compacted, and when that is worth it."""
+"""Which part of a log may be compacted, and when compaction is worthwhile."""
 
 from __future__ import annotations
 
@@ -84,7 +84,7 @@ def test_what_has_waited_for_too_long_makes_a_pass_worthwhile() -> None:
     what = cleanable(facts._replace(max_compaction_lag_ms=49_000), NOW)
     assert (what.delay_ms, what.is_worthwhile) == (1000, True)
     assert cleanable(facts._replace(max_compaction_lag_ms=51_000), NOW).delay_ms == 0
-    # It cannot be helped where nothing may be compacted.
+    # An overdue log is not worth a pass if nothing may be compacted.
     what = cleanable(facts._replace(max_compaction_lag_ms=49_000, last_stable_offset=20), NOW)
     assert (what.delay_ms, what.is_worthwhile) == (1000, False)
 

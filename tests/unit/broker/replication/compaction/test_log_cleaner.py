@@ -1,4 +1,4 @@
-"""Logs are compacted, one after the other, whatever else happens to them."""
+"""Logs are compacted one at a time, during any other operations on them."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def node(cleans: Cleaning) -> MiniNode:
 
 
 def checkpointed(node: MiniNode, topic: str) -> int | None:
-    """What the checkpoint on disk says of the topic."""
+    """Returns the topic's offset in the checkpoint on disk."""
     name, found = replica_of(node, topic).topic_partition, None
     for directory in node.directories.directories:
         file = Path(directory) / CLEANER_OFFSET_CHECKPOINT
@@ -100,7 +100,7 @@ async def test_the_dirtiest_log_comes_first(cleans: Cleaning, node: MiniNode, cl
 
 
 async def test_a_busy_log_may_have_grown_since_the_look(node: MiniNode, client: WireClient) -> None:
-    """A cut is something else, also where it takes only the end of the last segment that was to be read."""
+    """Truncation is different, even if it removes only the end of the last segment that was to be read."""
     await fill(client, "t")
     replica, now_ms = replica_of(node, "t"), node.clock.wall_ms()
     node.replicas.request_flush(replica)
@@ -195,12 +195,12 @@ async def test_a_topic_that_is_no_longer_compacted(
     assert await read(client, "t") == before and log.first_dirty_offset is None
     assert (await produce(client, "t", record(None, b"without a key"))).error_code == ErrorCode.NONE
     await fill(client, "t", 10)
-    # And back: what has no key goes.
+    # And back again: records without a key are removed.
     await configure(node, "t", cleanup_policy="compact")
     await cleans.is_done("t")
     for _ in range(2):
         assert (await produce(client, "t", record(None, b"without a key"))).error_code == ErrorCode.INVALID_RECORD
-    # Many clients drop what the answer says.
+    # Many clients discard the message in the response.
     told = "t-0: records were refused: 1 record(s) without a key have been rejected: record 0: a compacted topic"
     assert caplog.text.count(told) == 1
     assert None not in await latest(client, "t")
@@ -255,7 +255,7 @@ async def test_the_log_moves_to_another_directory(cleans: Cleaning, node: MiniNo
     assert await latest(client, "t") == before
     end = replica.log.active.base_offset
     await until(lambda: checkpointed(node, "t") == end)
-    # Back again: what is compacted is known to be.
+    # After a move back, the compacted range is still known.
     node.replicas.moves.move(replica.topic_partition, source)
     await until(lambda: replica.log.log_dir == source)
     assert replica.log.first_dirty_offset == end
@@ -281,7 +281,7 @@ async def test_the_directory_fails(cleans: Cleaning, node: MiniNode, client: Wir
 
 
 async def test_the_log_is_cut_back(cleans: Cleaning, node: MiniNode, client: WireClient) -> None:
-    """As a follower's is. What was compacted stays so; what comes in place of the rest is dirty."""
+    """The log is truncated like a follower's. The compacted part stays clean, and new records after it are dirty."""
     await fill(client, "t")
     cleans.cleaner.start()
     await cleans.is_done("t")
@@ -377,7 +377,7 @@ async def test_a_corrupt_batch(
 
 
 async def test_nobody_to_compact(cleans: Cleaning, client: WireClient, caplog: pytest.LogCaptureFixture) -> None:
-    """That is no fault of any log."""
+    """No log is to blame for this failure."""
     await fill(client, "t")
     cleans.compactors.failures["t"] = CompactorUnavailableError("no processes are left")
     cleans.cleaner.start()
@@ -431,7 +431,7 @@ async def test_compactors_end_when_there_is_nothing_to_do(cleans: Cleaning, clie
 
 
 async def test_a_compactor_that_is_killed_while_it_waits(cleans: Cleaning, client: WireClient) -> None:
-    """That is no fault of the log that comes next."""
+    """The next log is not to blame for this failure."""
     await fill(client, "t")
     cleans.cleaner.start()
     await cleans.is_done("t")

@@ -1,4 +1,4 @@
-"""Moves between log directories: under load, given up, turned round, interrupted, with disks that fail."""
+"""Moves between log directories: under load, cancelled, reversed, interrupted, and with failing disks."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def replica_of(node: MiniNode) -> Replica:
 
 
 def elsewhere(node: MiniNode) -> list[str]:
-    """Directories in which the partition does not lie."""
+    """Directories that do not hold the partition."""
     return [path for path in node.directories.directories if path != replica_of(node).log.log_dir]
 
 
@@ -272,11 +272,11 @@ async def test_the_last_step_comes_to_nothing(
             await fill(client, 1)
 
 
-# Given up.
+# Cancelled moves.
 
 
 class Held:
-    """Keeps copies from being made until they may."""
+    """Blocks copying until the test allows it."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.is_held = True
@@ -336,7 +336,7 @@ async def test_the_topic_is_deleted_meanwhile(node: MiniNode, client: WireClient
 
 
 async def test_the_log_is_cut_back_meanwhile(node: MiniNode, client: WireClient, held: Held) -> None:
-    """As a follower's is; what was copied is then worth nothing."""
+    """The log is truncated like a follower's, which invalidates the copy."""
     await fill(client)
     await begun(node, client, held, elsewhere(node)[0])
     future = node.directories.future_logs[T0]
@@ -421,7 +421,7 @@ def test_only_so_many_wishes_are_remembered(monkeypatch: pytest.MonkeyPatch) -> 
 
 
 def known(node: MiniNode) -> list[TopicRecord | PartitionRecord]:
-    """The metadata of the topic, for a node that starts with it; the partition is assigned to where it lies."""
+    """The topic's metadata, for a node that starts with it. The partition is assigned to its current directory."""
     topic = node.metadata.image.topics.by_name["t"]
     directory_id = node.directories.of(replica_of(node).log).id
     assert directory_id is not None
@@ -439,7 +439,7 @@ def known(node: MiniNode) -> list[TopicRecord | PartitionRecord]:
 
 
 async def interrupted(tmp_path: Path, held: Held) -> tuple[str, list[TopicRecord | PartitionRecord]]:
-    """A node that stopped with a move under way: where to, and what the metadata says."""
+    """Stops a node during a move. Returns the move's destination and the metadata."""
     give_ids(tmp_path, 2)
     async with mini_node(tmp_path, log_dirs=2) as node, connected(node) as client:
         await node.create_topic("t")
@@ -478,7 +478,7 @@ async def test_a_future_log_of_another_topic_is_set_aside(tmp_path: Path, held: 
 
 
 async def test_the_last_step_is_finished(tmp_path: Path, held: Held) -> None:
-    """A node that died between the two renames: the old log is aside, and the new one has not its name yet."""
+    """A node that died between the two renames: the old log is set aside, and the new one is not yet renamed."""
     target, metadata = await interrupted(tmp_path, held)
     (source,) = [path for path in tmp_path.glob("data-*") if str(path) != target]
     (source / "t-0").rename(source / "t-0.0123456789abcdef0123456789abcdef-delete")
@@ -520,7 +520,7 @@ async def test_asking_is_refused_with_a_reason(node: MiniNode) -> None:
 
 
 async def test_an_emptied_partition(node: MiniNode, client: WireClient) -> None:
-    """Whose records were deleted: it has none, and does not begin at 0."""
+    """All records of the log were deleted, so it is empty and does not start at 0."""
     await fill(client)
     log = replica_of(node).log
     log.roll(0)
@@ -588,7 +588,7 @@ async def test_a_hole_before_the_end(node: MiniNode, client: WireClient) -> None
 async def test_records_that_were_deleted_meanwhile_are_gone_for_good(
     node: MiniNode, client: WireClient, held: Held, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Where the log begins is on disk before it lies there, so that a crash does not bring them back."""
+    """The log start offset is on disk before the log has moved, so that a crash does not restore deleted records."""
     await fill(client)
     target = elsewhere(node)[0]
     await begun(node, client, held, target)
@@ -634,7 +634,8 @@ async def test_a_topic_made_anew_can_be_moved_where_the_old_one_was_on_its_way(
 async def test_a_sync_of_the_log_before_that_fails_leaves_nobody_waiting(
     node: MiniNode, client: WireClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """It was under way when its log was replaced; what was appended meanwhile is to be synced where it lies now."""
+    """The flush was running when its log was replaced. Records appended meanwhile must be synced in the new
+    location."""
     replica, flusher = replica_of(node), node.replicas._flusher
     requested: list[Replica] = []
     monkeypatch.setattr(flusher, "request", requested.append)

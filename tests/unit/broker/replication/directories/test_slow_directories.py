@@ -32,7 +32,7 @@ class Times:
 
 
 class Hops:
-    """An executor that counts what it is given, and does it in the next turn of the loop."""
+    """An executor that counts its jobs, and runs them in the next iteration of the loop."""
 
     def __init__(self) -> None:
         self.count = 0

@@ -42,9 +42,9 @@ class SlowDisk:
         self.seconds = 0.0
         self.path = ""
         self.go_on: threading.Event | None = None
-        """If set, what writes wait for."""
+        """If set, writes wait for this event."""
         self.was_given_up = False
-        """A write waited longer than anybody should."""
+        """Whether a write timed out while waiting."""
 
     def wait(self) -> None:
         time.sleep(self.seconds)
@@ -76,7 +76,7 @@ async def node(tmp_path: Path, disk: SlowDisk) -> AsyncIterator[MiniNode]:
 
 
 class Times:
-    """Of one thread: what its clock says, and for how long it has had no processor."""
+    """The clock of one thread, and the time that it has waited for a CPU."""
 
     def __init__(self) -> None:
         self.now_s = 100.0

@@ -35,7 +35,7 @@ PROPERTIES = {"replica.fetch.wait.max.ms": "25000", "replica.socket.timeout.ms":
 
 @pytest.fixture
 async def brisk(tmp_path: Path) -> AsyncIterator[MiniCluster]:
-    """For what takes two fetches of a follower, since only one change of the in-sync replicas can be under way."""
+    """For steps that take two fetches of a follower, since only one ISR change can be in flight."""
     async with mini_cluster(tmp_path, properties={"replica.fetch.wait.max.ms": "100"}) as running:
         yield running
 
@@ -63,7 +63,7 @@ async def test_what_all_in_sync_replicas_have_is_acknowledged_and_equal(cluster:
             assert cluster.ends("t") == dict.fromkeys((1, 2, 3), 2 * number + 2)
     assert equal(cluster, "t")
     assert cluster.replica(2, "t").stats.replication_bytes_in == len(cluster.content(1, "t"))
-    # What the followers know of the high watermark comes with the next records.
+    # The followers learn the high watermark with the next records.
     assert [cluster.replica(each, "t").log.high_watermark for each in (1, 2, 3)] == [40, 38, 38]
 
 
@@ -392,7 +392,7 @@ async def test_a_slow_append_of_a_leader_that_is_deposed_is_not_acknowledged(
 async def test_a_follower_goes_offline(cluster: MiniCluster) -> None:
     await cluster.create_topic("t", isr=[1, 2, 3])
     replica = cluster.replica(2, "t")
-    # A fetch that is still on its way would bring it back among those in sync.
+    # A fetch that is still in flight would bring it back into the ISR.
     sessions = cluster.nodes[1].services.fetch_sessions
     await until(lambda: [each.waiting is not None for each in sessions] == [True, True], "both wait for more")
     cluster.nodes[2].replicas.set_offline(replica.topic_partition, replica.topic_id)
@@ -415,7 +415,7 @@ async def test_a_leader_is_sure_while_all_that_are_in_sync_fetch(brisk: MiniClus
 
 
 async def test_a_leader_is_not_sure_of_whom_it_has_proposed(brisk: MiniCluster) -> None:
-    """The controller may have agreed, and the answer be on its way: then that one may lead."""
+    """The controller may have agreed while its response is still in flight, and then that replica may become leader."""
     brisk.commits_proposals = False
     await brisk.create_topic("t", isr=[1])
     leader = brisk.replica(1, "t")
@@ -538,7 +538,7 @@ async def test_consumers_read_in_their_rack(tmp_path: Path) -> None:
 
 
 async def test_followers_of_partitions_where_nothing_happens_stay_in_sync(brisk: MiniCluster) -> None:
-    """They are not looked at with every fetch, and count as caught up with it all the same."""
+    """Not every fetch checks these partitions, but they still count as caught up."""
     await brisk.create_topic("t", 3)
     leader = brisk.replica(1, "t")
     async with connected(brisk.nodes[1]) as client:

@@ -1,4 +1,4 @@
-"""Clients that ask who leads in the moment in which a leader dies are told of the next one."""
+"""Clients that ask for the leader just as it dies get the next leader."""
 
 from __future__ import annotations
 

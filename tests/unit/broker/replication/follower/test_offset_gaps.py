@@ -1,4 +1,4 @@
-"""Logs whose last offsets compaction has taken: a batch without records is left of them, or nothing."""
+"""Logs whose last offsets were removed by compaction, leaving an empty batch or nothing."""
 
 from __future__ import annotations
 

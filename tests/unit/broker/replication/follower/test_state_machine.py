@@ -1,4 +1,4 @@
-"""The state machine of follower fetching: which partitions are asked for, and what every answer leads to."""
+"""The state machine of follower fetching: which partitions are requested, and the effect of every response."""
 
 from __future__ import annotations
 
@@ -147,7 +147,7 @@ def diverging(epoch: int, end_offset: int) -> FetchResponse.EpochEndOffset:
     return FetchResponse.EpochEndOffset(epoch=epoch, end_offset=end_offset)
 
 
-# What is asked.
+# Requests.
 
 
 def test_very_many_partitions_are_named_in_turn(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -524,8 +524,8 @@ def _log(runs: list[tuple[int, int]]) -> list[int]:
 def test_follower_and_leader_always_agree_in_the_end(
     common: list[tuple[int, int]], of_leader: list[tuple[int, int]], of_follower: list[tuple[int, int]], led: bool
 ) -> None:
-    """Logs with a common beginning, each with records of its own after it: an epoch has one leader, so what both have
-    of an epoch of the same leader is equal."""
+    """Logs with a common prefix, each followed by its own records. An epoch has one leader, so records that both logs
+    have from the same leader's epoch are equal."""
     shared = _log(common)
     base = max(shared, default=0) + 1
     # Odd epochs were led by one, even ones by the other: no record of the same offset and epoch differs.

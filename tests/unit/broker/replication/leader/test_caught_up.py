@@ -1,4 +1,4 @@
-"""Partitions at which nobody looks while nothing happens there: what brings them back, and what stays of sessions."""
+"""Idle partitions that fetches skip: the events that reactivate them, and the state left by sessions."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ FOLLOWERS = 2
 
 @pytest.fixture
 async def cluster(tmp_path: Path) -> AsyncIterator[MiniCluster]:
-    """Node 1 leads everything, and all of it rests."""
+    """Node 1 leads all partitions, and all of them are idle."""
     async with mini_cluster(tmp_path, properties={"replica.fetch.wait.max.ms": "100"}) as running:
         await running.create_topic("t", PARTITIONS)
         await until(lambda: all_rest(running), "nobody looks anywhere")
@@ -72,7 +72,7 @@ async def test_followers_hear_of_deleted_records(cluster: MiniCluster) -> None:
 
 
 async def test_a_broker_that_registers_anew_is_looked_at_until_it_says_so(cluster: MiniCluster) -> None:
-    """Its fetches with the old epoch are refused, and those with the new one tell what may be proposed to the
+    """Its fetches with the old epoch are refused, and those with the new one determine the proposals to the
     controller."""
     node = cluster.nodes[2]
     node.broker_epoch = 1000
@@ -94,7 +94,7 @@ async def test_sessions_that_end_leave_nothing_behind(cluster: MiniCluster) -> N
 
 
 async def test_a_session_of_which_the_follower_never_heard_does_not_count(cluster: MiniCluster) -> None:
-    """Else it would stand for another follower, that lags, and stay in the in-sync replicas."""
+    """Otherwise it would stand in for another, lagging follower, and stay in the ISR."""
     topic_id = cluster.nodes[1].metadata.topic_id("t")
     assert topic_id is not None
     partitions = [FetchRequest.FetchPartition(partition=index, partition_max_bytes=100) for index in range(PARTITIONS)]

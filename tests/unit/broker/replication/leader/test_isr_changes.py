@@ -1,4 +1,4 @@
-"""Proposals of in-sync replicas: gathered, sent until answered, settled as the controller says."""
+"""ISR proposals are batched, retried until answered, and resolved by the controller's response."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ Answer = Callable[[AlterPartitionRequest.PartitionData], AlterPartitionResponse.
 
 
 class FakeReplica:
-    """Of a partition led here, with replicas 1, 2 and 3 in sync."""
+    """A replica of a partition that is led here, with replicas 1, 2 and 3 in sync."""
 
     def __init__(self, topic: int = 7, index: int = 0) -> None:
         self.topic_partition = TopicPartition("t", index)

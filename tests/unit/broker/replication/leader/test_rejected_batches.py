@@ -1,4 +1,4 @@
-"""Who sent several batches of which the first was refused for now has to send that one first."""
+"""If the first of several batches gets a retriable error, the producer has to resend that one first."""
 
 from __future__ import annotations
 
@@ -45,8 +45,8 @@ async def codes_of(client: WireClient, *sequences: int, epoch: int = 0) -> list[
 
 
 async def test_a_new_producer_begins_with_what_was_refused(node: MiniNode, client: WireClient) -> None:
-    """The log knows nothing of it yet, and would take any sequence for its first. librdkafka would then take what is
-    before that for written."""
+    """The log does not know the producer yet, and would accept any first sequence. librdkafka would then treat the
+    earlier batches as written."""
     refused = ErrorCode.NOT_LEADER_OR_FOLLOWER
     topic_id = await node.create_topic("t", replicas=[1, 2], isr=[1, 2], leader=2)
     assert await codes_of(client, 0, 1) == [refused] * 2
@@ -110,7 +110,7 @@ async def test_it_is_forgotten_in_time(node: MiniNode, client: WireClient, monke
 
 
 async def test_a_new_producer_gives_up_its_first_batch(node: MiniNode, client: WireClient) -> None:
-    """As Java's does after delivery.timeout.ms. Kafka takes the next one, too."""
+    """Java's producer does this after delivery.timeout.ms. Kafka accepts the next batch, too."""
     refused = ErrorCode.NOT_LEADER_OR_FOLLOWER
     topic_id = await node.create_topic("t", replicas=[1, 2], isr=[1, 2], leader=2)
     await codes_of(client, 0, 1)
@@ -119,7 +119,7 @@ async def test_a_new_producer_gives_up_its_first_batch(node: MiniNode, client: W
 
 
 async def test_a_producer_that_is_known_gives_up_a_batch(node: MiniNode, client: WireClient) -> None:
-    """It has to hear that there is a gap, to go on in another epoch."""
+    """The producer has to learn of the gap in order to continue in a new epoch."""
     refused, gap = ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
     topic_id = await node.create_topic("t", replicas=[1, 2], isr=[1, 2])
     await codes_of(client, 0)
@@ -131,8 +131,8 @@ async def test_a_producer_that_is_known_gives_up_a_batch(node: MiniNode, client:
 
 
 async def test_what_was_refused_was_written_to_a_topic_that_is_gone(node: MiniNode, client: WireClient) -> None:
-    """Its producer goes on with several at once in the next topic of that name. The first time, they look like more of
-    what was refused."""
+    """The producer sends several batches at once to the recreated topic. At first they look like successors of the
+    refused batch."""
     topic_id = await node.create_topic("t", replicas=[1, 2], isr=[1, 2], leader=2)
     await codes_of(client, 0)
     await node.publish(PartitionChangeRecord(topic_id=topic_id, partition_id=0, leader=1, isr=[1]))

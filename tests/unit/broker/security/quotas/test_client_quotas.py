@@ -1,4 +1,4 @@
-"""What clients use, and who is remembered."""
+"""The tracking of clients' usage, and which clients are remembered."""
 
 from __future__ import annotations
 

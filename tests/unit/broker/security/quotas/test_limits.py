@@ -1,4 +1,4 @@
-"""Which quota holds for whom, against the order that Apache Kafka documents."""
+"""Which quota applies to a client, compared with the precedence that Apache Kafka documents."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def limits_of(entities: Mapping[QuotaEntity, Mapping[str, float]]) -> Limits:
 
 
 def in_order(user: str, client_id: str) -> list[QuotaEntity]:
-    """What may hold for a client, the most specific first, as Apache Kafka's documentation lists it."""
+    """The quotas that may apply to a client, most specific first, as Apache Kafka's documentation lists them."""
     return [
         entity(user, client_id),
         entity(user, None),

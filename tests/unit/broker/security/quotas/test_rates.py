@@ -1,6 +1,5 @@
-"""The arithmetic of quotas, held against Apache Kafka's, written down here as its classes do it: SampledStat and Rate
-with their samples in a ring, QuotaUtils, TokenBucket. tests/oracle/metrics/test_quota_arithmetic.py asks these
-themselves."""
+"""Quota arithmetic, compared with a model of Apache Kafka's classes: SampledStat and Rate with their ring of samples,
+QuotaUtils and TokenBucket. tests/oracle/metrics/test_quota_arithmetic.py runs the real classes."""
 
 from __future__ import annotations
 

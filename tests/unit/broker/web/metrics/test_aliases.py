@@ -1,4 +1,4 @@
-"""How much of what public dashboards ask for is served, and by which names."""
+"""How many of the metrics that public dashboards query are served, and under which names."""
 
 from __future__ import annotations
 
@@ -55,6 +55,6 @@ def test_rules_name_the_same_bean_in_their_ways() -> None:
         "kafka_server_BrokerTopicMetrics_BytesIn_total",
         "kafka_server_BrokerTopicMetrics_BytesInPerSec",
     }
-    # Whoever adds up the topics of Bitnami's must not meet their total among them.
+    # A sum over topics with Bitnami's names must not include their total.
     assert not names["kafka_server_brokertopicmetrics_bytesinpersec_count"].of_all_topics
     assert not names["kafka_server_brokertopicmetrics_total_bytesinpersec_count"].of_topics

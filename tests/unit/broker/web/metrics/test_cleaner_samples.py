@@ -1,4 +1,4 @@
-"""What the page tells of compaction."""
+"""The compaction metrics on the metrics page."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whom a page asks where partitions end that are led elsewhere, how often, and how long it waits for an answer."""
+"""End offsets of partitions led elsewhere: which brokers a scrape asks, how often, and how long it waits."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a page says, whoever chose the names in it, and where it ends."""
+"""The content of a metrics page with arbitrary names in it, and its size limit."""
 
 import pytest
 
@@ -78,7 +78,7 @@ def test_a_page_has_an_end() -> None:
     ['a"b\\c\nd\u00e9', '"} 1\nforged{x="', "\\", '\\"', "\r\n# EOF\r\n", '{a="b"} 7', ""],
 )
 def test_no_name_makes_another_line_or_label(text: str) -> None:
-    """Group ids are whatever clients like."""
+    """Clients can choose any group id."""
     samples = Samples(aliases={SIZE: [Alias("log_size", "untyped")]})
     samples.add("kafka_consumergroup_lag_sum", 1, text, "t")
     samples.columns([SIZE]).add(labels_text(("topic", "partition"), (text, "0")), (5,))

@@ -1,4 +1,4 @@
-"""The loop's watch, elections, the disks' room, the table."""
+"""The event loop monitor, elections, free disk space, and the table of metrics."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A cursor in an address."""
+"""A cursor in a URL."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A record survives the way through a form."""
+"""A record survives a round trip through a form."""
 
 from __future__ import annotations
 

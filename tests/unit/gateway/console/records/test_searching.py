@@ -1,4 +1,4 @@
-"""What searches find."""
+"""The records that searches match."""
 
 from __future__ import annotations
 

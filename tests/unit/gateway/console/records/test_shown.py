@@ -1,4 +1,4 @@
-"""How keys and values look."""
+"""How keys and values are displayed."""
 
 from __future__ import annotations
 

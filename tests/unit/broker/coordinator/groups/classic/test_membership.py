@@ -25,7 +25,7 @@ from tests.unit.broker.coordinator.groups.bench import (
     started,
 )
 
-# ---- the way of one member
+# ---- the lifecycle of one member
 
 
 async def test_new_member_is_first_told_its_id() -> None:
@@ -219,7 +219,7 @@ async def test_group_that_has_become_too_large_loses_the_last_to_rejoin() -> Non
     assert [now(answer).error_code for answer in answers] == [0, 0]
 
 
-# ---- who waits for whom
+# ---- waiting for other members
 
 
 @pytest.mark.parametrize("count", [2, 3, 5, 8])
@@ -709,7 +709,7 @@ async def test_leaving_without_a_log() -> None:
     assert now(bench.leave((member_id, None))).error_code == ErrorCode.COORDINATOR_NOT_AVAILABLE
 
 
-# ---- the log refuses, the shard goes
+# ---- failed appends and unloading
 
 
 async def test_group_that_cannot_be_written_does_not_exist() -> None:

@@ -1,4 +1,4 @@
-"""Static members: they keep their place through restarts, and whoever comes second is fenced (KIP-345, KIP-814)."""
+"""Static members keep their place across restarts, and a duplicate instance is fenced (KIP-345, KIP-814)."""
 
 from __future__ import annotations
 

@@ -1,7 +1,6 @@
-"""A consumer that uses the classic protocol, in whatever kind of group it finds itself.
+"""A consumer that uses the classic protocol, in a group of either type.
 
-`poll` does what its next step is. A leader shares out the partitions as clients do, one after the other.
-"""
+`poll` performs its next step. A leader assigns the partitions in turn, as clients do."""
 
 from __future__ import annotations
 
@@ -33,7 +32,7 @@ class ClassicConsumer:
         self.is_in = False
         """Whether it has its partitions, and sends heartbeats."""
         self._leads_with: dict[str, int] | None = None
-        """The sizes of the topics that it has shared out as the leader. It joins again when there are others."""
+        """The sizes of the topics that it assigned as the leader. It rejoins when they change."""
 
     @property
     def owned(self) -> set[TopicPartition]:
@@ -153,7 +152,7 @@ class ClassicConsumer:
         self.is_in = True
 
     def _join_again(self, error: int) -> None:
-        """Is to join with the next step, without anything if it was removed."""
+        """Rejoins in the next step, with its state cleared if it was removed."""
         self.is_in = False
         is_known = error in (ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.ILLEGAL_GENERATION)
         if not is_known:

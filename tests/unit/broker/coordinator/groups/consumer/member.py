@@ -1,4 +1,4 @@
-"""A consumer as the coordinator knows it: it sends heartbeats, and takes and gives up what the answers say."""
+"""A consumer as the coordinator sees it: it sends heartbeats, and takes and revokes partitions as instructed."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ GONE = (ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.GR
 
 
 def heartbeat(bench: Bench, member_id: str, epoch: int, *, version: int = 1, **fields: Any) -> ResultOrFuture[Response]:
-    """Sends a heartbeat that says only what is given."""
+    """Sends a heartbeat with only the given fields."""
     request = Request(**{"group_id": GROUP, "member_id": member_id, "member_epoch": epoch, **fields})
     hidden = bench.hidden_topics
     return bench.coordinator.consumer.heartbeat(ClientInfo("client", HOST, version), request, hidden.intersection)
@@ -55,15 +55,15 @@ class Member:
         self.epoch = 0
         self.held: set[TopicIdPartition] = set()
         self.assigned: set[TopicIdPartition] = set()
-        """What the last answer gave it."""
+        """The assignment in the last response."""
         self.interval_ms = 0
         self.is_waiting = False
-        """Whether the last heartbeat has had no good answer yet."""
+        """Whether the last heartbeat still lacks a successful response."""
 
     # ---- requests
 
     def ask(self, *, is_full: bool = False, epoch: int | None = None) -> ResultOrFuture[Response]:
-        """Sends a heartbeat with what the member has now. That is all if the last answer was lost."""
+        """Sends a heartbeat with the member's current state. It is a full heartbeat if the last response was lost."""
         is_joining, is_full = self.epoch == 0, is_full or self.is_waiting
         self.is_waiting = True
         fields: dict[str, Any] = {"topic_partitions": [] if is_joining else self._listed()}
@@ -85,8 +85,8 @@ class Member:
         )
 
     def take(self, response: Response, *, is_slow: bool = False) -> ErrorCode:
-        """Does what an answer says. What is to be given up is given up at once, unless the member `is_slow`, and the
-        next heartbeat tells of it. What is new is taken after that."""
+        """Applies a response. Partitions are revoked at once, unless the member `is_slow`, and the next heartbeat
+        reports that. New partitions are taken afterwards."""
         error = ErrorCode(response.error_code)
         self.is_waiting = error != ErrorCode.NONE
         if error in GONE:

@@ -1,4 +1,4 @@
-"""Consumer groups that Apache Kafka has left in the log go on here."""
+"""Consumer groups that Apache Kafka has left in the log keep working."""
 
 from __future__ import annotations
 
@@ -110,7 +110,7 @@ async def test_members_go_on_in_their_epoch() -> None:
 
 
 async def test_partitions_without_an_epoch_count_from_that_of_the_member() -> None:
-    """Apache Kafka before 4.3 has recorded them so."""
+    """Apache Kafka before 4.3 recorded them this way."""
     bench, _ = await started(*consumer_group())
     topic_id = bench.image.topics.by_name["t"].id
     key = ConsumerGroupCurrentMemberAssignmentKey(group_id=NEW, member_id="a")

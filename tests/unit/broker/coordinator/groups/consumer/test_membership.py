@@ -1,4 +1,4 @@
-"""Members of consumer groups: how they join, share the partitions, fall silent and leave."""
+"""Members of consumer groups: joining, assignment, session timeouts and leaving."""
 
 from __future__ import annotations
 

@@ -14,7 +14,7 @@ def topics(member: Member) -> set[str]:
 
 
 def go_on(bench: Bench, *members: Member) -> None:
-    """Lets the search for topics end, and members hear of it."""
+    """Lets the search for topics finish, and the members receive its result."""
     for _ in range(4):
         bench.time.pass_ms(1_000)
         for member in members:

@@ -1,9 +1,8 @@
-"""Whatever happens to a consumer group: no partition has two owners, and the log says all that the live state says.
+"""In any history of a consumer group, no partition has two owners, and the log matches the live state.
 
-Histories are drawn at random. Members join, fall silent, are slow to give partitions up, lose answers, restart, leave,
-or change their protocol; topics come, grow and go; the log refuses, or is not committed for a while; the shard is lost
-and loaded. In the end, given time, all partitions are shared out.
-"""
+Histories are random. Members join, fall silent, are slow to revoke partitions, lose responses, restart, leave, or
+change their protocol; topics are created, grow and are deleted; appends fail, or are not committed for a while; the
+shard is unloaded and loaded. Eventually all partitions are assigned."""
 
 from __future__ import annotations
 
@@ -141,7 +140,7 @@ class World:
                 assert other == member.member_id, f"{partition} belongs to {other} and to {member.member_id}"
 
     async def finish(self) -> None:
-        """Checks that in the end all partitions are shared out among the members that want them."""
+        """Checks that all partitions are eventually assigned to their subscribers."""
         self.bench.log.fail_with = None
         self.hold(False)
         for _ in range(70):
@@ -197,7 +196,7 @@ def test_no_partition_has_two_owners(history: list[tuple[Any, ...]]) -> None:
 
 @pytest.mark.parametrize("is_held", [False, True])
 def test_one_busy_history(is_held: bool) -> None:
-    """What every drawn history is made of, at least once."""
+    """Runs each kind of step of the random histories at least once."""
     asyncio.run(
         run(
             [

@@ -1,4 +1,4 @@
-"""Static members of consumer groups: they come back to what they had."""
+"""Static members of consumer groups get their previous assignment back."""
 
 from __future__ import annotations
 

@@ -9,7 +9,7 @@ from broker.metadata.registrations import BrokerRegistration
 from protocol.ids import ZERO_UUID, Uuid
 
 TOPIC_HASH, GROUP_HASH = -6163507944839266261, -4649819324691222107
-"""As Apache Kafka 4.4.0 has them for the same topic."""
+"""The expected values are those of Apache Kafka 4.4.0 for the same topic."""
 
 
 def broker(broker_id: int, rack: str | None) -> BrokerRegistration:

@@ -1,4 +1,4 @@
-"""The assignor of share groups: cover, balance and stickiness, on drawn groups."""
+"""The assignor of share groups: coverage, balance and stickiness, on random groups."""
 
 from __future__ import annotations
 

@@ -56,7 +56,7 @@ STATEFUL = topology(subtopology("0", "t", logs=["t0"]))
 def heartbeat(
     bench: Bench, member_id: str, epoch: int, *, version: int = 1, **fields: Any
 ) -> ResultOrFuture[HeartbeatResult]:
-    """Sends a heartbeat that says only what is given."""
+    """Sends a heartbeat with only the given fields."""
     request = Request(**{"group_id": GROUP, "member_id": member_id, "member_epoch": epoch, **fields})
     return bench.coordinator.streams.heartbeat(ClientInfo("client", HOST, version), request)
 

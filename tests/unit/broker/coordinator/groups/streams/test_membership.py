@@ -285,7 +285,7 @@ async def test_a_join_that_is_not_recorded_leaves_nothing() -> None:
     assert ({name for name, _ in member.held.active}, member.statuses) == ({"9"}, {})
 
 
-# ---- requests that make no sense
+# ---- invalid requests
 
 TASK = [Request.TaskIds(subtopology_id="0", partitions=[0])]
 OFFSET = Request.TaskOffset(subtopology_id="0")

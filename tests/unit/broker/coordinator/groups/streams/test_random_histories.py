@@ -1,10 +1,9 @@
 """In any history of a streams group no task runs on two members, no process holds a task twice, no commit overwrites
-that of a task's next member, and the log says all that the live state says.
+that of a task's next member, and the log matches the live state.
 
-Histories are drawn at random. Members join, fall silent, are slow to give tasks up, lose answers, restart or leave;
-topics grow and go; the number of standby copies changes; the log refuses, or is not committed for a while; the shard is
-lost and loaded. In the end, given time, all tasks are shared out.
-"""
+Histories are random. Members join, fall silent, are slow to give tasks up, lose answers, restart or leave; topics grow
+and are deleted; the number of standby copies changes; appends fail, or are not committed for a while; the shard is lost
+and loaded. Eventually all tasks are assigned."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The sticky assignor, for drawn groups."""
+"""The sticky assignor, on random groups."""
 
 from __future__ import annotations
 

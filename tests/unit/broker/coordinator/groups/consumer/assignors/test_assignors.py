@@ -1,4 +1,4 @@
-"""Assignors give each partition to one subscriber, evenly, and move no more than that takes."""
+"""Assignors give each partition to one subscriber, evenly, and move no more partitions than necessary."""
 
 from __future__ import annotations
 
