@@ -23,10 +23,10 @@ from tests.support.apache_kafka import ApacheKafka
 from tests.support.librdkafka import produce, read_topics
 from tests.support.memory_files import MemoryFiles
 from tests.support.small_node import METADATA, write_metadata
-from tests.unit.commands.node.damaged_nodes import check, mend, planned
+from tests.unit.commands.node.damaged_nodes import apply_plan, check, planned
 from tests.unit.fsck.checks.test_damage import CASES, UNCLEAN_CASES
 from tests.unit.fsck.checks.test_directories import OTHER, copy
-from tests.unit.fsck.checks.written import DATA, ORDERS, Found
+from tests.unit.fsck.checks.written import DATA, ORDERS, ExpectedFinding
 from tests.unit.fsck.repairs.repaired import crashed, records_in, repair, stopped
 from tests.unit.fsck.repairs.test_repairs import ALONE, FILES
 from tests.unit.fsck.test_command import copy_to
@@ -44,7 +44,7 @@ def mended_logs() -> tuple[MemoryFiles, dict[str, Uuid], Offsets]:
     expected: Offsets = {}
     cases = [(*case, stopped()) for case in CASES if "-0" in case.found.path]
     cases += [(*case, crashed()) for case in UNCLEAN_CASES]
-    cases += [(name, damage, Found(FindingKind.DAMAGE, str(ORDERS)), stopped()) for name, damage, _ in FILES]
+    cases += [(name, damage, ExpectedFinding(FindingKind.DAMAGE, str(ORDERS)), stopped()) for name, damage, _ in FILES]
     for number, (title, damage, where, files) in enumerate(cases):
         damage(files)
         repair(files, cluster=ALONE)
@@ -87,7 +87,7 @@ def test_apache_kafka_serves_what_was_mended(tmp_path: Path) -> None:
     plan = planned(files, DATA, OTHER)
     assert not plan.left
     assert [str(each) for step in plan.steps for each in step.lost] == [f"{METADATA}: offsets 2 to 4"]
-    mend(files, plan, DATA, OTHER)
+    apply_plan(files, plan, DATA, OTHER)
     assert check(files, DATA, OTHER) == []
     paths = [copy_to(tmp_path / path[1:], files, path) for path in (DATA, OTHER)]
     kafka = ApacheKafka(tmp_path, properties={"log.dirs": ",".join(map(str, paths))})

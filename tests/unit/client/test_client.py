@@ -205,9 +205,13 @@ def test_an_api_that_the_cluster_has_not_is_told() -> None:
     ],
 )
 def test_who_is_no_broker_is_told(answer: bytes | None, problem: str) -> None:
-    stranger = ScriptedBroker(APIS, lambda request: answer)
-    address = Address("127.0.0.1", stranger.port)
-    with stranger.running(), Client([address], Settings()) as client, pytest.raises(UnreachableError, match=problem):
+    other_server = ScriptedBroker(APIS, lambda request: answer)
+    address = Address("127.0.0.1", other_server.port)
+    with (
+        other_server.running(),
+        Client([address], Settings()) as client,
+        pytest.raises(UnreachableError, match=problem),
+    ):
         client.ask(MetadataRequest(topics=None), MetadataResponse)
 
 

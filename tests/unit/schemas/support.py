@@ -12,7 +12,7 @@ from schemas import Schema, parse
 
 # SCHEMA_EXAMPLES=5000 generates that many examples, and different ones each time.
 _EXAMPLES = int(os.environ.get("SCHEMA_EXAMPLES", 0))
-drawn = settings(
+example_settings = settings(
     max_examples=_EXAMPLES or 60, derandomize=not _EXAMPLES, database=None, suppress_health_check=list(HealthCheck)
 )
 

@@ -106,19 +106,19 @@ def test_a_free_port_is_free_at_all_addresses(
     [taken] = bound(opened, OTHER_V4[1])
     taken.listen()
     real_bind = socket.socket.bind
-    drawn: list[tuple[str, int]] = []
+    picked: list[tuple[str, int]] = []
 
     class Drawing(socket.socket):
         def bind(self, address: tuple[str, int]) -> None:  # type: ignore[override]
-            if address[1] == 0 and not drawn:
-                drawn.append(address)
+            if address[1] == 0 and not picked:
+                picked.append(address)
                 address = (address[0], taken.getsockname()[1])
             real_bind(self, address)
 
     names["two"] = [V4, OTHER_V4]
     monkeypatch.setattr(socket, "socket", Drawing)
     sockets = bound(opened, "two")
-    assert drawn and addresses(sockets) == ["127.0.0.1", "127.0.1.1"]
+    assert picked and addresses(sockets) == ["127.0.0.1", "127.0.1.1"]
     assert {each.getsockname()[1] for each in sockets} != {taken.getsockname()[1]}
 
 

@@ -9,14 +9,14 @@ import pytest
 from broker.security.scram_arguments import ScramArgumentError, credential_record
 from protocol.sasl import scram
 
-DRAWN = b"0123456789abcdef"
+RANDOM_SALT = b"0123456789abcdef"
 SALTED_NOTHING = b64encode(scram.salted_password(scram.SCRAM_SHA_256, "", b"salt", 4096)).decode()
 
 
 def test_a_password() -> None:
-    record = credential_record(' SCRAM-SHA-256=[name="alice",password=a=b,iterations=8192] ', DRAWN)
+    record = credential_record(' SCRAM-SHA-256=[name="alice",password=a=b,iterations=8192] ', RANDOM_SALT)
     assert (record.name, record.mechanism, record.iterations) == ("alice", 1, 8192)
-    assert record.salt == scram.as_text(DRAWN).encode()
+    assert record.salt == scram.as_text(RANDOM_SALT).encode()
     keys = scram.keys_of(scram.SCRAM_SHA_256, scram.salted_password(scram.SCRAM_SHA_256, "a=b", record.salt, 8192))
     assert (record.stored_key, record.server_key) == keys
 
@@ -24,7 +24,7 @@ def test_a_password() -> None:
 def test_a_salted_password() -> None:
     salted = scram.salted_password(scram.SCRAM_SHA_512, "secret", b"salt", 4096)
     text = f"SCRAM-SHA-512=[name=alice,salt={b64encode(b'salt').decode()},saltedpassword={b64encode(salted).decode()}]"
-    record = credential_record(text, DRAWN)
+    record = credential_record(text, RANDOM_SALT)
     assert (record.salt, record.iterations) == (b"salt", 4096)
     assert (record.stored_key, record.server_key) == scram.keys_of(scram.SCRAM_SHA_512, salted)
 
@@ -50,6 +50,6 @@ def test_a_salted_password() -> None:
 )
 def test_refusals_hold_no_password(text: str, why: str) -> None:
     with pytest.raises(ScramArgumentError) as refusal:
-        credential_record(text, DRAWN)
+        credential_record(text, RANDOM_SALT)
     assert why in str(refusal.value)
     assert "secret" not in str(refusal.value)

@@ -33,14 +33,14 @@ URL, ALLOWED = "sasl.oauthbearer.token.endpoint.url", "org.apache.kafka.sasl.oau
 
 class Issuer(HTTPServer):
     def __init__(self) -> None:
-        super().__init__(("127.0.0.1", 0), Asked)
+        super().__init__(("127.0.0.1", 0), TokenHandler)
         self.url = f"http://127.0.0.1:{self.server_port}/token"
         self.answer: tuple[int, bytes, dict[str, str]] = 200, json.dumps({"access_token": TOKEN}).encode(), {}
         self.forms: list[dict[str, list[str]]] = []
         self.authorizations: list[str | None] = []
 
 
-class Asked(BaseHTTPRequestHandler):
+class TokenHandler(BaseHTTPRequestHandler):
     server: Issuer
 
     def do_POST(self) -> None:

@@ -48,7 +48,7 @@ def planned(files: MemoryFiles, *paths: str, is_only_replica: bool = False) -> P
     )
 
 
-def mend(files: MemoryFiles, plan: Plan, *paths: str, name: str = "fsck-1.tar") -> None:
+def apply_plan(files: MemoryFiles, plan: Plan, *paths: str, name: str = "fsck-1.tar") -> None:
     archives = {path: Archive(files, path, name) for path in paths or (DATA,)}
     failed = run_repair(files, plan.steps, archives)
     assert not failed, failed

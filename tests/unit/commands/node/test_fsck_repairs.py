@@ -31,7 +31,7 @@ from storage.directory_names import DirectoryKind, marked_name
 from tests.released.test_directories import KEPT
 from tests.support.memory_files import Crash, MemoryFiles
 from tests.support.small_node import CLUSTER_ID, METADATA, directory_id, write_metadata
-from tests.unit.commands.node.damaged_nodes import PLAIN_ID, TOPICS, check, mend, planned, sound_node
+from tests.unit.commands.node.damaged_nodes import PLAIN_ID, TOPICS, apply_plan, check, planned, sound_node
 from tests.unit.fsck.checks.test_directories import copy
 from tests.unit.fsck.checks.written import DATA, ORDERS, PLAIN, open_directories, written_cleanly
 from tests.unit.fsck.repairs.repaired import records_in, settled
@@ -123,7 +123,7 @@ def test_it_is_found_and_mended(case: Case) -> None:
     assert not plan.left, plan.left
     assert [str(each) for step in plan.steps for each in step.lost] == list(case.lost)
     assert case.told in " ".join(note for step in plan.steps for note in step.notes)
-    mend(files, plan)
+    apply_plan(files, plan)
     assert check(files) == []
     KafkaMetadataLog.open(files, DATA, MetadataLogConfig(), now_ms=lambda: NOW).close()
     metadata = SalvagedMetadata(files, f"{DATA}/{METADATA}")
@@ -141,16 +141,16 @@ def damaged_middle() -> MemoryFiles:
 
 
 def test_a_power_cut_at_any_step_loses_nothing_more_of_the_metadata() -> None:
-    mended = settled(damaged_middle(), 0)
-    begun = mended.steps
-    mend(mended, planned(mended))
-    for step in range(1, mended.steps - begun + 1, 3):
+    repaired_files = settled(damaged_middle(), 0)
+    begun = repaired_files.steps
+    apply_plan(repaired_files, planned(repaired_files))
+    for step in range(1, repaired_files.steps - begun + 1, 3):
         files = settled(damaged_middle(), step)
         files.crash_at_step = files.steps + step
         with pytest.raises(Crash):
-            mend(files, planned(files))
+            apply_plan(files, planned(files))
         files.power_cut()
-        mend(files, planned(files), name="fsck-2.tar")
+        apply_plan(files, planned(files), name="fsck-2.tar")
         assert check(files) == [], step
         metadata = SalvagedMetadata(files, f"{DATA}/{METADATA}")
         assert {topic.name: topic.id for topic in metadata.image.topics.by_id.values()} == TOPICS, step
@@ -172,7 +172,7 @@ def test_a_broker_fetches_the_metadata_again() -> None:
     put(FIRST, 300, b"!")(files)
     plan = planned(files)
     assert not plan.left and not any(step.lost for step in plan.steps)
-    mend(files, plan)
+    apply_plan(files, plan)
     assert files.list_dir(f"{DATA}/{METADATA}") == []
 
 
@@ -199,7 +199,7 @@ def test_the_only_controller_still_votes_where_its_voters_are_lost() -> None:
     assert SalvagedMetadata(files, f"{DATA}/{METADATA}").voters is None
     plan = planned(files)
     assert not plan.left
-    mend(files, plan)
+    apply_plan(files, plan)
     assert check(files) == []
     voters = SalvagedMetadata(files, f"{DATA}/{METADATA}").voters
     assert voters is not None
@@ -226,7 +226,7 @@ def test_a_folder_that_is_gone_is_missed_and_made_anew_behind_its_records(is_cle
     made = planned(files)
     assert not made.left
     assert [str(lost) for step in made.steps for lost in step.lost] == [f"plain-0: offsets 0 to {end - 1}"]
-    mend(files, made)
+    apply_plan(files, made)
     assert check(files) == []
     log = open_directories(files).logs[PLAIN]
     assert (log.log_end_offset, log.topic_id) == (end, PLAIN_ID), "no offset is given twice"
@@ -319,7 +319,7 @@ def test_directories_that_do_not_fit_together(damage: Callable[[MemoryFiles], ob
     assert check(files, DATA, OTHER)
     plan = planned(files, DATA, OTHER)
     assert not plan.left
-    mend(files, plan, DATA, OTHER)
+    apply_plan(files, plan, DATA, OTHER)
     assert check(files, DATA, OTHER) == []
     assert records_in(files, DATA, OTHER) == whole
     for path in (DATA, OTHER):
@@ -342,7 +342,7 @@ def test_a_tiered_topic_whose_metadata_is_lost_stays_tiered() -> None:
             files.remove(f"{DATA}/{ORDERS}/{name}")
     files.write_bytes(f"{DATA}/log-start-offset-checkpoint", b"0\n1\norders 0 0\n")
     put(FIRST, 300, b"!")(files)
-    mend(files, planned(files))
+    apply_plan(files, planned(files))
     configs = SalvagedMetadata(files, f"{DATA}/{METADATA}").image.configs
     assert configs.of_topic("orders")["remote.storage.enable"] == "true"
     assert "remote.storage.enable" not in configs.of_topic("plain")

@@ -19,7 +19,7 @@ from tests.unit.fsck.checks.written import (
     DATA,
     ORDERS,
     PLAIN,
-    Found,
+    ExpectedFinding,
     batches_of,
     change,
     findings_in,
@@ -52,7 +52,7 @@ class Case(NamedTuple):
 
     name: str
     damage: Callable[[MemoryFiles], object]
-    found: Found
+    found: ExpectedFinding
 
 
 def put(path: str, position: int, data: bytes) -> Callable[[MemoryFiles], object]:
@@ -108,7 +108,7 @@ def forget_open_transaction(files: MemoryFiles) -> None:
 AT, OFFSET = 256, 36
 BASE_OFFSET_BYTES, LENGTH_POSITION, EPOCH_POSITION, LAST_DELTA_POSITION, COUNT_POSITION = 8, 8, 12, 23, 57
 RECORDS_POSITION = HEADER_BYTES
-IN_SECOND = Found(DAMAGE, SECOND, AT, OFFSET)
+IN_SECOND = ExpectedFinding(DAMAGE, SECOND, AT, OFFSET)
 RECOVERY_POINTS, LOG_STARTS = "recovery-point-offset-checkpoint", "log-start-offset-checkpoint"
 HIGH_WATERMARKS, CLEANER_OFFSETS = "replication-offset-checkpoint", "cleaner-offset-checkpoint"
 EPOCHS = "orders-0/leader-epoch-checkpoint"
@@ -118,7 +118,7 @@ CASES = [
     Case("a record", put(SECOND, AT + 70, b"!"), IN_SECOND),
     Case("an offset is lower", put(SECOND, AT, bytes(8)), IN_SECOND),
     Case("an offset is higher", put(SECOND, AT + 6, b"\1"), IN_SECOND),
-    Case("the last offset is higher", put(LAST, 612 + 6, b"\1"), Found(DAMAGE, LAST, 612, 105)),
+    Case("the last offset is higher", put(LAST, 612 + 6, b"\1"), ExpectedFinding(DAMAGE, LAST, 612, 105)),
     Case("a length", put(SECOND, AT + LENGTH_POSITION, b"\1"), IN_SECOND),
     Case("a magic", put(SECOND, AT + 16, b"\7"), IN_SECOND),
     Case("zeros", put(SECOND, AT, bytes(89)), IN_SECOND),
@@ -128,116 +128,136 @@ CASES = [
     Case(
         "compressed rubbish",
         signed(PLAIN_LOG, 0, 80, b"!!!"),
-        Found(DAMAGE, PLAIN_LOG, 0, 0),
+        ExpectedFinding(DAMAGE, PLAIN_LOG, 0, 0),
     ),
-    Case("the end of a segment", cut(SECOND, 1400), Found(DAMAGE, SECOND, 1391, 60)),
-    Case("the end of the log", cut(LAST, 620), Found(DAMAGE, LAST, 612, 105)),
-    Case("the last batch", cut(LAST, 612), Found(DAMAGE, "orders-0", None, 105)),
-    Case("rubbish behind the end", extend(LAST, b"rubbish"), Found(DAMAGE, LAST, 701, END)),
+    Case("the end of a segment", cut(SECOND, 1400), ExpectedFinding(DAMAGE, SECOND, 1391, 60)),
+    Case("the end of the log", cut(LAST, 620), ExpectedFinding(DAMAGE, LAST, 612, 105)),
+    Case("the last batch", cut(LAST, 612), ExpectedFinding(DAMAGE, "orders-0", None, 105)),
+    Case("rubbish behind the end", extend(LAST, b"rubbish"), ExpectedFinding(DAMAGE, LAST, 701, END)),
     Case(
         "a batch stands twice",
         lambda files: extend(LAST, bytes(batches_of(files, LAST)[-1].buffer))(files),
-        Found(DAMAGE, LAST, 701, END),
+        ExpectedFinding(DAMAGE, LAST, 701, END),
     ),
-    Case("a segment's batches", remove(SECOND), Found(DAMAGE, SECOND, None, 31)),
+    Case("a segment's batches", remove(SECOND), ExpectedFinding(DAMAGE, SECOND, None, 31)),
     # indexes
     Case(
         "a position in an index",
         put(beside(SECOND, ".index"), 15, b"\x5a"),
-        Found(DAMAGE, beside(SECOND, ".index"), 8, 39),
+        ExpectedFinding(DAMAGE, beside(SECOND, ".index"), 8, 39),
     ),
     Case(
         "an offset in an index",
         put(beside(SECOND, ".index"), 11, b"\x07"),
-        Found(DAMAGE, beside(SECOND, ".index"), 8, 38),
+        ExpectedFinding(DAMAGE, beside(SECOND, ".index"), 8, 38),
     ),
-    Case("an index that is torn", cut(beside(SECOND, ".index"), 13), Found(REPAIR, beside(SECOND, ".index"))),
-    Case("an index of zeros", put(beside(SECOND, ".index"), 0, bytes(64)), Found(REPAIR, beside(SECOND, ".index"))),
-    Case("no index", remove(beside(SECOND, ".index")), Found(REPAIR, beside(SECOND, ".index"))),
+    Case("an index that is torn", cut(beside(SECOND, ".index"), 13), ExpectedFinding(REPAIR, beside(SECOND, ".index"))),
+    Case(
+        "an index of zeros",
+        put(beside(SECOND, ".index"), 0, bytes(64)),
+        ExpectedFinding(REPAIR, beside(SECOND, ".index")),
+    ),
+    Case("no index", remove(beside(SECOND, ".index")), ExpectedFinding(REPAIR, beside(SECOND, ".index"))),
     Case(
         "a time",
         put(beside(SECOND, ".timeindex"), 12 + 7, b"\x2a"),
-        Found(DAMAGE, beside(SECOND, ".timeindex"), 12, 37),
+        ExpectedFinding(DAMAGE, beside(SECOND, ".timeindex"), 12, 37),
     ),
     Case(
         "the offset of a time",
         put(beside(SECOND, ".timeindex"), 12 + 11, b"\3"),
-        Found(DAMAGE, beside(SECOND, ".timeindex"), 12, 34),
+        ExpectedFinding(DAMAGE, beside(SECOND, ".timeindex"), 12, 34),
     ),
-    Case("the last time", cut(beside(SECOND, ".timeindex"), 36), Found(DAMAGE, beside(SECOND, ".timeindex"), 36, 46)),
-    Case("no times", remove(beside(SECOND, ".timeindex")), Found(REPAIR, beside(SECOND, ".timeindex"))),
+    Case(
+        "the last time",
+        cut(beside(SECOND, ".timeindex"), 36),
+        ExpectedFinding(DAMAGE, beside(SECOND, ".timeindex"), 36, 46),
+    ),
+    Case("no times", remove(beside(SECOND, ".timeindex")), ExpectedFinding(REPAIR, beside(SECOND, ".timeindex"))),
     Case(
         "an aborted transaction",
         put(beside(SECOND, ".txnindex"), 17, b"\x1f"),
-        Found(DAMAGE, beside(SECOND, ".txnindex"), None, 35),
+        ExpectedFinding(DAMAGE, beside(SECOND, ".txnindex"), None, 35),
     ),
     Case(
         "an aborted transaction too many",
         put(beside(SECOND, ".txnindex"), 25, b"\x2c"),
-        Found(DAMAGE, beside(SECOND, ".txnindex"), None, 35),
+        ExpectedFinding(DAMAGE, beside(SECOND, ".txnindex"), None, 35),
     ),
     Case(
         "no aborted transactions",
         remove(beside(SECOND, ".txnindex")),
-        Found(DAMAGE, beside(SECOND, ".txnindex"), None, 35),
+        ExpectedFinding(DAMAGE, beside(SECOND, ".txnindex"), None, 35),
     ),
-    Case("torn transactions", cut(beside(SECOND, ".txnindex"), 20), Found(REPAIR, beside(SECOND, ".txnindex"))),
+    Case(
+        "torn transactions", cut(beside(SECOND, ".txnindex"), 20), ExpectedFinding(REPAIR, beside(SECOND, ".txnindex"))
+    ),
     # producers
-    Case("a snapshot", put(beside(THIRD, ".snapshot"), 30, b"!"), Found(REPAIR, beside(THIRD, ".snapshot"))),
-    Case("a snapshot of another offset", swap_snapshots, Found(DAMAGE, beside(THIRD, ".snapshot"), None, 62)),
-    Case("an open transaction", forget_open_transaction, Found(DAMAGE, f"orders-0/{END:020d}.snapshot", None, END)),
+    Case("a snapshot", put(beside(THIRD, ".snapshot"), 30, b"!"), ExpectedFinding(REPAIR, beside(THIRD, ".snapshot"))),
+    Case("a snapshot of another offset", swap_snapshots, ExpectedFinding(DAMAGE, beside(THIRD, ".snapshot"), None, 62)),
+    Case(
+        "an open transaction",
+        forget_open_transaction,
+        ExpectedFinding(DAMAGE, f"orders-0/{END:020d}.snapshot", None, END),
+    ),
     # epochs and ids
     Case(
         "an epoch",
         replace(EPOCHS, encode_leader_epochs([Epoch(0, 0), Epoch(1, 54), Epoch(2, 90)])),
-        Found(DAMAGE, EPOCHS, None, 45),
+        ExpectedFinding(DAMAGE, EPOCHS, None, 45),
     ),
     Case(
         "epochs fall",
         replace(EPOCHS, encode_leader_epochs([Epoch(2, 0), Epoch(1, 45)])),
-        Found(DAMAGE, EPOCHS, None, 45),
+        ExpectedFinding(DAMAGE, EPOCHS, None, 45),
     ),
     Case(
         "epochs begin late",
         replace(EPOCHS, encode_leader_epochs([Epoch(0, 2), Epoch(1, 45), Epoch(2, 90)])),
-        Found(NOTE, EPOCHS, None, 0),
+        ExpectedFinding(NOTE, EPOCHS, None, 0),
     ),
-    Case("epochs are empty", replace(EPOCHS, b""), Found(DAMAGE, EPOCHS, None, 0)),
-    Case("no epochs", remove(EPOCHS), Found(REPAIR, EPOCHS)),
-    Case("epochs are rubbish", replace(EPOCHS, b"0\nrubbish"), Found(REPAIR, EPOCHS)),
+    Case("epochs are empty", replace(EPOCHS, b""), ExpectedFinding(DAMAGE, EPOCHS, None, 0)),
+    Case("no epochs", remove(EPOCHS), ExpectedFinding(REPAIR, EPOCHS)),
+    Case("epochs are rubbish", replace(EPOCHS, b"0\nrubbish"), ExpectedFinding(REPAIR, EPOCHS)),
     Case(
         "a topic's id",
         replace("orders-0/partition.metadata", b"rubbish" * 10),
-        Found(DAMAGE, "orders-0/partition.metadata"),
+        ExpectedFinding(DAMAGE, "orders-0/partition.metadata"),
     ),
-    Case("a torn id", cut("orders-0/partition.metadata", 20), Found(REPAIR, "orders-0/partition.metadata")),
-    Case("no meta.properties", remove("meta.properties"), Found(DAMAGE, "meta.properties")),
-    Case("bad meta.properties", replace("meta.properties", b"version=1\n"), Found(DAMAGE, "meta.properties")),
+    Case("a torn id", cut("orders-0/partition.metadata", 20), ExpectedFinding(REPAIR, "orders-0/partition.metadata")),
+    Case("no meta.properties", remove("meta.properties"), ExpectedFinding(DAMAGE, "meta.properties")),
+    Case("bad meta.properties", replace("meta.properties", b"version=1\n"), ExpectedFinding(DAMAGE, "meta.properties")),
     # checkpoints
     Case(
         "a recovery point",
         replace(RECOVERY_POINTS, encode_offsets({ORDERS: END + 1, PLAIN: 12})),
-        Found(DAMAGE, "orders-0", None, END),
+        ExpectedFinding(DAMAGE, "orders-0", None, END),
     ),
-    Case("a log start", replace(LOG_STARTS, encode_offsets({PLAIN: 13})), Found(DAMAGE, "plain-0", None, 12)),
+    Case("a log start", replace(LOG_STARTS, encode_offsets({PLAIN: 13})), ExpectedFinding(DAMAGE, "plain-0", None, 12)),
     Case(
         "a high watermark",
         replace(HIGH_WATERMARKS, encode_offsets({PLAIN: 13})),
-        Found(DAMAGE, "plain-0", None, 12),
+        ExpectedFinding(DAMAGE, "plain-0", None, 12),
     ),
     Case(
         "a cleaner's offset",
         replace(CLEANER_OFFSETS, encode_offsets({PLAIN: 13})),
-        Found(REPAIR, "plain-0", None, 12),
+        ExpectedFinding(REPAIR, "plain-0", None, 12),
     ),
-    Case("recovery points are rubbish", replace(RECOVERY_POINTS, b"rubbish"), Found(REPAIR, RECOVERY_POINTS)),
-    Case("log starts are rubbish", replace(LOG_STARTS, b"\xff\xfe"), Found(DAMAGE, LOG_STARTS)),
-    Case("high watermarks are rubbish", replace(HIGH_WATERMARKS, b"0\n7\n"), Found(REPAIR, HIGH_WATERMARKS)),
+    Case("recovery points are rubbish", replace(RECOVERY_POINTS, b"rubbish"), ExpectedFinding(REPAIR, RECOVERY_POINTS)),
+    Case("log starts are rubbish", replace(LOG_STARTS, b"\xff\xfe"), ExpectedFinding(DAMAGE, LOG_STARTS)),
+    Case("high watermarks are rubbish", replace(HIGH_WATERMARKS, b"0\n7\n"), ExpectedFinding(REPAIR, HIGH_WATERMARKS)),
     Case("the epoch of a batch", put(SECOND, AT + EPOCH_POSITION, b"\1"), IN_SECOND),
-    Case("the epoch of the first batch", put(FIRST, EPOCH_POSITION, b"\1"), Found(DAMAGE, FIRST, 0, 0)),
-    Case("the epoch of the last batch", put(LAST, 612 + EPOCH_POSITION, b"\1"), Found(DAMAGE, LAST, 612, 105)),
-    Case("lines of a checkpoint", replace(EPOCHS, b"0\x0b3\n0 0\n1 45\n2 90\n"), Found(REPAIR, EPOCHS)),
-    Case("a folder", lambda files: files.remove_tree(f"{DATA}/plain-0"), Found(DAMAGE, RECOVERY_POINTS, None, 12)),
+    Case("the epoch of the first batch", put(FIRST, EPOCH_POSITION, b"\1"), ExpectedFinding(DAMAGE, FIRST, 0, 0)),
+    Case(
+        "the epoch of the last batch", put(LAST, 612 + EPOCH_POSITION, b"\1"), ExpectedFinding(DAMAGE, LAST, 612, 105)
+    ),
+    Case("lines of a checkpoint", replace(EPOCHS, b"0\x0b3\n0 0\n1 45\n2 90\n"), ExpectedFinding(REPAIR, EPOCHS)),
+    Case(
+        "a folder",
+        lambda files: files.remove_tree(f"{DATA}/plain-0"),
+        ExpectedFinding(DAMAGE, RECOVERY_POINTS, None, 12),
+    ),
 ]
 
 
@@ -257,39 +277,39 @@ def test_no_byte_of_a_segment_changes_unnoticed() -> None:
         damaged[position] ^= 0x21
         files.write_bytes(f"{DATA}/{SECOND}", damaged)
         batch = next(each for each in reversed(batches) if each.position <= position)
-        assert found_in(files) == [Found(DAMAGE, SECOND, batch.position, batch.base_offset)], position
+        assert found_in(files) == [ExpectedFinding(DAMAGE, SECOND, batch.position, batch.base_offset)], position
 
 
 # after a crash
 
 UNCLEAN_CASES = [
-    Case("a torn end", cut(LAST, 620), Found(REPAIR, LAST, 612, 105)),
-    Case("rubbish behind the end", extend(LAST, b"rubbish"), Found(REPAIR, LAST, 701, END)),
-    Case("zeros at the end", put(LAST, 612, bytes(89)), Found(REPAIR, LAST, 612, 105)),
-    Case("a torn end with segments behind it", cut(THIRD, 100), Found(REPAIR, THIRD, 78, 63)),
-    Case("a record that was not synced, among others", put(LAST, 160, b"!"), Found(DAMAGE, LAST, 89, 94)),
-    Case("the epoch of a batch that was not synced", put(LAST, 89 + 15, b"\0"), Found(DAMAGE, LAST, 89, 94)),
+    Case("a torn end", cut(LAST, 620), ExpectedFinding(REPAIR, LAST, 612, 105)),
+    Case("rubbish behind the end", extend(LAST, b"rubbish"), ExpectedFinding(REPAIR, LAST, 701, END)),
+    Case("zeros at the end", put(LAST, 612, bytes(89)), ExpectedFinding(REPAIR, LAST, 612, 105)),
+    Case("a torn end with segments behind it", cut(THIRD, 100), ExpectedFinding(REPAIR, THIRD, 78, 63)),
+    Case("a record that was not synced, among others", put(LAST, 160, b"!"), ExpectedFinding(DAMAGE, LAST, 89, 94)),
+    Case("the epoch of a batch that was not synced", put(LAST, 89 + 15, b"\0"), ExpectedFinding(DAMAGE, LAST, 89, 94)),
     Case("a record that was synced", put(SECOND, AT + 70, b"!"), IN_SECOND),
-    Case("the end of a segment that was synced", cut(SECOND, 1400), Found(DAMAGE, SECOND, 1391, 60)),
+    Case("the end of a segment that was synced", cut(SECOND, 1400), ExpectedFinding(DAMAGE, SECOND, 1391, 60)),
     Case(
         "an index that is needed",
         put(beside(SECOND, ".index"), 15, b"\x5a"),
-        Found(DAMAGE, beside(SECOND, ".index"), 8, 39),
+        ExpectedFinding(DAMAGE, beside(SECOND, ".index"), 8, 39),
     ),
     Case(
         "a recovery point",
         replace(RECOVERY_POINTS, encode_offsets({ORDERS: 200})),
-        Found(DAMAGE, "orders-0", None, END),
+        ExpectedFinding(DAMAGE, "orders-0", None, END),
     ),
     Case(
         "a high watermark",
         replace(HIGH_WATERMARKS, encode_offsets({PLAIN: 13})),
-        Found(REPAIR, "plain-0", None, 12),
+        ExpectedFinding(REPAIR, "plain-0", None, 12),
     ),
     Case(
         "indexes without batches",
         replace("orders-0/00000000000000000200.index", b""),
-        Found(REPAIR, "orders-0/00000000000000000200.log", None, 200),
+        ExpectedFinding(REPAIR, "orders-0/00000000000000000200.log", None, 200),
     ),
 ]
 
@@ -322,7 +342,7 @@ def test_a_crash_may_leave_epochs_that_begin_behind_the_stored_start_of_the_log(
 def test_a_power_cut_may_take_records_that_were_deleted_before_they_were_synced() -> None:
     files = killed(recovery_segment=2)
     replace(LOG_STARTS, encode_offsets({ORDERS: END + 3}))(files)
-    assert found_in(files) == [Found(REPAIR, "orders-0", None, END)]
+    assert found_in(files) == [ExpectedFinding(REPAIR, "orders-0", None, END)]
     assert start_and_stop(files) == []
     assert {each.kind for each in findings_in(files)} <= {NOTE}
 
@@ -331,7 +351,7 @@ def test_a_log_start_behind_the_end_does_not_hide_that_synced_records_are_gone()
     files = killed(recovery_segment=2)
     for name in (RECOVERY_POINTS, LOG_STARTS):
         replace(name, encode_offsets({ORDERS: 200}))(files)
-    assert found_in(files) == [Found(DAMAGE, "orders-0", None, END)]
+    assert found_in(files) == [ExpectedFinding(DAMAGE, "orders-0", None, END)]
 
 
 # the claims that findings make

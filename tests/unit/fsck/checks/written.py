@@ -86,7 +86,7 @@ def killed(recovery_segment: int | None = None) -> MemoryFiles:
     return files
 
 
-class Found(NamedTuple):
+class ExpectedFinding(NamedTuple):
     """The part of a finding that a test expects."""
 
     kind: FindingKind
@@ -105,9 +105,9 @@ def findings_in(files: ReadableFiles, *paths: str) -> list[Finding]:
     return [each for each in found if "there is no __cluster_metadata-0" not in each.problem]
 
 
-def found_in(files: ReadableFiles, *paths: str) -> list[Found]:
+def found_in(files: ReadableFiles, *paths: str) -> list[ExpectedFinding]:
     return [
-        Found(each.kind, each.path.removeprefix(f"{DATA}/"), each.position, each.offset)
+        ExpectedFinding(each.kind, each.path.removeprefix(f"{DATA}/"), each.position, each.offset)
         for each in findings_in(files, *paths)
     ]
 

@@ -192,11 +192,11 @@ def test_a_power_cut_at_any_step_loses_nothing_more(number: int) -> None:
     """Each case takes other steps, so that all kinds of steps have their turn."""
     damaged = stopped()
     next(case for case in CASES if case.name == INTERRUPTED[number]).damage(damaged)
-    mended = settled(damaged, 0)
-    begun = mended.steps
-    repair(mended, cluster=ALONE)
-    steps = mended.steps - begun
-    expected = records_in(mended)
+    repaired_files = settled(damaged, 0)
+    begun = repaired_files.steps
+    repair(repaired_files, cluster=ALONE)
+    steps = repaired_files.steps - begun
+    expected = records_in(repaired_files)
     assert steps > STRIDE
     for step in range(1 + 2 * number, steps + 1, STRIDE):
         files = settled(damaged, step)

@@ -25,7 +25,7 @@ SEEDS = 10
 LOOKS_MAX = 20
 
 
-class Killed(BaseException):
+class BridgeKilledError(BaseException):
     pass
 
 
@@ -37,7 +37,7 @@ class Mortal:
     def spend(self) -> None:
         self.left -= 1
         if self.left < 0:
-            raise Killed
+            raise BridgeKilledError
 
 
 class MortalClient(MemoryClient):
@@ -99,7 +99,7 @@ class World:
                     return
             except (VersionConflictError, UnreachableError):
                 continue
-            except Killed:
+            except BridgeKilledError:
                 self.client.stop()
                 self.begin()
         assert self.is_busy

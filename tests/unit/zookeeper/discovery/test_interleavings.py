@@ -27,7 +27,7 @@ ACCESS = ZooKeeperConfig("127.0.0.1:1/some/root")
 SETTINGS = {"zookeeper.connect": ACCESS.address, "log.dirs": "/one,/two"}
 
 
-class Death(BaseException):
+class ProcessKilledError(BaseException):
     pass
 
 
@@ -93,7 +93,7 @@ class Machine:
         try:
             with suppress(DisconnectedError):
                 self._decide()
-        except Death:
+        except ProcessKilledError:
             self.link.close()
             self.restart()
         finally:
@@ -104,7 +104,7 @@ class Machine:
         if isinstance(decision, FoundCluster | JoinCluster):
             self._between()
             if self._world.is_rough and self._world.random.random() < 0.3:
-                raise Death
+                raise ProcessKilledError
             self._start.settle(decision, NodeConfig(self._old.completed(self._start.place(decision))))
         if isinstance(decision, FoundCluster | JoinCluster | Refuse):
             self.outcome = decision
@@ -118,7 +118,7 @@ class Machine:
             self.link.close()
             raise DisconnectedError
         elif draw < 0.12:
-            raise Death
+            raise ProcessKilledError
 
 
 class World:

@@ -52,29 +52,29 @@ def count_short(twin: Twin, counts: Counter[str]) -> None:
         counted(twin.node.dispatcher.served[key])
 
 
-async def ask_both(short: Twin, general: Twin, drawn: Requests, number: int) -> None:
+async def ask_both(short: Twin, general: Twin, generator: Requests, number: int) -> None:
     request: Any
-    if drawn.random.random() < 0.5:
-        request, version = drawn.produce(), drawn.random.choice(PRODUCE_VERSIONS)
+    if generator.random.random() < 0.5:
+        request, version = generator.produce(), generator.random.choice(PRODUCE_VERSIONS)
     else:
-        request, version = drawn.fetch(), drawn.random.choice(FETCH_VERSIONS)
-    data, refuses = frame(request, version, number), drawn.random.random() < 0.02
+        request, version = generator.fetch(), generator.random.choice(FETCH_VERSIONS)
+    data, refuses = frame(request, version, number), generator.random.random() < 0.02
     answer, expected = await short.ask(data, refuses=refuses), await general.ask(data, refuses=refuses)
     if answer != expected:  # Messages show better than bytes where they differ.
         assert told(answer, request, version) == told(expected, request, version), (number, version, request)
     assert answer == expected, (number, version, request)
-    drawn.learn(general, request, expected, version)
+    generator.learn(general, request, expected, version)
 
 
-async def pass_through_both(short: Twin, general: Twin, drawn: Requests, number: int) -> None:
-    waiting, produced = drawn.waiting_fetch(), drawn.produce()
+async def pass_through_both(short: Twin, general: Twin, generator: Requests, number: int) -> None:
+    waiting, produced = generator.waiting_fetch(), generator.produce()
     both = frame(waiting, 17, number), frame(produced, 13, number)
     passed, expected = await short.pass_through(*both), await general.pass_through(*both)
     if passed != expected:
         assert told(passed[0], waiting, 17) == told(expected[0], waiting, 17), (number, waiting, produced)
     assert passed == expected, (number, waiting, produced)
-    drawn.learn(general, waiting, expected[0], 17)
-    drawn.learn(general, produced, expected[1], 13)
+    generator.learn(general, waiting, expected[0], 17)
+    generator.learn(general, produced, expected[1], 13)
 
 
 @pytest.mark.parametrize("is_secured", [False, True])
@@ -90,23 +90,23 @@ async def test_they_end_as_all_others(
     counts: Counter[str] = Counter()
     async with twins(tmp_path, monkeypatch, time, is_secured=is_secured) as (short, general):
         count_short(short, counts)
-        drawn = Requests(seed, {name: each.id for name, each in short.node.metadata.image.topics.by_name.items()})
+        generator = Requests(seed, {name: each.id for name, each in short.node.metadata.image.topics.by_name.items()})
         while sent < REQUESTS:
-            time.now_s += drawn.random.choice(PAUSES_S)
+            time.now_s += generator.random.choice(PAUSES_S)
             if sent % WAITING_EVERY:
-                await ask_both(short, general, drawn, sent)
+                await ask_both(short, general, generator, sent)
                 sent += 1
             else:
-                await pass_through_both(short, general, drawn, sent)
+                await pass_through_both(short, general, generator, sent)
                 sent += 2
             if sent % STATE_EVERY == 0:
                 assert list(short.state()) == list(general.state()), sent
         for ours, expected in zip(short.files(), general.files(), strict=True):
             assert ours == expected
     shutil.rmtree(tmp_path)  # A million requests would fill a disk.
-    least = REQUESTS // (15 if drawn.is_tame else 40)  # Otherwise the comparison would say little. Most have more.
+    least = REQUESTS // (15 if generator.is_tame else 40)  # Otherwise the comparison would say little. Most have more.
     assert min(counts["produce"], counts["fetch"]) > least and counts["transactional"], counts
-    record_property("drawn", {"requests": sent, **counts})
+    record_property("counts", {"requests": sent, **counts})
 
 
 async def test_a_session_of_many_idle_partitions_takes_the_fast_path(

@@ -251,9 +251,9 @@ async def twins(
         for name in ("short", "general"):
             (directory / name).mkdir()
             node = await stack.enter_async_context(mini_node(directory / name, SETTINGS))
-            drawn = random.Random(1)
-            patch.setattr(node.random, "uuid", lambda drawn=drawn: drawn.randbytes(16))
-            patch.setattr(node.random, "randrange", drawn.randrange)
+            seeded = random.Random(1)
+            patch.setattr(node.random, "uuid", lambda seeded=seeded: seeded.randbytes(16))
+            patch.setattr(node.random, "randrange", seeded.randrange)
             node.port = 9092  # Answers may name it.
             await node.publish(node.registration())
             if is_secured:

@@ -30,7 +30,7 @@ from tests.unit.broker.network.server.harness import Harness, frame, serving
 
 AUTHORITY = Authority()
 SERVER = AUTHORITY.identity()
-STRANGER = Authority().identity("x@y")
+UNTRUSTED = Authority().identity("x@y")
 NAMELESS = Outgoing("SSL", AUTHORITY.trust)
 MUTUAL = {**SERVER, **AUTHORITY.trust, "ssl.client.auth": "required"}
 
