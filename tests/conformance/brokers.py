@@ -22,7 +22,7 @@ from tests.conformance.transactions import producer
 from tests.support.apache_kafka import ApacheKafka
 from tests.support.node import running_node
 
-# Small limits, so that a case can go beyond them; nothing is deleted for being old, as tests choose their times.
+# Small limits, so that a case can exceed them. Time-based retention is off, because tests choose their timestamps.
 PROPERTIES = {
     "node.id": "1",
     "broker.rack": "rack-1",
@@ -46,11 +46,11 @@ PROPERTIES = {
     "offset.metadata.max.bytes": "64",
     "log.retention.ms": "-1",
     "log.cleaner.backoff.ms": "100",
-    # The usual one would take half of the memory that Apache Kafka is given here.
+    # The default would take half of the memory that Apache Kafka is given here.
     "log.cleaner.dedupe.buffer.size": "8388608",
     "socket.request.max.bytes": "4194304",
     "max.request.partition.size.limit": "10",
-    # One for tests, which is shown only where it is set, and one that nobody knows.
+    # An internal test key, which is shown only if it is set, and an unknown key.
     "log.initial.task.delay.ms": "30000",
     "plugin.setting": "abc",
 }
@@ -102,7 +102,7 @@ class Pair:
 
 
 def judge(case: Case, theirs: dict[str, Any], mine: dict[str, Any]) -> None:
-    """Fails the test where the answers differ without an excuse, or a case went wrong at Apache Kafka."""
+    """Fails the test on an undocumented difference between the responses, or if a case failed on Apache Kafka."""
     stopped = [f"{label}: {answer}" for label, answer in theirs.items() if label.endswith(STOPPED)]
     problems = stopped + [
         f"{where}\n    Apache Kafka: {expected!r}\n    here:         {actual!r}"
@@ -114,7 +114,7 @@ def judge(case: Case, theirs: dict[str, Any], mine: dict[str, Any]) -> None:
 
 
 def _run(ports: Ports, case: Case) -> tuple[dict[str, Any], list[Exchange]]:
-    """The answers by step (the number and the request), and the requests that they are of."""
+    """Returns the responses by step (its number and request name), and their requests."""
     client = Client(ports.broker, case.id, controller_port=ports.controller)
     try:
         case.steps(client, case.version)
@@ -140,8 +140,8 @@ def differences(expected: Any, actual: Any, where: str = "") -> Iterator[tuple[s
 
 
 def warm_up(port: int, client: Client | None = None, *, with_share_state: bool = True) -> Ports:
-    """Until producer ids are given and groups have their coordinators: both begin with a moment of refusals. `client`
-    asks, if not anybody may."""
+    """Waits until producer ids and group coordinators are available: both return errors at first. Pass `client` if the
+    requests need authorization."""
     client = client or Client(port, "warm-up")
     deadline = time.monotonic() + 30
     client.quietly("FindCoordinator", key_type=0, coordinator_keys=["any"])
@@ -150,7 +150,7 @@ def warm_up(port: int, client: Client | None = None, *, with_share_state: bool =
     client.await_topic("__transaction_state", 3)
     for number in range(20):
         producer(client, f"warm-up-{number}")
-    while (  # the id last, so that both brokers have given one when this is over
+    while (  # the id comes last, so that both brokers have assigned one afterwards
         client.quietly("DescribeGroups", groups=[f"group-{number}" for number in range(20)])["groups"][0]["error_code"]
         == COORDINATOR_LOAD_IN_PROGRESS
         or client.quietly("InitProducerId", transactional_id=None, transaction_timeout_ms=1000)["error_code"]
@@ -177,7 +177,7 @@ def _warm_up_share_state(client: Client) -> None:
 
 @contextmanager
 def running_pair(directory: Path, *, is_writing_inventory: bool = False) -> Iterator[Pair]:
-    # Without somebody to take them, Apache Kafka does not ask clients for metrics.
+    # Without a metrics receiver, Apache Kafka does not ask clients for metrics.
     properties = {**PROPERTIES, "metric.reporters": "TelemetryReceiver"}
     kafka = ApacheKafka(directory / "kafka", properties=properties, heap="256m")
     try:

@@ -45,7 +45,7 @@ class Cases:
     """The cases of one file."""
 
     all: ClassVar[list[Case]] = []
-    """Of all files that were imported."""
+    """The cases of all imported files."""
 
     def __init__(self) -> None:
         self.rows: list[Case] = []

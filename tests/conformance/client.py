@@ -1,7 +1,7 @@
-"""One broker as a case sees it: requests from plain values, answers as plain values, all of them noted down.
+"""A case's client for one broker: it builds requests from plain values, and records responses as plain values.
 
-A request is named as the API is and given by keyword; fields that a version lacks are left out, so that one case serves
-every version (a topic is given by name and by id at once). An answer is a dict of the fields of its version.
+A request has the name of its API and takes keyword arguments. Fields that a version lacks are omitted, so that one case
+serves every version (a topic is given by both name and id). A response is a dict of the fields of its version.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ def _fields(cls: type[Message]) -> dict[str, Any]:
 
 
 def build(cls: type[Message], version: int, values: dict[str, Any]) -> Message:
-    """A message of plain values; what `version` has no field for is left out."""
+    """Builds a message from plain values, omitting those for which `version` has no field."""
     message = cls()
     for name, value in values.items():
         resolved = _fields(cls)[name]
@@ -68,14 +68,14 @@ def plain(message: Message, version: int) -> Answer:
 
 
 class Exchange(NamedTuple):
-    """A request whose answer was compared: what the inventory is made of."""
+    """A request whose response was compared. The inventory is built from these."""
 
     api: str
     version: int
     listener: str
     values: dict[str, Any]
     answer: Answer | str
-    """CLOSED or NO_ANSWER where there is none."""
+    """CLOSED or NO_ANSWER if there is no response."""
 
 
 class Closed(Exception):
@@ -171,7 +171,7 @@ class Pending:
         return received
 
     def never(self) -> None:
-        """Note whether the request is left without an answer."""
+        """Records whether the request stays without a response."""
         waits = self.waits()
         self._client.note("it waits", waits)
         if waits:
@@ -189,7 +189,7 @@ class Pending:
 
 
 class Client:
-    """What a case gets: one broker, names of the case's own, and the transcript."""
+    """The argument of a case: one broker, names unique to the case, and the transcript."""
 
     def __init__(
         self,
@@ -200,7 +200,7 @@ class Client:
         dial: Callable[[int], Connection] = Connection,
         listener: str = "broker",
     ) -> None:
-        """`dial` makes the connections to a port: as whom, and by which protocol."""
+        """`dial` opens the connections to a port, and so determines the user and the security protocol."""
         self.port = port
         self._dial = dial
         self._controller_port = controller_port
@@ -220,7 +220,7 @@ class Client:
         return f"{self.case}.{what}"
 
     def note(self, label: str, value: Any) -> None:
-        """A note that bears the name of the last request is its answer, or what of it can be compared."""
+        """A note with the name of the last request records its response, or the comparable part of it."""
         self.transcript.append((label, value))
         if self._last is not None and label.split(" {")[0] == f"{self._last.api} v{self._last.version}":
             self.compared.append(self._last)
@@ -232,7 +232,7 @@ class Client:
         return connection
 
     def at_controller(self) -> Client:
-        """The same case, speaking to the controller's listener; notes go into the same transcript."""
+        """Returns a client of the same case for the controller's listener, which shares the transcript."""
         other = Client(self._controller_port, "", dial=self._dial, listener="controller")
         other.case, other.transcript, other.compared = self.case, self.transcript, self.compared
         self._open.callback(other.close)
@@ -245,7 +245,7 @@ class Client:
         return self._main
 
     def ask(self, api: str, version: int, **values: Any) -> Answer:
-        """Send, receive and note down. A closed connection is an answer, too (an empty one)."""
+        """Sends a request and records the response. A closed connection counts as an empty response."""
         return self._asked(f"{api} v{version}", api, version, values)
 
     def ask_as(self, label: str, api: str, version: int, **values: Any) -> Answer:
@@ -287,11 +287,11 @@ class Client:
         return Pending(self, api, version, values)
 
     def send_only(self, api: str, version: int, **values: Any) -> None:
-        """A request that has no answer; whether one comes shows at the next `ask`."""
+        """Sends a request that has no response; an unexpected one shows at the next `ask`."""
         self.main.send(api, version, values)
 
     def is_open_after(self, data: bytes, label: str = "raw") -> None:
-        """Send bytes on a new connection, then a good request: note what is answered to both."""
+        """Sends bytes and then a valid request on a new connection, and records the responses to both."""
         connection = self.connect()
         answers: list[Any] = []
         try:
@@ -309,14 +309,14 @@ class Client:
         self.note(label, answers)
 
     def settle(self) -> None:
-        """Until the broker has seen all that the controller did: it sees a new topic."""
+        """Waits until the broker has caught up with the controller, by waiting for a new topic to appear."""
         self.create("settled")
         self.quietly("DeleteTopics", topics=[{"name": self.name("settled")}], timeout_ms=10000)
 
     def create(
         self, what: str = "topic", *, partitions: int = 1, configs: dict[str, str] | None = None
     ) -> tuple[str, bytes]:
-        """A topic with leaders; its name and id."""
+        """Creates a topic, waits for its leaders, and returns its name and id."""
         name = self.name(what)
         settings = [{"name": key, "value": value} for key, value in (configs or {}).items()]
         topic = {"name": name, "num_partitions": partitions, "replication_factor": 1, "configs": settings}
@@ -325,7 +325,7 @@ class Client:
         return name, self.await_topic(name, partitions)
 
     def await_topic(self, name: str, partitions: int = 1) -> bytes:
-        """Until every partition is led and answers; returns the topic's id."""
+        """Waits until every partition has a leader that responds, and returns the topic's id."""
         wanted = [{"partition_index": index, "timestamp": -1} for index in range(partitions)]
         deadline = time.monotonic() + READY_DEADLINE_S
         while True:

@@ -1,4 +1,4 @@
-"""Apache Kafka and a node of ours, once for all tests here: they end with the last one, since Kafka is never idle."""
+"""Starts Apache Kafka and our node once for all tests here, and stops them after the last: Kafka is never idle."""
 
 from __future__ import annotations
 

@@ -1,8 +1,8 @@
-"""Which error codes Apache Kafka's handlers of each served API can answer, and why a case cannot provoke some of them.
+"""The error codes that Apache Kafka can return for each served API, and why no case can provoke some of them.
 
 Read from Apache Kafka 4.3.1: `KafkaApis`, `ControllerApis` and what they call (the replica manager, the group
 coordinator, the controller's managers). Every code must have been provoked (`inventory.tsv`) or have a reason here, not
-both. UNKNOWN_SERVER_ERROR is no outcome that a handler means, and stands where Apache Kafka fails on what it was sent.
+both. UNKNOWN_SERVER_ERROR is never a handler's intended result; it is listed where Apache Kafka fails on a request.
 """
 
 from __future__ import annotations
@@ -169,7 +169,7 @@ ANSWERS: dict[str, str] = {
 
 @dataclass(frozen=True)
 class Unprovoked:
-    """Codes that no case can bring about on one node under test, of all APIs that can answer them or of some."""
+    """Codes that no case can provoke on a single node, for all APIs that can return them or only for some."""
 
     codes: str
     reason: str
@@ -354,14 +354,14 @@ def reason(api: str, code: str) -> str | None:
     return None
 
 
-# Versions, of an API at a listener, that cannot mean what would succeed there.
+# The versions of an API that cannot express a request that would succeed on a listener.
 PARTLY_WITHOUT_SUCCESS: dict[tuple[str, str], tuple[list[int], str]] = {
     ("DescribeCluster", "controller"): ([0], "Version 0 asks for brokers, which a controller does not tell of."),
 }
 
 BETWEEN_NODES = "Nodes of a cluster ask each other: tests/oracle/cluster has clusters of both programs."
 ASKED_AT_CONTROLLERS = ("UpdateRaftVoter",)
-"""APIs of the controller's listener alone that cases ask."""
+"""The controller-only APIs that cases call."""
 NOT_ASKED_AT: dict[tuple[str, str], str] = {("Fetch", "controller"): BETWEEN_NODES}
 
 FATAL: dict[tuple[str, str], str] = {
@@ -369,7 +369,7 @@ FATAL: dict[tuple[str, str], str] = {
     ("AddRaftVoter", "empty listeners.name"): "Apache Kafka's controller ends over it; here it is INVALID_REQUEST.",
     ("UpdateRaftVoter", "empty listeners.name"): "Apache Kafka's controller ends over it; here it is INVALID_REQUEST.",
 }
-"""What of a request cannot be asked, and why."""
+"""The request variants that cannot be sent, with reasons."""
 
 WITHOUT_SUCCESS: dict[str, str] = {
     "SaslHandshake": "There is no SASL: it is refused on every connection.",

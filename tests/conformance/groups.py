@@ -1,4 +1,4 @@
-"""What the files on groups and on their offsets share."""
+"""Helpers for the tests of groups and their offsets."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def await_group(b: Client, group: str, state: str, members: int) -> None:
 
 
 def alone(b: Client, group: str, *, assignment: bytes = b"all", **values: Any) -> Answer:
-    """The one member of a stable group, as its join was answered; nothing of it is compared."""
+    """Creates a stable group with one member and returns its JoinGroup response. Nothing is compared."""
     deadline = time.monotonic() + DEADLINE_S
     member = ""
     while True:

@@ -1,8 +1,8 @@
-"""What the cases have asked and what was answered: API, listener, version, and what of it.
+"""The inventory of the cases' requests and outcomes, by API, listener and version.
 
-It is gathered while the cases run, from the requests themselves and from Apache Kafka's answers, and kept in
-`inventory.tsv`, from which `compared.md` is made (`table.py`). `make conformance-table` writes the file anew; a
-case that shows more than stands there fails, and so does, after all cases, a line that none has shown.
+It is collected while the cases run, from the requests and from Apache Kafka's responses, and stored in `inventory.tsv`,
+from which `table.py` generates `compared.md`. `make conformance-table` rewrites the file. A case fails if it finds
+something that the file lacks; after all cases, so does a line that no case produced.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ FILE = Path(__file__).with_name("inventory.tsv")
 SUCCESS = "success"
 NULL, EMPTY, UNKNOWN = "null ", "empty ", "unknown "
 
-# What names something that may not be there, and values that nothing has.
+# Fields that name a resource that may not exist, and values that match no resource.
 NAMES = frozenset({"group_id", "groups", "groups_names", "member_id", "resource_name"}) | {
     "transactional_id",
     "transactional_ids",
@@ -39,7 +39,7 @@ NAMES = frozenset({"group_id", "groups", "groups_names", "member_id", "resource_
     "partitions",
 }
 UNKNOWN_NAME, UNKNOWN_ID, UNKNOWN_INDEX = "nobody.knows", bytes(range(16)), 9999
-# Requests that make what they name.
+# Requests that create the resource that they name.
 MAKERS = frozenset({"CreateTopics", "InitProducerId", "JoinGroup"})
 LOWEST_METADATA_WITHOUT_CREATION = 4
 
@@ -55,7 +55,7 @@ class Finding(NamedTuple):
 
 
 gathered: set[Finding] = set()
-"""By all cases of this session so far."""
+"""The findings of all cases of this session so far."""
 
 
 def findings(exchanges: Iterable[Exchange]) -> set[Finding]:
@@ -80,7 +80,7 @@ def _is_array(what: str) -> bool:
 
 
 def _hollow(message: Message, version: int, prefix: str = "") -> Iterator[str]:
-    """What is null, empty or unknown in a request; arrays are marked with brackets."""
+    """Finds the null, empty or unknown fields of a request; arrays are marked with brackets."""
     for name, field, _, element in resolve(type(message)):
         if not field.is_present(version):
             continue
@@ -102,7 +102,7 @@ def is_unknown(value: Any) -> bool:
 
 
 def possible(api: str, version: int) -> set[str]:
-    """All that can be null, empty or unknown in a request of a version."""
+    """Finds all fields that can be null, empty or unknown in a request of a version."""
     every = set(_possible(request_class(KEYS[api]), version))
     makes = api in MAKERS or (api == "Metadata" and version < LOWEST_METADATA_WITHOUT_CREATION)
     return {what for what in every if not what.startswith(UNKNOWN)} if makes else every
@@ -124,7 +124,7 @@ def _possible(cls: type[Message], version: int, prefix: str = "") -> Iterator[st
 
 
 def codes(answer: Any) -> Iterator[int]:
-    """All error codes of an answer, wherever they stand, 0 included."""
+    """Finds all error codes of a response, at any depth, including 0."""
     if isinstance(answer, dict):
         for name, value in answer.items():
             if name.endswith("error_code"):
@@ -175,7 +175,7 @@ def _order(key: tuple[str, str, str]) -> tuple[int, str, int, str]:
 
 @cache
 def recorded() -> set[Finding]:
-    """What the file says."""
+    """Returns the findings in the file."""
     lines = [line.split("\t") for line in FILE.read_text().splitlines() if line and not line.startswith("#")]
     return {
         Finding(api, listener, what, version) for api, listener, what, ranges in lines for version in versions(ranges)

@@ -1,8 +1,8 @@
-"""Common names for what two brokers may legitimately answer differently, so that the rest can be compared plainly.
+"""Normalizes the values in which two brokers may legitimately differ, so that the rest can be compared directly.
 
 Ids are named in the order in which they first appear, so that two ids that are equal on one side must be equal on the
-other. Of texts written for people only their presence counts. Times near now are "now", or so many days
-from it; those that a test chose stay.
+other. For human-readable messages, only their presence counts. Times near the present become "now", or a number of days
+from now; times that a test chose are kept.
 """
 
 from __future__ import annotations
@@ -96,7 +96,7 @@ def _sorted(value: Any) -> Any:
 
 
 def _place(result: dict[str, Any]) -> str:
-    """Where a topic, partition or group belongs: by name or number, and where there are but ids, by what is said."""
+    """The sort key of a topic, partition or group: its name or number, or its contents if it has only an id."""
     for name in ("name", "topic", "topic_name", "group_id", "resource_name", "user"):
         if result.get(name):
             return str(result[name])
@@ -150,7 +150,7 @@ class Normaliser:
         return value
 
     def _time(self, value: int) -> Any:
-        """The end of a delegation token is some days ahead."""
+        """A delegation token expires some days from now."""
         days, rest = divmod(value / 1000 - time.time() + SECONDS_THAT_ARE_NOW, DAY_S)
         if rest > 2 * SECONDS_THAT_ARE_NOW or not 0 <= days <= 30:
             return value

@@ -33,7 +33,7 @@ def produced(
 
 
 def fill(b: Client, topic: tuple[str, bytes], *batches: bytes, partition: int = 0) -> None:
-    """Store without comparing; it must work."""
+    """Produces without comparing the response, which must be a success."""
     for records in batches:
         data = [{"index": partition, "records": records}]
         topics = [{"name": topic[0], "topic_id": topic[1], "partition_data": data}]

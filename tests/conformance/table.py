@@ -28,13 +28,13 @@ APIS_SERVED = [APIS[key].name for key in served_on(ListenerKind.BROKER)] + list(
 
 
 def listeners_of(api: str) -> list[str]:
-    """Where requests of an API are compared."""
+    """Returns the listeners on which an API's requests are compared."""
     kinds = (kind for kind in ListenerKind if any(APIS[key].name == api for key in served_on(kind)))
     return [kind.value for kind in kinds if (api, kind.value) not in NOT_ASKED_AT]
 
 
 def not_asked() -> Iterator[tuple[str, str]]:
-    """What is served and stands in no table, with the reason."""
+    """Returns the served requests that no table covers, with the reason."""
     for key in sorted({*served_on(ListenerKind.BROKER), *served_on(ListenerKind.CONTROLLER)}):
         api = APIS[key].name
         if api not in APIS_SERVED:
@@ -50,7 +50,7 @@ def excused(api: str, listener: str) -> set[int]:
 
 
 class Coverage:
-    """The inventory, as questions about an API."""
+    """Queries the inventory about an API."""
 
     def __init__(self, rows: Iterable[Finding]) -> None:
         self._versions: dict[tuple[str, str, str], set[int]] = {}
@@ -63,7 +63,7 @@ class Coverage:
         return self._versions.get((api, listener, what), set())
 
     def codes(self, api: str) -> set[str]:
-        """All error codes that were provoked, on whatever listener."""
+        """Returns all error codes that were provoked, on any listener."""
         return {what for what in self._whats.get(api, ()) if what != SUCCESS and " " not in what}
 
     def without_success(self, api: str) -> list[tuple[str, list[int]]]:
@@ -75,8 +75,8 @@ class Coverage:
         return [(listener, versions) for listener, versions in missing if versions]
 
     def without_hollow(self, api: str) -> list[tuple[str, list[int]]]:
-        """What could be null, empty or unknown and never was, with the versions (on the broker's listener, if it is
-        served there)."""
+        """Returns the fields that could be null, empty or unknown but never were, with the versions (on the broker's
+        listener, if the API is served there)."""
         missing: dict[str, list[int]] = {}
         listener = listeners_of(api)[0]
         for version in versions_of(api):
@@ -89,7 +89,7 @@ class Coverage:
         return sorted(answers(api) - self.codes(api))
 
     def unlisted(self, api: str) -> list[str]:
-        """Provoked, though it is not among what Apache Kafka's handler answers."""
+        """Returns the provoked codes that are not listed for Apache Kafka's handler."""
         return sorted(self.codes(api) - answers(api) - {"UNKNOWN_SERVER_ERROR"})
 
 

@@ -1,5 +1,5 @@
-"""The commands that administer do at Apache Kafka what `tests/unit/commands/clusters/test_administration.py` wants of
-them at a node of ours; but for ACLs, which there are none of here."""
+"""Runs the admin commands of `tests/unit/commands/clusters/test_administration.py` against Apache Kafka, with the same
+expectations. ACLs are left out, because this cluster has none."""
 
 from __future__ import annotations
 

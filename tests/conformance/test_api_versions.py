@@ -1,4 +1,4 @@
-"""ApiVersions: what is served, unknown versions, the software names; DescribeCluster."""
+"""ApiVersions: served APIs, unknown versions, software names; DescribeCluster."""
 
 from __future__ import annotations
 

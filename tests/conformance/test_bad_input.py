@@ -1,4 +1,4 @@
-"""Frames that are no requests: which of them close the connection, and what else is answered."""
+"""Frames that are not valid requests: which ones close the connection, and the responses to the others."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""AlterClientQuotas and DescribeClientQuotas, the pauses that quotas lead to, and the metrics that clients push.
+"""AlterClientQuotas and DescribeClientQuotas, throttling, and the metrics that clients push.
 
-Entities have names of their own for each case, since the quotas of a case stay. Not asked: entities for which Apache
-Kafka's brokers would go on to hold back the cases beside this one, such as all clients by default.
+Each case has its own entity names, because its quotas persist. Not tested: entities, such as the default client, for
+which Apache Kafka would also throttle the other cases.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ def alter(b: Client, v: int, *entries: dict[str, Any], validate_only: bool = Fal
 
 
 def describe(b: Client, v: int, *components: tuple[str, int, str | None], strict: bool = True) -> None:
-    """Notes only entities of the case's own."""
+    """Records only this case's entities."""
     asked = [{"entity_type": kind, "match_type": match_type, "match": match} for kind, match_type, match in components]
     answer = in_order(b.quietly("DescribeClientQuotas", v, components=asked, strict=strict))
     if answer["entries"]:
@@ -46,7 +46,7 @@ def describe(b: Client, v: int, *components: tuple[str, int, str | None], strict
 
 
 def in_order(answer: Answer) -> Answer:
-    """Apache Kafka's answers have the order of hashes."""
+    """Apache Kafka responds in hash order."""
     for each in answer["entries"] or ():
         each["entity"].sort(key=lambda part: part["entity_type"])
         each.get("values", []).sort(key=lambda value: value["key"])
@@ -126,14 +126,15 @@ def wrong_filters(b: Client, v: int) -> None:
     describe(b, v, ("user", ANY, None), ("ip", ANY, None))
 
 
-# Pauses.
+# Throttling.
 
 ROUNDED_MS = 100
-"""A pause is no longer for so little more than a second."""
+"""A throttle time that exceeds a whole second by this little is not rounded up."""
 
 
 def asked_as(b: Client, connection: Connection, client_id: str, api: str, v: int, **values: Any) -> Answer:
-    """Asks as another client, and returns the answer. Of its pause, the seconds that have begun are compared."""
+    """Sends the request as another client, and returns the response. Its throttle time is compared in seconds, rounded
+    up."""
     answer = connection.receive(api, v, connection.send(api, v, values, client_id))
     b.compared.append(Exchange(api, v, "broker", values, answer))
     answer["throttle_time_ms"] = math.ceil((answer["throttle_time_ms"] - ROUNDED_MS) / 1000)

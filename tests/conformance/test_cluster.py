@@ -1,5 +1,5 @@
-"""What is asked of the controller about the cluster: the quorum, elections, reassignments, brokers, features. On
-brokers' listeners, and on the controller's."""
+"""Cluster requests to the controller: the quorum, elections, reassignments, brokers and features. They are sent to the
+broker's listener and to the controller's."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def quorum(b: Client, v: int, *topics: tuple[str, list[int]]) -> Answer:
 
 
 def note_quorum(b: Client, v: int, answer: Answer) -> None:
-    """Offsets grow by themselves: only how they stand to each other is the same everywhere."""
+    """Offsets grow by themselves, so only their relative order is comparable."""
     for topic in answer["topics"]:
         for partition in topic["partitions"]:
             high_watermark = partition["high_watermark"]
@@ -119,7 +119,7 @@ def elections_without_time(b: Client, v: int) -> None:
 
 @cases("ElectLeaders", LAST)
 def requests_without_time(b: Client, v: int) -> None:
-    """Of all kinds that the controller holds to a deadline, and of some that it does not."""
+    """Covers all requests to which the controller applies a deadline, and some to which it does not."""
     name, _ = b.create()
     topic = {"name": b.name("new"), "num_partitions": 1, "replication_factor": 1}
     move = {"name": name, "partitions": [{"partition_index": 0, "replicas": [1]}]}

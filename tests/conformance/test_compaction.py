@@ -1,7 +1,7 @@
-"""Compacted topics as clients see them: what is left, where it is found, and what is refused.
+"""Compacted topics as clients see them: the remaining records, their offsets, and rejected writes.
 
-Each topic gets one pass, once it holds all that its case wants there, for what stays may depend on how many there were.
-Segments end where timestamps leap.
+Each topic is cleaned once, after its case has written all records, because the result may depend on the number of
+passes. Segments roll where timestamps jump.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ def compacted(b: Client, **configs: str) -> Topic:
 
 
 def alter(b: Client, topic: Topic, **configs: str | None) -> None:
-    """Without a value, the broker's holds again."""
+    """Without a value, the broker's default applies again."""
     changes = [
         {"name": key.replace("_", "."), "config_operation": DELETE if value is None else SET, "value": value}
         for key, value in configs.items()
@@ -63,7 +63,7 @@ def alter(b: Client, topic: Topic, **configs: str | None) -> None:
 
 
 def clean(b: Client, topic: Topic, left: int) -> None:
-    """Have the cleaner do its work, after which `left` records are there, control records among them."""
+    """Runs the cleaner until `left` records remain, including control records."""
     alter(b, topic, min_cleanable_dirty_ratio=ALWAYS)
     await_records(b, topic, left)
 
@@ -73,7 +73,7 @@ def await_records(b: Client, topic: Topic, left: int) -> None:
 
 
 def records_of(b: Client, topic: Topic, partition: int = 0) -> list[Record]:
-    """An answer ends with a segment, so it takes some of them."""
+    """A response ends at a segment boundary, so this takes several fetches."""
     asked = {"partition_index": partition, "timestamp": -2}
     (earliest,) = b.quietly("ListOffsets", replica_id=-1, topics=[{"name": topic[0], "partitions": [asked]}])["topics"]
     offset = earliest["partitions"][0]["offset"]
@@ -96,7 +96,7 @@ def listed(b: Client, topic: Topic, *timestamps: int, v: int = 7) -> None:
 
 
 def with_removed_ranges(b: Client) -> Topic:
-    """Of the offsets 0 to 7 there are 1, 4, 5 and 7."""
+    """Of the offsets 0 to 7, only 1, 4, 5 and 7 remain."""
     topic = compacted(b)
     fill(b, topic, keyed("a=1 b=1", 1000), keyed("a=2 c=1", 1100), keyed("c=2 a=3 d=1", 1200), keyed("d=2", 9000))
     clean(b, topic, 5)
@@ -132,7 +132,7 @@ def tombstones(b: Client, v: int) -> None:
     fill(b, topic, keyed("a=1 b=1"), keyed("a b=2", compression=4), keyed("c=1", 9000))
     clean(b, topic, 3)
     stored(b, topic, v=v)
-    # The next pass finds that their time is over.
+    # The next pass finds that they have expired.
     fill(b, topic, keyed("d=1", 20_000))
     await_records(b, topic, 3)
     stored(b, topic, v=v)
@@ -175,7 +175,7 @@ def to_a_topic_that_becomes_compacted(b: Client, v: int) -> None:
 
 @cases("ListOffsets")
 def compacted_and_deleted(b: Client, v: int) -> None:
-    """What is old goes, whatever its key."""
+    """Old records are deleted regardless of their keys."""
     topic = compacted(b, cleanup_policy="compact,delete", retention_ms=str(DAY_MS))
     fill(b, topic, keyed("a=1 b=1"), keyed("a=2", 9000), keyed("c=1 c=2", NOW_MS), keyed("d=1", NOW_MS + 3_000_000))
     await_records(b, topic, 3)
@@ -207,7 +207,8 @@ TO_END_A_SEGMENT_S = 0.002
 
 @contextmanager
 def cleaned_at_once(b: Client, name: str) -> Iterator[Topic]:
-    """A log of coordinators, whose segments end meanwhile where records are more than a millisecond apart."""
+    """Returns a coordinator's log, whose segments meanwhile roll between records that are more than a millisecond
+    apart."""
     topic = name, b.await_topic(name, 3)
     alter(b, topic, segment_ms="1", min_cleanable_dirty_ratio=ALWAYS)
     b.settle()
@@ -216,7 +217,7 @@ def cleaned_at_once(b: Client, name: str) -> Iterator[Topic]:
 
 
 def await_values(b: Client, topic: Topic, types: RecordTypes, name: str, left: int) -> list[Any]:
-    """What the log still has of a group or transactional id, once that is no more than it has to be."""
+    """Returns the log's remaining values for a group or transactional id, once they are fully compacted."""
 
     def found() -> list[Record]:
         records = records_of(b, topic, partition_for(name, 3))

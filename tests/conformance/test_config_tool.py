@@ -1,4 +1,4 @@
-"""kafka-configs.sh of Kafka 4.4.0 prints the same for both brokers, but for addresses, loggers and words of errors."""
+"""kafka-configs.sh of Kafka 4.4.0 prints the same for both brokers, except for addresses, loggers and error texts."""
 
 from __future__ import annotations
 
@@ -106,12 +106,12 @@ def _outputs(port: int, directory: Path) -> list[list[str]]:
 
 
 def _compared(command: str, lines: list[str]) -> list[str]:
-    """Which loggers there are is the program's own."""
+    """Each broker has its own set of loggers."""
     return lines[:1] if command.startswith("--describe --broker-logger") else lines
 
 
 def _common(line: str) -> str:
-    """The line without what may differ, or nothing."""
+    """Returns the line without the parts that may differ, or nothing."""
     name = line.strip().partition("=")[0]
     if line.startswith("\t") or name in SET_BY_THE_TEST or name in OWN_KEYS:
         return ""

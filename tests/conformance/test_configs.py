@@ -1,9 +1,9 @@
-"""DescribeConfigs, IncrementalAlterConfigs, AlterConfigs: of topics, of the broker, of all brokers, of groups, client
-metrics and loggers, and of what is not.
+"""DescribeConfigs, IncrementalAlterConfigs and AlterConfigs for topics, one broker, all brokers, groups, client
+metrics, loggers, and resources that do not exist.
 
-Not asked: AlterConfigs of one resource twice in a request, which Apache Kafka never answers; operations that do not
-exist, over which its controller resigns; appending to a list that is read-only, on which it fails; and keys of security
-and plug-ins, which it takes and which are refused here until they are served (docs/configuration.md).
+Not tested: AlterConfigs with one resource twice in a request, which Apache Kafka never answers; unknown operations,
+which make its controller resign; appending to a read-only list, on which it fails; and keys for security and plug-ins,
+which it accepts and Barnabas rejects until it supports them (docs/configuration.md).
 """
 
 from __future__ import annotations
@@ -103,7 +103,7 @@ def client_metrics(b: Client, v: int) -> None:
 
 @cases("DescribeConfigs", LAST)
 def what_is_set_and_not_shown_by_default(b: Client, v: int) -> None:
-    """Keys for tests, and keys of the file that nobody knows and which might be secrets."""
+    """Internal test keys, and unknown keys from the file, which might be secrets."""
     internal = ("log.initial.task.delay.ms", "unclean.leader.election.interval.ms", "plugin.setting")
     described(b, v, BROKER, "1", *internal, synonyms=True, documentation=True)
     name, _ = b.create()
@@ -349,7 +349,7 @@ VALUES = {"LIST": LISTS, "BOOLEAN": WORDS, "STRING": WORDS, "CLASS": WORDS}
 
 
 def judged(b: Client, kind: int, name: str, key: ConfigKey) -> None:
-    """What becomes of every kind of change of a key; nothing is changed."""
+    """Tries every kind of change to a key, without applying it."""
     changes: list[Change] = [(key.name, SET, value) for value in VALUES.get(key.type.name, NUMBERS)]
     changes += [(key.name, DELETE, None), (key.name, APPEND, "1"), (key.name, SUBTRACT, "1")]
     for change in changes:
@@ -441,7 +441,7 @@ def keys_of_a_listener(b: Client, v: int) -> None:
 
 @cases("IncrementalAlterConfigs", LAST)
 def every_key_of_brokers_in_force(b: Client, v: int) -> None:
-    """Set for this broker and for all, shown with all that was set, in topics too, and taken back."""
+    """Each key is set for this broker and for all, described with its synonyms, also for topics, and reset."""
     values = {
         "BOOLEAN": "true",
         "DOUBLE": "0.5",
@@ -496,7 +496,7 @@ def _shown_of_brokers(b: Client) -> None:
 
 @cases("IncrementalAlterConfigs", LAST)
 def many_in_one_request(b: Client, v: int) -> None:
-    """The answers are in the order of the request, whoever gave them."""
+    """The results are in the order of the request, whether the broker or the controller produced them."""
     name, _ = b.create()
     rows = [
         (BROKER, "99", "log.retention.ms"),

@@ -1,4 +1,4 @@
-"""DeleteRecords: where partitions begin afterwards, and every refusal."""
+"""DeleteRecords: the resulting log start offsets, and every error."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def deletes(b: Client, v: int, name: str, *offsets: tuple[int, int], timeout_ms:
 
 
 def filled(b: Client, partitions: int = 1) -> Topic:
-    """A topic with the offsets 0 to 5 in partition 0, two a batch."""
+    """A topic with the offsets 0 to 5 in partition 0, two per batch."""
     topic = b.create(partitions=partitions)
     fill(b, topic, *(batch(b"a", b"b") for _ in range(3)))
     return topic

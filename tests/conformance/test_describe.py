@@ -1,4 +1,4 @@
-"""DescribeLogDirs, AlterReplicaLogDirs, DescribeProducers, ListConfigResources: what this broker has."""
+"""DescribeLogDirs, AlterReplicaLogDirs, DescribeProducers, ListConfigResources."""
 
 from __future__ import annotations
 

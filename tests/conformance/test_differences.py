@@ -1,4 +1,4 @@
-"""The list of differences is written down, and nothing stands in it that is no difference any more."""
+"""The list of differences is documented, and has no obsolete entries."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Classic groups: joining, syncing, beating, leaving; static members; describing, listing and deleting groups."""
+"""Classic groups: join, sync, heartbeat, leave; static members; describing, listing and deleting groups."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ def joining_again_before_the_sync(b: Client, v: int) -> None:
 
 
 def two(b: Client, v: int, name: str) -> tuple[Answer, Answer]:
-    """A second member comes to a group of one; both have joined, none has synced."""
+    """A second member joins a group of one; both have joined, none has synced."""
     leader = alone(b, name)
     second = b.quietly("JoinGroup", **values_of_join(name))
     others = [{**protocol, "metadata": OTHER_METADATA} for protocol in PROTOCOLS]

@@ -1,4 +1,4 @@
-"""Metadata and DescribeTopicPartitions: which topics, which of them exist, and what is said of their partitions."""
+"""Metadata and DescribeTopicPartitions: topic selection, unknown topics, and partition details."""
 
 from __future__ import annotations
 
@@ -135,7 +135,8 @@ def an_internal_topic(b: Client, v: int) -> None:
 
 @cases("Metadata", LAST)
 def an_internal_topic_that_is_made_by_asking(b: Client, v: int) -> None:
-    """As its coordinator wants it, whoever asks first. It is made anew, for the cases that need the coordinator."""
+    """The topic gets its coordinator's settings, regardless of which request creates it. It is created again for the
+    cases that need the coordinator."""
     name = "__transaction_state"
     b.quietly("DeleteTopics", 6, topics=[{"name": name}], timeout_ms=30000)
     while (

@@ -1,6 +1,6 @@
-"""Produce: what is stored, what is refused with which error, and idempotence; InitProducerId.
+"""Produce: stored records, errors, and idempotence; InitProducerId.
 
-Not asked: null for records. Apache Kafka never answers it.
+Not tested: null for records. Apache Kafka never answers it.
 """
 
 from __future__ import annotations
@@ -324,7 +324,7 @@ def a_first_sequence_of_any_number(b: Client, v: int) -> None:
 
 @cases("Produce", (3, 12))
 def sequences_from_before_the_topic_was_there(b: Client, v: int) -> None:
-    """A producer with several batches under way has sent the second one before it hears what became of the first."""
+    """A producer with several batches in flight sends the second before it learns the outcome of the first."""
     producer = init(b)
     sequenced(b, v, (b.name("topic"), UNKNOWN_ID), producer, 0)
     topic = b.create()

@@ -1,5 +1,5 @@
-"""Changes of the quorum's voters (KIP-853), as far as a quorum of one can be asked for them: every refusal.
-tests/cluster/test_quorum.py adds voters and removes them."""
+"""Changes of the quorum's voters (KIP-853), as far as a quorum of one allows: every error. tests/cluster/test_quorum.py
+adds and removes voters."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Error codes that take some preparation, for which the other files have no place."""
+"""Error codes that need some setup and fit into no other file."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ GROUP_MAX_SIZE = 3
 
 @cases("JoinGroup", ALL)
 def one_member_too_many(b: Client, v: int) -> None:
-    """The first is alone in its generation, so that those who come later wait for it."""
+    """The first member is alone in its generation, so that later members wait for it."""
     group = b.name("g")
     b.quietly("JoinGroup", 3, **values_of_join(group))
     parked: list[Pending] = [joins(b, 3, group) for _ in range(GROUP_MAX_SIZE)]

@@ -1,4 +1,4 @@
-"""Users of SCRAM: made, changed, shown and removed, over a listener without SASL."""
+"""SCRAM users are created, changed, described and deleted over a listener without SASL."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def alter(b: Client, *upsertions: dict[str, Any], deletions: tuple[dict[str, Any
 
 
 def describe(b: Client, *names: str) -> None:
-    b.settle()  # A broker hears of a change a moment after the controller has answered.
+    b.settle()  # A broker learns of a change a moment after the controller responds.
     b.ask("DescribeUserScramCredentials", 0, users=[{"name": name} for name in names])
 
 

@@ -1,4 +1,4 @@
-"""SASL, ACLs and delegation tokens where there is none of them: refused, on both kinds of listeners."""
+"""SASL, ACL and delegation token requests are rejected on both kinds of listener when those features are off."""
 
 from __future__ import annotations
 

@@ -30,7 +30,7 @@ TOPIC, BROKER, METADATA_VERSION, LEVEL = 2, 4, "metadata.version", 33
 
 
 class Scene:
-    """What the requests of one case are about: a topic, a member of a group, and names that nobody has taken."""
+    """The resources for one case's requests: a topic, a group member, and unused names."""
 
     def __init__(self, client: Client, version: int, *, at_controller: bool = False) -> None:
         self.client = client
@@ -46,7 +46,7 @@ class Scene:
         return self.client.create(self.new_name())[0]
 
     def new_offsets(self) -> Values:
-        """Of a new group for the topic, as OffsetDelete names them."""
+        """Commits offsets of a new group for the topic, and returns them in the format of OffsetDelete."""
         group = self.client.name(self.new_name())
         offset = {"partition_index": 0, "committed_offset": 5}
         topics = [{**self.topic("name", "topic_id"), "partitions": [offset]}]
@@ -54,7 +54,7 @@ class Scene:
         return {"group_id": group, "topics": [{**self.topic("name"), "partitions": [{"partition_index": 0}]}]}
 
     def new_member(self) -> Values:
-        """Under the names that requests have for its parts."""
+        """Returns a new member, keyed by the field names of requests."""
         group = self.client.name(self.new_name())
         joined = alone(self.client, group, group_instance_id="me")
         generation = joined["generation_id"]
@@ -112,7 +112,7 @@ def _chosen(values: Values, names: tuple[str, ...]) -> Values:
 
 Request = Callable[[Scene], Values]
 REQUESTS: dict[str, Request] = {}
-"""A good request of each API, with all of its parts."""
+"""A valid request for each API, with all of its fields."""
 
 
 def request(api: str) -> Callable[[Request], Request]:
@@ -183,7 +183,7 @@ def find_coordinator(s: Scene) -> Values:
 @request("JoinGroup")
 def join_group(s: Scene) -> Values:
     values = values_of_join(s.client.name(s.new_name()), group_instance_id="me", reason="because")
-    if s.version == 4:  # the one version that has every newcomer come again, as it knows no static members
+    if s.version == 4:  # the only version that makes every new member rejoin, because it has no static members
         refused = s.client.quietly("JoinGroup", 4, **values)
         assert refused["error_code"] == MEMBER_ID_REQUIRED
         values["member_id"] = refused["member_id"]
@@ -440,7 +440,7 @@ def list_transactions(s: Scene) -> Values:
 
 @request("WriteTxnMarkers")
 def write_txn_markers(s: Scene) -> Values:
-    """Of a producer that is given to each request anew."""
+    """Each request gets a new producer."""
     who = producer(s.client, s.client.name(s.new_name()))
     topics = [{**s.topic("name"), "partition_indexes": [0]}]
     marker = {**_chosen(who, ("producer_id", "producer_epoch")), "transaction_result": True, "topics": topics}
@@ -451,7 +451,7 @@ def write_txn_markers(s: Scene) -> Values:
 def txn_offset_commit(s: Scene) -> Values:
     who = producer(s.client, s.client.name(s.new_name()))
     member = s.member("group_id", "generation_id_or_member_epoch", "member_id", "group_instance_id")
-    if s.version < 3:  # a group of members is none of which such a request could say who it is of
+    if s.version < 3:  # these versions cannot identify a member, so the group must have none
         member["group_id"] = s.client.name(s.new_name())
     s.client.quietly("AddOffsetsToTxn", **who, group_id=member["group_id"])
     offset = {"partition_index": 0, "committed_offset": 5, "committed_metadata": "m"}
@@ -495,7 +495,7 @@ def delete_acls(s: Scene) -> Values:
 
 @request("DescribeConfigs")
 def describe_configs(s: Scene) -> Values:
-    """A controller tells of nothing but its own."""
+    """A controller describes only its own configuration."""
     if s.at_controller:
         return {"resources": [{"resource_type": BROKER, "resource_name": "1", "configuration_keys": ["node.id"]}]}
     asked = {"resource_type": TOPIC, **s.topic("resource_name"), "configuration_keys": ["retention.ms"]}
@@ -516,7 +516,7 @@ def describe_log_dirs(s: Scene) -> Values:
 
 @request("AlterReplicaLogDirs")
 def alter_replica_log_dirs(s: Scene) -> Values:
-    """To where it is: the one directory of the node."""
+    """Moves the replica to its current location, the node's only directory."""
     (result,) = s.client.quietly("DescribeLogDirs", topics=[])["results"]
     return {"dirs": [{"path": result["log_dir"], "topics": [{**s.topic("name"), "partitions": [0]}]}]}
 
@@ -565,7 +565,7 @@ def describe_user_scram_credentials(s: Scene) -> Values:
 def alter_user_scram_credentials(s: Scene) -> Values:
     name = s.new_name()
     s.client.quietly("AlterUserScramCredentials", deletions=[], upsertions=[a_scram_user(name)])
-    # An earlier request may have made the user that nobody should know.
+    # An earlier request may have created the user that should be unknown.
     s.client.quietly("AlterUserScramCredentials", deletions=[{"name": UNKNOWN_NAME, "mechanism": 1}], upsertions=[])
     return {"deletions": [{"name": name, "mechanism": 1}], "upsertions": [a_scram_user(s.new_name())]}
 
@@ -694,7 +694,7 @@ def update_raft_voter(s: Scene) -> Values:
     }
 
 
-# What of an answer is compared where it tells of more than the case has made.
+# The parts to compare of responses that also cover other cases' resources.
 
 TELLS_OF_ALL = {
     "DescribeLogDirs": (f"{NULL}topics[]",),
@@ -731,7 +731,7 @@ def asks(b: Client, v: int, api: str, change: str, values: Values) -> None:
 
 
 def _of_the_case(b: Client, answer: Any) -> Any:
-    """Without the topics and groups of other cases, and in the order of names."""
+    """Removes the topics and groups of other cases, and sorts by name."""
     if isinstance(answer, dict):
         return {key: _of_the_case(b, value) for key, value in answer.items()}
     if isinstance(answer, list) and answer and isinstance(answer[0], dict):
@@ -775,7 +775,7 @@ def _elements(value: Any) -> Iterator[Values]:
         yield from value
 
 
-# What Apache Kafka never answers, and waiting for that takes time: cases of their own look at it.
+# Apache Kafka never answers these, and waiting takes time, so separate cases cover them.
 UNANSWERED = (
     ("DescribeShareGroupOffsets", "unknown groups.topics.partitions[]"),
     ("AddPartitionsToTxn", f"{EMPTY}transactions[]"),
@@ -791,7 +791,7 @@ def shapes(api: str, *, at_controller: bool) -> Callable[[Client, int], None]:
         asks(client, v, api, "whole", REQUESTS[api](scene))
         for change in sorted(possible(api, v)):
             values = changed(REQUESTS[api](scene), change)
-            # A join would make the unknown group.
+            # A join would create the unknown group.
             if api == "StreamsGroupHeartbeat" and (values is None or values["group_id"] == UNKNOWN_NAME):
                 values = changed(heartbeat_with_tasks(scene), change)
             assert values is not None, f"no place for {change}"

@@ -1,6 +1,6 @@
-"""CreateTopics, DeleteTopics, CreatePartitions: every refusal, and what became of the topics afterwards.
+"""CreateTopics, DeleteTopics, CreatePartitions: every error, and the resulting state of the topics.
 
-Not asked: more than 10000 partitions at once. Apache Kafka's controller resigns over it.
+Not tested: more than 10000 partitions at once, which makes Apache Kafka's controller resign.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ def creates(b: Client, v: int, *topics: dict[str, Any], validate_only: bool = Fa
 
 
 def shows(b: Client, *names: str) -> None:
-    """What brokers know; Apache Kafka's may learn of a change a moment after the answer."""
+    """Records the broker's view. Apache Kafka's broker may learn of a change a moment after the response."""
     b.settle()
     wanted = [{"name": name} for name in names]
     b.ask("Metadata", 9, topics=wanted, allow_auto_topic_creation=False)

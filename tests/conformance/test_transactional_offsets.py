@@ -1,4 +1,4 @@
-"""Offsets of groups that are committed with a transaction: TxnOffsetCommit, and what other requests see of them."""
+"""Transactional offset commits: TxnOffsetCommit, and how other requests see those offsets."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ cases = Cases()
 Producer = dict[str, Any]
 Topic = tuple[str, bytes]
 IMPLICIT_VERSION = 5
-"""Of TxnOffsetCommit, from which the broker makes the group's offsets part of the transaction."""
+"""The first version of TxnOffsetCommit in which the broker adds the group's offsets to the transaction."""
 MEMBERS_VERSION = 3
 UNKNOWN_ID = b"u" * 16
 

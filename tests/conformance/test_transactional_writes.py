@@ -1,4 +1,4 @@
-"""Records in transactions: which are taken, what readers see of them, and the markers that end them."""
+"""Transactional records: which are accepted, which are visible to readers, and the markers that end them."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ Producer = dict[str, Any]
 Topic = tuple[str, bytes]
 UNCOMMITTED, COMMITTED = 0, 1
 IMPLICIT_VERSION = 12
-"""Of Produce, from which the broker adds the partition to the transaction."""
+"""The first version of Produce in which the broker adds the partition to the transaction."""
 
 
 def written(
@@ -30,7 +30,7 @@ def written(
     transactional_id: str | None = "",
     is_transactional: bool = True,
 ) -> None:
-    """`transactional_id` where it is another than the producer's."""
+    """Pass `transactional_id` if it differs from the producer's."""
     records = batch(
         *(values or (b"x",)),
         producer_id=who["producer_id"],
@@ -52,13 +52,13 @@ def joined(b: Client, v: int, who: Producer, topic: Topic, *partitions: int) -> 
 
 
 def ended(b: Client, v: int, who: Producer, *, committed: bool) -> Producer:
-    """As clients of this version of Produce do; the producer as it goes on."""
+    """Ends the transaction as clients of this Produce version do, and returns the updated producer."""
     return ends(b, 5 if v >= IMPLICIT_VERSION else 4, who, committed=committed)
 
 
 def seen(b: Client, topic: Topic, partition: int = 0) -> None:
-    """What readers of either kind are given, and what is known of the producers. Not the latest timestamp: markers that
-    were written in the same millisecond share it."""
+    """Records the fetch results at both isolation levels, and the producer state. The latest timestamp is left out,
+    because markers written in the same millisecond share it."""
     for level in (UNCOMMITTED, COMMITTED):
         stored(b, topic, v=13, partition=partition, isolation_level=level)
         for timestamp in (-1, -2, 1000):
@@ -88,7 +88,7 @@ def in_a_transaction(b: Client, v: int) -> None:
 
 @cases("Produce", ENDS)
 def with_a_sequence_of_an_aborted_transaction(b: Client, v: int) -> None:
-    """As librdkafka sends it, if it never heard what became of the batch that it has aborted."""
+    """librdkafka sends this if it never learned the outcome of the batch that it aborted."""
     topic, who = b.create(), producer(b, b.name("x"))
     joined(b, v, who, topic, 0)
     written(b, v, who, topic, 0, b"aborted")
@@ -99,7 +99,7 @@ def with_a_sequence_of_an_aborted_transaction(b: Client, v: int) -> None:
 
 @cases("Produce", ALL)
 def in_no_transaction(b: Client, v: int) -> None:
-    """The batch says that it is of a transaction, which its producer has not begun, or is not the producer of."""
+    """The batch is marked as transactional, but its producer has not begun the transaction or does not own it."""
     topic, who = b.create(), producer(b, b.name("x"))
     other = producer(b, b.name("y"))
     written(b, v, who, topic, 0, transactional_id=None)
@@ -137,7 +137,7 @@ def of_a_fenced_producer(b: Client, v: int) -> None:
 
 @cases("Produce", ENDS)
 def beside_a_transaction(b: Client, v: int) -> None:
-    """Batches of its producer that are in none, and batches without a producer."""
+    """Non-transactional batches of the same producer, and batches without a producer."""
     topic, who = b.create(), producer(b, b.name("x"))
     joined(b, v, who, topic, 0)
     written(b, v, who, topic, 0, is_transactional=False)
@@ -153,7 +153,7 @@ def beside_a_transaction(b: Client, v: int) -> None:
 @cases("Fetch", ALL)
 @cases("ListOffsets", ALL, since=2)
 def transactions_side_by_side(b: Client, v: int) -> None:
-    """Aborted, committed, and still open: readers of what is committed come as far as the first that is open."""
+    """Aborted, committed and open transactions: read_committed stops at the first open one."""
     topic, one, two, three = b.create(), *(producer(b, b.name(name)) for name in "abc")
     for who in (one, two, three):
         written(b, 13, who, topic, 0, b"first")
@@ -238,7 +238,7 @@ def a_partition_twice(b: Client, v: int) -> None:
 
 @cases("WriteTxnMarkers", ALL)
 def the_end_of_a_transaction(b: Client, v: int) -> None:
-    """As the tool writes it that ends hanging transactions: the coordinator is not asked."""
+    """Writes the marker as the tool for hanging transactions does, without the coordinator."""
     topic, who = b.create(), producer(b, b.name("x"))
     for version in (0, 2):
         written(b, 13, who, topic, 0 if version == 0 else 1)
@@ -279,7 +279,7 @@ def epochs_of_coordinators(b: Client, v: int) -> None:
 
 @cases("WriteTxnMarkers", ALL)
 def several_markers(b: Client, v: int) -> None:
-    """For producers that no coordinator knows: what leads the partitions asks none."""
+    """The producers are unknown to every coordinator, and the partition leader does not check that."""
     topic, other = b.create(partitions=2), b.create("other")
     one, two = ({"producer_id": 987_000 + number, "producer_epoch": 0} for number in range(2))
     places = ((topic[0], [0, 1]), (other[0], [0]))

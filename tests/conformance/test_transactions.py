@@ -1,4 +1,4 @@
-"""Transactional producers and their transactions: each state, each error that one node can be brought to."""
+"""Transactional producers and their transactions: each state, each error that a single node can return."""
 
 from __future__ import annotations
 
@@ -194,7 +194,7 @@ def a_replaced_producer_during_a_transaction(b: Client, v: int) -> None:
     b.ask("InitProducerId", v, transaction_timeout_ms=60_000, **replaced)
 
 
-# ---- looking
+# ---- listing and describing
 
 
 @cases("DescribeTransactions")

@@ -1,4 +1,4 @@
-"""What files on transactions share: producers, their transactions, and the wait until one is complete."""
+"""Helpers for the transaction tests: producers, their transactions, and waiting for completion."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ NOT_YET = (14, 15, 16, 51)
 
 
 def producer(b: Client, transactional_id: str, **values: Any) -> dict[str, Any]:
-    """A producer that may begin a transaction, under the names that requests have for its parts; not compared."""
+    """Returns a producer that can begin a transaction, keyed by the field names of requests; not compared."""
     deadline = time.monotonic() + DEADLINE_S
     asked = {"transactional_id": transactional_id, "transaction_timeout_ms": 60000, **values}
     while (made := b.quietly("InitProducerId", **asked))["error_code"] in NOT_YET:
@@ -45,7 +45,7 @@ def transaction(b: Client, v: int, transactional_id: str, *partitions: tuple[str
 
 
 def completed(b: Client, transactional_id: str) -> Answer:
-    """How the transaction stands once it is complete; not compared."""
+    """Returns the state of the transaction once it is complete; not compared."""
     deadline = time.monotonic() + DEADLINE_S
     while True:
         (state,) = b.quietly("DescribeTransactions", transactional_ids=[transactional_id])["transaction_states"]
@@ -56,7 +56,7 @@ def completed(b: Client, transactional_id: str) -> Answer:
 
 
 def ends(b: Client, v: int, who: dict[str, Any], *, committed: bool) -> dict[str, Any]:
-    """End a transaction with EndTxn, which is compared, and wait until it is complete; the producer as it goes on."""
+    """Ends a transaction with EndTxn, which is compared, waits for completion, and returns the updated producer."""
     answer = b.ask("EndTxn", v, **who, committed=committed)
     completed(b, who["transactional_id"])
     if answer.get("error_code") or answer.get("producer_id", -1) < 0:

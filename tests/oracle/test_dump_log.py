@@ -1,4 +1,4 @@
-"""`barnabas dump-log` beside Apache Kafka's tool, over every file of a directory that either wrote."""
+"""Compares `barnabas dump-log` with Apache Kafka's tool, on every file of a directory that either broker wrote."""
 
 from __future__ import annotations
 
@@ -124,7 +124,7 @@ def test_prints_what_apache_kafkas_tool_prints(author: str, detail: list[str], r
 
 
 def test_apache_kafkas_tool_reads_our_transactions(barnabases: Path) -> None:
-    """What its decoders make of the two topics, in words of theirs."""
+    """Checks its decoders' output for the two topics, in their own format."""
 
     def dumped(topic: str, *flags: str) -> str:
         paths = sorted((barnabases / f"{topic}-0").glob("*.log"))
@@ -145,7 +145,7 @@ def test_apache_kafkas_tool_reads_our_transactions(barnabases: Path) -> None:
 
 
 def lines_of(text: str) -> list[str]:
-    # Apache Kafka maps indexes that it preallocated again and says so; that is about its own run.
+    # Apache Kafka remaps preallocated indexes and reports that; the message concerns only its own run.
     return [line.rstrip() for line in text.splitlines() if not line.startswith("SLF4J")]
 
 

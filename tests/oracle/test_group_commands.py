@@ -1,4 +1,4 @@
-"""Our commands meet share groups and streams groups at Apache Kafka, and print what its own tools print there."""
+"""Our commands print the same as Apache Kafka's tools for its share groups and streams groups."""
 
 from __future__ import annotations
 

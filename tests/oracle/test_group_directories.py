@@ -22,7 +22,7 @@ TOPIC = "letters"
 QUEUE_KEYS = " ".join(
     f"barnabas.share.{each}" for each in ("strict.limit=true", "backoff.ms=9", "backoff.max.ms=99", "delay.ms=9")
 )
-"""Apache Kafka does not have these keys. They must keep it neither from starting, nor from applying the others."""
+"""Apache Kafka does not have these keys. They must not keep it from starting or from applying the others."""
 SESSIONS = {
     "group.consumer.min.session.timeout.ms": "6000",
     "group.consumer.session.timeout.ms": "6000",
@@ -42,13 +42,13 @@ GROUPS_TOOL = "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand"
 
 
 class Members:
-    """Members of the newer protocols, by their requests."""
+    """Members of the newer protocols, implemented with raw requests."""
 
     def __init__(self, port: int) -> None:
         self.client = Client(port, "groups")
 
     def _settled(self, api: str, values: dict[str, Any], place: Callable[[Any], Any] = lambda answer: answer) -> Any:
-        """What stands in the answer at a place that has an error code, once the coordinator is there."""
+        """Returns the part of the response that has an error code, once the coordinator is available."""
         deadline = time.monotonic() + DEADLINE_S
         while (found := place(self.client.quietly(api, **values)))["error_code"]:
             assert found["error_code"] in (14, 15, 16) and time.monotonic() < deadline, found
@@ -56,7 +56,7 @@ class Members:
         return found
 
     def heartbeat(self, group: str, epoch: int, member: str = "") -> int:
-        """The member's epoch. 0 joins, -1 leaves; by default the member is named as the group is."""
+        """Returns the member's epoch. 0 joins, -1 leaves; by default the member has the group's name."""
         values: dict[str, Any] = {"group_id": group, "member_id": member or group, "member_epoch": epoch}
         api = "ConsumerGroupHeartbeat"
         if group in (STREAMS, BUSY):
@@ -94,7 +94,7 @@ class Members:
         return topic["partitions"][0]["start_offset"], topic["partitions"][0]["lag"]
 
     def commit(self, group: str, epoch: int, offset: int) -> int:
-        """The error code. Epoch -1 is that of nobody in particular."""
+        """Returns the error code. Epoch -1 commits without a membership."""
         partitions = [{"partition_index": 0, "committed_offset": offset}]
         answer = self.client.quietly(
             "OffsetCommit",
@@ -108,7 +108,7 @@ class Members:
 
 
 def next_value(bootstrap: str, group: str) -> bytes:
-    """What a classic member of the group is given first."""
+    """Returns the first value that a classic member of the group receives."""
     consumer: Consumer = group_consumer(bootstrap, group)
     consumer.subscribe([TOPIC])
     deadline = time.monotonic() + DEADLINE_S

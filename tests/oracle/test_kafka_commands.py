@@ -1,4 +1,4 @@
-"""Our commands at Apache Kafka's own broker, groups of its newer protocol (KIP-848) among what they meet."""
+"""Runs our commands against Apache Kafka's broker, including groups of its newer protocol (KIP-848)."""
 
 from __future__ import annotations
 

@@ -31,7 +31,7 @@ EVERYTHING = {
 
 
 def known(house: House) -> tuple[list[Any], list[Any]]:
-    """All ACLs and users that the node tells of."""
+    """Returns all ACLs and users that the node reports."""
     admin = house.admin("known")
     acls = admin.quietly("DescribeAcls", **EVERYTHING)
     users = admin.quietly("DescribeUserScramCredentials", users=None)
@@ -47,7 +47,7 @@ def known(house: House) -> tuple[list[Any], list[Any]]:
 
 
 def produces(house: House, user: str) -> int:
-    """The error code of a record that a user writes, whom the password lets in."""
+    """Produces a record as a user with a valid password, and returns the error code."""
     admin = house.admin("known")
     topic_id = admin.await_topic(TOPIC)
     admin.close()

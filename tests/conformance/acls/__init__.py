@@ -1,4 +1,4 @@
-"""Who may do what, beside Apache Kafka with its StandardAuthorizer.
+"""Compares authorization with Apache Kafka's StandardAuthorizer.
 
-Nobody has to prove who they are here: the users are the addresses from which they come, 127.0.0.1 the administrator's.
+There is no authentication here: users are identified by their source address, and 127.0.0.1 is the administrator.
 """

@@ -1,5 +1,5 @@
-"""Requests of every API, each from an address with some of the rights that its row in the table of APIs names: none of
-them, one alone, all but one, all."""
+"""Requests of every API, each from an address with a subset of the ACLs that the table of APIs requires: none, only
+one, all but one, or all."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class Visit(NamedTuple):
 
 
 def acl(host: str, right: Right) -> dict[str, Any]:
-    """As CreateAcls names it."""
+    """Returns the ACL in the format of CreateAcls."""
     return {
         "resource_type": right.resource,
         "resource_name": CLUSTER_NAME if right.resource is ResourceType.CLUSTER else right.name,

@@ -1,4 +1,4 @@
-"""Clients that come from addresses of their own, and what a case asks of both brokers."""
+"""Clients with their own source addresses, and the comparison of a case on both brokers."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class Guest(Client):
 
 
 class Party:
-    """The administrator of one broker, and guests with the rights that they were given."""
+    """The administrator of one broker, and clients with the ACLs that they were granted."""
 
     def __init__(self, ports: Ports, case: str, first_host: str) -> None:
         self.ports = ports
@@ -48,7 +48,7 @@ class Party:
         self._guests: list[Guest] = []
 
     def guest(self, *rights: Right, host: str | None = None, at_controller: bool = False) -> Guest:
-        """Someone whose answers are compared, once the broker knows of the rights."""
+        """Returns a client whose responses are compared, once the broker has applied its ACLs."""
         network, _, first = self._hosts
         host = host or f"{network}.{int(first) + len(self._guests)}"
         if rights:

@@ -15,7 +15,7 @@ from tests.support.apache_kafka import ApacheKafka
 from tests.support.kafka_peer import kafka_libs
 from tests.support.node import running_node
 
-# Until there are ACLs everybody may do everything, and so the first are made. From then on they hold for all names.
+# Without ACLs everything is allowed, so the first ones can be created. From then on they apply to all names.
 AUTHORIZED = {**PROPERTIES, "authorizer.class.name": STANDARD, "allow.everyone.if.no.acl.found": "true"}
 
 

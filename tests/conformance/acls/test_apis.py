@@ -1,4 +1,4 @@
-"""Every API, on each kind of listener, for users with some of the rights that it needs."""
+"""Every API, on each kind of listener, for users with some of the ACLs that it needs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What users learn of topics, groups and transactions that they may not see, and which error comes first."""
+"""Checks the information that users get about unauthorized topics, groups and transactions, and the order of errors."""
 
 from __future__ import annotations
 
@@ -100,7 +100,7 @@ def writing(p: Party) -> None:
     for version in (12, 13):
         guest.ask("Produce", version, acks=1, timeout_ms=1000, topic_data=topics(mine, theirs, none))
     guest.ask("Produce", 12, acks=5, timeout_ms=1000, topic_data=topics(mine, theirs))
-    # What a batch says counts, and not what the request says.
+    # The batch's attributes decide, not the request's fields.
     transactional = batch(b"a", producer_id=1, producer_epoch=0, base_sequence=0, is_transactional=True)
     for transactional_id in (None, "x"):
         guest.ask(
@@ -258,7 +258,7 @@ def many_filters_for_all_acls(p: Party) -> None:
 
 
 def internal_topics_of_streams(p: Party) -> None:
-    """The broker creates them only for a member that may."""
+    """The broker creates them only for an authorized member."""
     source, changelog = p.admin.create("source")[0], p.admin.name("changelog")
     reading = Right(Operation.READ, GROUP), Right(Operation.DESCRIBE, TOPIC)
     subtopology = {"subtopology_id": "0", "source_topics": [source], "state_changelog_topics": [{"name": changelog}]}

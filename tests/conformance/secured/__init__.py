@@ -1,2 +1,2 @@
-"""Who may do what: every API, asked by nobody, a wrong user, the right one and a super user, through each kind of door,
-of Apache Kafka and of a node of ours that have the same secured properties."""
+"""Authorization of every API, for an anonymous client, a wrong user, the right user and a super user, on each kind of
+listener. Apache Kafka and our node have the same security properties."""

@@ -1,4 +1,4 @@
-"""All visitors with one request at all doors of both brokers, and what they were answered."""
+"""Sends one request as every kind of user to all listeners of both brokers, and collects the responses."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from tests.conformance.secured.secured_listeners import DOORS, Door, House, Visi
 from tests.conformance.test_shapes import REQUESTS, Scene, asks
 
 Words = dict[tuple[Door, Visitor], str]
-"""What each visitor was answered at each door."""
+"""The summary of the response for each listener and user."""
 
 
 class Visit(NamedTuple):
@@ -29,7 +29,7 @@ class Visit(NamedTuple):
 
     @property
     def doors(self) -> list[Door]:
-        """Who may do what depends on the version of a request, and not on that and the door together."""
+        """Authorization depends on the request version, but not on the combination of version and listener."""
         doors = [door for door in DOORS if door.at == self.at]
         return doors if self.version == versions_of(self.api)[-1] else doors[:1]
 
@@ -39,7 +39,7 @@ class Visit(NamedTuple):
 
     @property
     def visitors(self) -> list[Visitor]:
-        """What nodes ask each other would harm a cluster if others were let in with it."""
+        """Requests between nodes would harm the cluster if another user were authorized to send them."""
         return [Visitor.NOBODY, Visitor.WRONG] if self.is_between_nodes else list(Visitor)
 
 
@@ -53,7 +53,7 @@ def visits() -> Iterator[Visit]:
 
 
 Answers = dict[tuple[Door, Visitor], Any]
-"""What each visitor was answered at each door, so that it can be compared with what another broker answers."""
+"""The response for each listener and user, normalized for comparison with another broker."""
 
 
 class Houses(NamedTuple):
@@ -61,7 +61,7 @@ class Houses(NamedTuple):
     ours: House
 
     def visit(self, visit: Visit) -> tuple[Answers, Answers]:
-        """What Apache Kafka answers, and what this node does."""
+        """Returns the responses of Apache Kafka and of this node."""
         with ThreadPoolExecutor(2) as threads:
             theirs, mine = threads.map(_answers, self, (visit, visit))
         return theirs, mine
@@ -100,7 +100,7 @@ def _ask(scene: Scene, guest: Client, visit: Visit) -> None:
 
 
 def compare(visit: Visit, theirs: Answers, mine: Answers) -> None:
-    """Fails where the answers differ in anything without an excuse."""
+    """Fails on any undocumented difference between the responses."""
     case = Case(visit.api, f"secured_at_the_{visit.at}", visit.version, lambda client, version: None)
     judge(case, _labelled(theirs), _labelled(mine))
 

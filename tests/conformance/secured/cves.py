@@ -1,7 +1,7 @@
-"""Apache Kafka's vulnerabilities as rules for this node, each with the tests that hold it to them.
+"""Apache Kafka's vulnerabilities as rules for this node, each with the tests that enforce it.
 
-The list is that of https://kafka.apache.org/community/cve-list, without those of log4j, Connect, Streams and
-consumer groups, which have no counterpart here. `test_cves.py` sees that every test is there.
+The list is that of https://kafka.apache.org/community/cve-list, without those of log4j, Connect, Streams and consumer
+groups, which have no counterpart here. `test_cves.py` checks that every test exists.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
-"""The least that a user needs for the request of each API in `test_shapes.py`: what is given to the right user.
+"""The minimal ACLs for each API's request in `test_shapes.py`, which are granted to the right user.
 
-Apache Kafka is asked whether it is enough; that nothing is too much shows in the next API, as each has a user of its
-own.
+Apache Kafka confirms that they are sufficient. Each API has its own user, so no ACL carries over to another API.
 """
 
 from __future__ import annotations
@@ -110,7 +109,7 @@ NEEDS: dict[str, str] = {
 
 
 def acls_of(api: str, principal: str) -> list[dict[str, Any]]:
-    """What CreateAcls is asked for, so that the principal may do what the API needs."""
+    """Returns the CreateAcls entries that allow the principal to call the API."""
     rights = [need.split() for need in NEEDS[api].split(", ") if need]
     return [
         {

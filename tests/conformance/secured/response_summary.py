@@ -1,4 +1,4 @@
-"""What a visitor was answered, in a word for the table."""
+"""Summarizes a response in a word for the table."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from tests.conformance.client import CLOSED, NO_ANSWER
 from tests.conformance.inventory import codes
 
 SERVED = "served"
-"""As a super user is."""
+"""The same response as a super user gets."""
 LESS = "told less"
-"""No error, and not all that a super user is told."""
+"""No error, but less information than a super user gets."""
 
 
 def word(answer: Any, of_super_user: Any, *, is_super: bool = False) -> str:
-    """`of_super_user` is None where the request is none for users."""
+    """`of_super_user` is None for requests that only nodes send."""
     if answer in (CLOSED, NO_ANSWER):
         return str(answer)
     news = sorted(_codes(answer) - (set() if is_super else _codes(of_super_user)) - {0})
@@ -25,13 +25,13 @@ def word(answer: Any, of_super_user: Any, *, is_super: bool = False) -> str:
 
 
 def _codes(answer: Any) -> set[int]:
-    """Of some requests only the codes are compared."""
+    """For some requests only the error codes are compared."""
     is_bare = isinstance(answer, list) and all(isinstance(each, int) for each in answer)
     return set(answer if is_bare else codes(answer))
 
 
 def _shape(answer: Any) -> Any:
-    """How much is told, whatever ids and offsets are in it."""
+    """Returns the structure of a response, ignoring its ids and offsets."""
     if isinstance(answer, dict):
         return {name: _shape(each) for name, each in answer.items()}
     if isinstance(answer, list):

@@ -1,4 +1,4 @@
-"""The doors of a secured node, who comes to them, and the properties that make them; the same for both brokers."""
+"""The listeners, users and properties of a secured node; the same for both brokers."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class Door(NamedTuple):
     title: str
     protocol: str
     mechanism: str = ""
-    """Of SASL; without one, certificates tell who comes."""
+    """The SASL mechanism; without one, the certificate identifies the client."""
     at: str = "broker"
 
     @property
@@ -45,14 +45,14 @@ FRONT, CLEAR, CONTROLLERS = DOORS[0], DOORS[2], DOORS[3]
 
 class Visitor(Enum):
     NOBODY = "nobody"
-    """Without a certificate, or without a word of SASL."""
+    """Without a certificate, or without SASL authentication."""
     WRONG = "a wrong user"
     RIGHT = "the right user"
     SUPER = "a super user"
 
 
 def user(visitor: Visitor, api: str) -> str | None:
-    """The right user of each API is another."""
+    """Each API has its own right user."""
     names = {Visitor.NOBODY: None, Visitor.WRONG: "mallory", Visitor.RIGHT: api, Visitor.SUPER: ADMIN}
     return names[visitor]
 
@@ -61,7 +61,7 @@ USERS = ("mallory", ADMIN, *NEEDS)
 
 
 def sasl_settings(door: Door) -> dict[str, str]:
-    """The door in plain text takes every mechanism."""
+    """The plaintext listener accepts every mechanism."""
     mechanisms = ["PLAIN", *HASHES] if door is CLEAR else [door.mechanism] if door.mechanism else []
     prefix = f"listener.name.{door.listener.lower()}"
     security = "org.apache.kafka.common.security"
@@ -76,7 +76,7 @@ def sasl_settings(door: Door) -> dict[str, str]:
 
 
 class House:
-    """Certificates and passwords of all who come, and properties of the node that lets them in."""
+    """The certificates and passwords of all users, and the properties of the node that accepts them."""
 
     def __init__(self, directory: Path) -> None:
         self.authority = CertificateFolder(directory)
@@ -129,7 +129,7 @@ class House:
         return self._contexts[name]
 
     def dial(self, door: Door, name: str | None) -> Callable[[int], Connection]:
-        """Makes connections to a door as somebody, or as nobody."""
+        """Returns a function that connects to a listener as a user, or anonymously."""
 
         def connect(port: int) -> Connection:
             connection = Connection(port)
@@ -146,11 +146,11 @@ class House:
         return Client(self.ports[door], case, dial=self.dial(door, name), listener=door.at)
 
     def admin(self, case: str) -> Client:
-        """Who makes what the others ask for; through the doors of certificates."""
+        """Returns the client that creates resources for the others. It authenticates with a certificate."""
         return Client(self.ports[FRONT], case, self.ports[CONTROLLERS], dial=self.dial(FRONT, ADMIN))
 
     def let_in(self) -> None:
-        """Passwords for all, and for each API's user just what that API needs."""
+        """Creates passwords for all users, and grants each API's user exactly the ACLs that the API needs."""
         client = self.admin("let-in")
         for number, mechanism in enumerate(HASHES, 1):
             key = salted(mechanism, PASSWORD, SALT)
@@ -166,7 +166,7 @@ class House:
 
 
 def authenticate(connection: Connection, mechanism: str, exchange: Exchange) -> None:
-    """Handshake and messages, to the end; Closed with what the broker said if it refuses."""
+    """Runs the whole SASL exchange. Raises ConnectionClosedError with the broker's response if it fails."""
     answer = connection.receive("SaslHandshake", 1, connection.send("SaslHandshake", 1, {"mechanism": mechanism}))
     if answer["error_code"]:
         raise Closed(answer)

@@ -1,4 +1,4 @@
-"""`secured.md`: who is served what, by API and door, as Apache Kafka answers and this node does, too."""
+"""Generates `secured.md`: access by API, user and listener, which is the same for Apache Kafka and this node."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def document(gathered: dict[Visit, Words]) -> str:
 
 
 Who = tuple[Visitor, bool]
-"""Somebody, and whether at a door with SASL."""
+"""A kind of user, and whether the listener uses SASL."""
 
 
 def _part(at: str, gathered: dict[Visit, Words]) -> str:
@@ -69,7 +69,8 @@ def _cell(words: Words, wanted: list[Who]) -> str:
 
 
 def let_in(visit: Visit, theirs: Words, mine: Words) -> Iterable[str]:
-    """Whom this node serves and Apache Kafka does not. What needs no right is for everybody, a login for one."""
+    """Yields the users that this node serves and Apache Kafka denies. APIs that need no ACL, such as authentication,
+    are open to all."""
     if NEEDS.get(visit.api) == "":
         return
     for (door, visitor), word in mine.items():

@@ -1,4 +1,4 @@
-"""`kafka-acls`, and `kafka-configs` for users, clients and addresses: ours print what Apache Kafka's print."""
+"""`kafka-acls`, and `kafka-configs` for users, clients and addresses, print the same as Apache Kafka's tools."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ LINES = {
 
 
 def properties(house: House, directory: Path) -> Path:
-    """Of an administrator."""
+    """Returns an administrator's properties."""
     file = directory / "admin.properties"
     settings = {
         "security.protocol": "SSL",
@@ -83,7 +83,7 @@ def properties(house: House, directory: Path) -> Path:
 
 
 def told(text: str) -> list[str]:
-    """The lines, and what is listed in one, in the order of the alphabet: Apache Kafka has that of a hash."""
+    """Sorts the lines and the items within each line, because Apache Kafka prints them in hash order."""
     return sorted(" ".join(sorted(re.split(r",? ", line.strip()))) for line in text.splitlines())
 
 
@@ -102,5 +102,5 @@ def test_commands_print_the_same(main: str, houses: Houses, tmp_path: Path) -> N
         command = [sys.executable, "-m", "broker", NAMES[main], *here, *line.split()]
         printed = subprocess.run(command, capture_output=True, text=True, cwd=ROOT, timeout=60, check=False)
         assert printed.returncode == expected.code, f"{line}\n{expected.text}\n{printed.stdout}{printed.stderr}"
-        if expected.code == 0:  # what is wrong with a command line is said in words of our own
+        if expected.code == 0:  # our usage errors have their own wording
             assert told(printed.stdout) == told(expected.out), line

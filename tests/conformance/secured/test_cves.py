@@ -1,7 +1,6 @@
-"""Apache Kafka's vulnerabilities as rules, of the kind that a client can try: each is tried at both brokers.
+"""Regression tests for those Apache Kafka vulnerabilities that a client can trigger, run against both brokers.
 
-`cves.py` has the whole list. Apache Kafka 4.3.1 has mended all of them, so it shows that what is tried
-here is what the rule is about.
+`cves.py` has the whole list. Apache Kafka 4.3.1 has fixed all of them, so it confirms that each test matches its rule.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ def house(request: pytest.FixtureRequest, houses: Houses) -> House:
 
 
 def refusal(house: House, mechanism: str, exchange: Exchange) -> Any:
-    """What is said to somebody who must not come in."""
+    """Returns the response to a client that must fail authentication."""
     connection = house.dial(CLEAR, None)(house.ports[CLEAR])
     try:
         with pytest.raises(Closed) as refused:
@@ -45,7 +44,7 @@ def refusal(house: House, mechanism: str, exchange: Exchange) -> Any:
 
 @pytest.mark.parametrize("mechanism", ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"])
 def test_nobody_is_somebody_else(house: House, mechanism: str) -> None:
-    """CVE-2017-12610: an authorization id other than the user's own lets nobody in, whatever the mechanism."""
+    """CVE-2017-12610: an authorization id other than the user's own is rejected with every mechanism."""
     if mechanism == "PLAIN":
         exchange = plain("mallory", PASSWORD, authorization_id=ADMIN)
     else:
@@ -71,7 +70,7 @@ def guest(house: House, user: str) -> Client:
 
 
 def test_transactional_records_need_rights_to_the_transaction(house: House) -> None:
-    """CVE-2018-17196: also where the request does not say that they are."""
+    """CVE-2018-17196: even if the request does not declare the records as transactional."""
     name, topic_id = a_topic(house, "transactional-records")
     client = guest(house, "Produce")
     records = batch(b"a", producer_id=1, producer_epoch=0, base_sequence=0, is_transactional=True)
@@ -86,7 +85,7 @@ def test_transactional_records_need_rights_to_the_transaction(house: House) -> N
 
 
 def test_clients_are_no_replicas(house: House) -> None:
-    """CVE-2018-1288: who may read a topic may not fetch it as a follower does."""
+    """CVE-2018-1288: read access to a topic does not allow fetching it as a follower."""
     name, topic_id = a_topic(house, "replicas")
     client = guest(house, "Fetch")
     partition = {"partition": 0, "fetch_offset": 0, "partition_max_bytes": 1000}
@@ -136,13 +135,13 @@ def test_no_login_module_is_loaded_for_a_client(houses: Houses, module: str) -> 
 
 
 def test_references_in_altered_configs_are_not_looked_up(house: House) -> None:
-    """CVE-2024-31141: `${env:...}` in a setting of a client's is a text like any other, and no legal value."""
+    """CVE-2024-31141: `${env:...}` in a value from a client is plain text, and not a valid value."""
     topic, _ = a_topic(house, "references")
     assert altered(house, TOPIC, topic, "compression.type", "${env:HOME}") == ErrorCode.INVALID_CONFIG
 
 
 def test_requests_that_break_off_leave_nothing_in_others(house: House) -> None:
-    """CVE-2026-35554: a buffer that was given back too early had records of one topic in another."""
+    """CVE-2026-35554: a buffer that was released too early put records of one topic into another."""
     admin = house.admin("canary")
     topics = [admin.create(f"canary{number}") for number in range(8)]
     values = {name: name.encode() * 500 for name, _ in topics}

@@ -1,4 +1,4 @@
-"""Every API x visitor x door: the answers are Apache Kafka's, and nobody is served whom it refuses."""
+"""For every API, user and listener, the responses equal Apache Kafka's, and no request that it denies is served."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Our client and Java's do the same on Apache Kafka, and get the same results."""
+"""Our client and the Java client run the same operations against Apache Kafka, and get the same results."""
 
 import time
 from contextlib import closing, contextmanager
@@ -219,7 +219,7 @@ def test_a_throttle_time_does_not_count_towards_the_request_timeout(kafka):
 
 
 def gets_in(kafka, tmp_path, properties, system):
-    """Returns whether Java, a command with our own client, and one with librdkafka get in."""
+    """Returns whether the Java client, a command with our own client, and one with librdkafka can connect."""
     properties = {"security.protocol": "SSL", **properties}
     file = tmp_path / "client.properties"
     file.write_text("".join(f"{key}={value}\n" for key, value in properties.items()))

@@ -1,4 +1,4 @@
-"""Brokers of both kinds in one cluster, under a controller of either: Apache Kafka holds us to what nodes ask."""
+"""Mixed clusters of Barnabas and Apache Kafka brokers, under either controller, check the requests between nodes."""
 
 from __future__ import annotations
 
@@ -33,8 +33,8 @@ KAFKA_ID = 11
 DEADLINE_S = 60.0
 RECORDS = 100
 PROPERTIES = {"offsets.topic.replication.factor": "1", "offsets.topic.num.partitions": "3"}
-"""A consumer that finds no coordinator may never close, and brokers that count its partitions differently tell of
-different ones."""
+"""A consumer that finds no coordinator may never close, and brokers with different partition counts for the offsets
+topic name different coordinators."""
 NOT_ENOUGH_REPLICAS = 19
 PRODUCE_VERSION = 12
 METADATA_VERSION = 9
@@ -124,13 +124,13 @@ def alive(admin: AdminClient) -> set[int]:
 
 
 def in_sync(admin: AdminClient, topic: str) -> tuple[int, set[int]]:
-    """The leader of the topic's one partition, and who is in sync; nobody where the topic is not known yet."""
+    """Returns the leader and the ISR of the topic's only partition; the ISR is empty if the topic is not known yet."""
     partition = cluster_of(admin, topic).topics[topic].partitions.get(0)
     return (-1, set()) if partition is None else (partition.leader, set(partition.isrs))
 
 
 def create(admin: AdminClient, name: str, replicas: list[int], config: dict[str, str] | None = None) -> None:
-    """One partition, on these brokers."""
+    """Creates a topic with one partition on these brokers."""
     topic = NewTopic(name, num_partitions=1, replica_assignment=[replicas], config=config or {})
     admin.create_topics([topic], request_timeout=DEADLINE_S)[name].result(DEADLINE_S)
 
@@ -166,7 +166,7 @@ def consume(address: str, topic: str, count: int) -> list[int]:
 
 @pytest.mark.long
 def test_a_broker_of_kafka_under_our_controller(tmp_path: Path) -> None:
-    """It registers, forwards, follows and leads; and leaves and rejoins the in-sync replicas of what we lead."""
+    """It registers, forwards, follows and leads. It leaves and rejoins the ISR of the partitions that we lead."""
     with running_cluster(Cluster(tmp_path / "ours", [CONTROLLER, BROKER], PROPERTIES)) as cluster:
         ours = cluster.nodes[2]
         kafka = KafkaNode(tmp_path / "kafka", BROKER, cluster.bootstrap_controllers, PROPERTIES)
@@ -221,7 +221,7 @@ def produce_idempotently(node: ClusterNode, topic: str) -> None:
 
 
 class Table:
-    """A compacted topic, and what it has to hold."""
+    """A compacted topic and its expected contents."""
 
     TOPIC = "table"
 
@@ -258,8 +258,8 @@ def test_the_backup_status_names_a_broker_of_kafka(tmp_path: Path) -> None:
 
 
 def test_we_follow_a_broker_of_kafka_and_it_follows_us(tmp_path: Path) -> None:
-    """Both ways round, with whoever leads killed: nothing acknowledged is lost, and both hold the same bytes. Of a
-    compacted log, who comes back copies what the other has left, and goes on compacting it."""
+    """In both directions the leader is killed: no acknowledged record is lost, and both hold the same bytes. A broker
+    that returns copies the other's compacted log, and continues to compact it."""
     properties = {**PROPERTIES, **QUICK_CLEANER}
     with running_cluster(Cluster(tmp_path / "ours", [CONTROLLER, BROKER], properties)) as cluster:
         ours = cluster.nodes[2]
@@ -304,7 +304,8 @@ def test_we_follow_a_broker_of_kafka_and_it_follows_us(tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_what_comes_behind_a_batch_that_waits_for_replicas(tmp_path: Path) -> None:
-    """Neither leader looks at it while there are too few of them, so nobody is told of a refusal, and then of a gap."""
+    """Neither leader checks the next batch while the ISR is too small, so the producer never gets a rejection followed
+    by a sequence gap."""
     lag = {"replica.lag.time.max.ms": "1500"}
     with running_cluster(Cluster(tmp_path / "ours", [CONTROLLER, BROKER], lag)) as cluster:
         ours = cluster.nodes[2]
@@ -326,26 +327,27 @@ def test_what_comes_behind_a_batch_that_waits_for_replicas(tmp_path: Path) -> No
                     asked = [send_sequence(connection, topic, 0)]
                     wait_until(partial(is_in_sync, Connection(port), topic, {leader}), "one is out")
                     asked += [send_sequence(connection, topic, sequence) for sequence in (1, 2)]
-                    time.sleep(0.2)  # in which they would be refused
+                    time.sleep(0.2)  # long enough for a rejection to happen
                 finally:
                     os.kill(follower, signal.SIGCONT)
                 answers = [connection.receive("Produce", PRODUCE_VERSION, each) for each in asked]
                 codes = [each["responses"][0]["partition_responses"][0]["error_code"] for each in answers]
-                # Kafka answers the first once the follower has it, which may be before that is in sync again.
+                # Kafka responds to the first batch once the follower has it, which may be before the follower rejoins
+                # the ISR.
                 allowed = [[0, 0, 0]] if leader == 2 else [[0, 0, 0], [0, NOT_ENOUGH_REPLICAS, NOT_ENOUGH_REPLICAS]]
                 assert codes in allowed, f"{leader} leads"
                 connection.close()
 
 
 def is_in_sync(connection: Connection, topic: str, replicas: set[int]) -> bool:
-    """As this broker tells it: a client would go on to ask another, which may be stopped."""
+    """Asks only this broker: a client would go on to ask another, which may be stopped."""
     asked = connection.send("Metadata", METADATA_VERSION, {"topics": [{"name": topic}]})
     (found,) = connection.receive("Metadata", METADATA_VERSION, asked)["topics"]
     return [set(partition["isr_nodes"]) for partition in found["partitions"]] == [replicas]
 
 
 def send_sequence(connection: Connection, topic: str, sequence: int) -> int:
-    """One record of an idempotent producer with acks=all; the correlation id."""
+    """Sends one record of an idempotent producer with acks=all, and returns the correlation id."""
     records = batch(b"x", producer_id=7, producer_epoch=0, base_sequence=sequence)
     data = [{"name": topic, "partition_data": [{"index": 0, "records": records}]}]
     return connection.send("Produce", PRODUCE_VERSION, {"acks": -1, "timeout_ms": 60_000, "topic_data": data})

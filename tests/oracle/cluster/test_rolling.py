@@ -34,7 +34,7 @@ PROPERTIES = {
     **broker_settings(),
     "offsets.topic.num.partitions": "3",
     "metrics.port": "-1",
-    # Virtual machines of Java that start on a busy computer miss the usual deadlines.
+    # JVMs that start on a busy machine miss the usual deadlines.
     "controller.quorum.fetch.timeout.ms": "6000",
     "controller.quorum.election.timeout.ms": "3000",
     "broker.session.timeout.ms": "18000",
@@ -44,7 +44,7 @@ STREAMS = {"group.protocol": "streams", "producer.transaction.timeout.ms": "1200
 
 
 def start_barnabas(node: ApacheKafka) -> None:
-    """In the place of Apache Kafka; `node` goes on as if nothing had happened, for it only minds a process."""
+    """Replaces Apache Kafka. `node` keeps working, because it only manages a process."""
     with (node.directory / "kafka.log").open("ab") as log:
         node.process = subprocess.Popen(
             [sys.executable, "-m", "broker", "serve", str(node.directory / "server.properties"), "--no-environment"],
@@ -86,7 +86,8 @@ def test_a_running_cluster_is_rolled_to_barnabas_and_back(tmp_path: Path) -> Non
 
 @contextmanager
 def groups_at_work(directory: Path, cluster: KafkaCluster) -> Iterator[Callable[[], None]]:
-    """Runs a queue and a Streams application, and checks their results in the end. Yields a wait for more of both."""
+    """Runs a queue and a Streams application, and checks their results at the end. Yields a function that waits for
+    both to make progress."""
     bootstrap, draw, nodes = cluster.bootstrap, random.Random(1), {node.node_id: node for node in cluster.nodes}
     streams.create_topics(bootstrap)
     with (

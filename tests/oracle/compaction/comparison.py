@@ -1,7 +1,7 @@
 """One log, compacted by Kafka's cleaner and by ours.
 
-Each pass gives both a copy of the same directory, the same clock and the same range. What stays must be the same batch
-by batch, and the log then goes on with the copy of one of them, so that each comes to clean what the other has left.
+Each pass gives both a copy of the same directory, the same clock and the same range. The results must be equal batch by
+batch. The log then continues with one of the two copies, so that each cleaner also cleans the other's output.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ DAY = 86_400_000
 
 
 class Limits(NamedTuple):
-    """What bounds a pass."""
+    """The limits of a pass."""
 
     segment_bytes: int = 2000
     segment_index_bytes: int = 10_000
@@ -51,7 +51,7 @@ UNLIMITED: Final = Throttle(float("inf"), time.monotonic, time.sleep)
 
 
 class Pass(NamedTuple):
-    """What a cleaner tells of a pass."""
+    """A cleaner's statistics for a pass."""
 
     next_dirty_offset: int
     records_read: int
@@ -61,7 +61,7 @@ class Pass(NamedTuple):
 
 
 class Kept(NamedTuple):
-    """A batch as it stays: its header but for sizes and checksums, which depend on who has compressed it."""
+    """A retained batch: its header without sizes and checksums, which depend on the compressor."""
 
     segment: int
     magic: int
@@ -75,12 +75,12 @@ class Kept(NamedTuple):
 
 
 class Both:
-    """The log, which is written by our own `Log`; see the module."""
+    """The log under comparison, written by our own `Log`; see the module docstring."""
 
     def __init__(
         self, kafka: KafkaLog, root: Path, limits: Limits = LIMITS, *, start: int = 0, goes_on: Callable[[], str]
     ) -> None:
-        """`goes_on` says whose copy the log goes on with after a pass."""
+        """`goes_on` selects the copy with which the log continues after a pass."""
         self._kafka = kafka
         self._root = root
         self._limits = limits
@@ -106,7 +106,7 @@ class Both:
             "file.delete.delay.ms": 10_000_000,
         }
         self.files: Files = DiskFiles()
-        """What our own side works with."""
+        """The file system that our cleaner uses."""
         self.now = NOW
         self.first_dirty_offset = start
         self._passes = 0
@@ -126,8 +126,7 @@ class Both:
         headers: list[Header] | None = None,
         **options: Any,
     ) -> None:
-        """Append a batch of (key, value), which goes on with the producer's sequence; `timestamps` are relative to the
-        present."""
+        """Appends a batch of (key, value) with the producer's next sequence. `timestamps` are relative to now."""
         producer = self.log.producer_state.producers.get(producer_id)
         items = [
             Record(i, self.now + (timestamps[i] if timestamps else i), key, value, headers or [])
@@ -161,7 +160,7 @@ class Both:
         return max(each.base_offset for each in self.log.segments if each.base_offset <= stable)
 
     def clean(self, *, after_ms: int = 0, end_offset: int | None = None) -> list[Kept]:
-        """A pass by both, `after_ms` later than the last; returns what the log has then."""
+        """Runs a pass with both cleaners, `after_ms` after the last one, and returns the log's contents."""
         end = self._begin_pass(after_ms, end_offset)
         ours, kafkas = self._copy(OURS), self._copy(KAFKAS)
         found = self._clean_by_us(ours, end)
@@ -199,14 +198,14 @@ class Both:
         self.log = self._open(directory, clean_shutdown=True)
 
     def forget_producers(self) -> None:
-        """Open the log as it comes from a backup: its producers are what the batches tell of them."""
+        """Opens the log as if restored from a backup: the producer state is rebuilt from the batches."""
         self.log.close(NOW)
         for path in self.directory.glob("*.snapshot"):
             path.unlink()
         self.log = self._open(self.directory)
 
     def opened(self, name: str, directory: Path) -> list[Kept]:
-        """What one of the two finds in the directory after a crash."""
+        """Returns the log that one of the two recovers from the directory after a crash."""
         end_offset = self.log.log_end_offset
         if name == OURS:
             self._open(directory, recovery_point=end_offset).close(NOW)
@@ -297,13 +296,13 @@ def _kept(segment: int, batch: RecordBatch) -> Kept:
 
 
 def aborted(directory: Path) -> dict[str, bytes]:
-    """The indexes of aborted transactions, by name; an empty one is as good as none."""
+    """Returns the indexes of aborted transactions by name; an empty index counts as missing."""
     found = {path.name: path.read_bytes() for path in sorted(directory.glob("*.txnindex"))}
     return {name: data for name, data in found.items() if data}
 
 
 def assert_same_indexes(ours: Path, kafkas: Path) -> None:
-    """Of the segments whose batches are as large for both; compression makes others of them."""
+    """Compares only segments whose batches have the same size on both sides; compression can change the sizes."""
     for log in ours.glob("*.log"):
         if [each.size for each in batches(log)] == [each.size for each in batches(kafkas / log.name)]:
             for suffix in (".index", ".timeindex"):

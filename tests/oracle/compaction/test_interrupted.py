@@ -1,4 +1,4 @@
-"""A node that is killed while compacted segments take their places, between any two changes of names."""
+"""A node is killed while compacted segments replace the originals, between any two renames."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from tests.oracle.storage.oracle import KafkaLog
 
 
 class Witness(DiskFiles):
-    """Copies the directory of a file before the file gets another name or goes."""
+    """Copies a file's directory before the file is renamed or deleted."""
 
     def __init__(self, root: Path) -> None:
         self._root = root

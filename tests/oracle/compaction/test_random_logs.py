@@ -1,4 +1,4 @@
-"""Drawn logs with all that a log may hold at once, pass after pass."""
+"""Random logs that mix every kind of batch, compacted over several passes."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ class Drawn:
     def write_old_format(self) -> None:
         offset, magic = self.log.log.log_end_offset + self.rng.choice((0, 0, 3)), self.rng.choice((0, 1))
         drawn = message(offset, self._key(), self._value(), magic=magic)
-        # Kafka's cleaner fails where nothing is left of the last batch of a pass, and that has an old format.
+        # Kafka's cleaner fails if the last batch of a pass has an old format and loses all its records.
         self.log.copy(drawn + message(offset + 1, b"%d" % offset, b"stays", magic=magic))
 
     def end_transaction(self) -> None:
@@ -62,7 +62,7 @@ class Drawn:
         self.log.roll()
 
     def run(self) -> int:
-        """Returns how many batches stay."""
+        """Returns the number of retained batches."""
         steps = {"write": 30, "end_transaction": 15, "roll": 2, "write_old_format": 2}
         found = []
         for _ in range(PASSES):

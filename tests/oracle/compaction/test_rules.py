@@ -1,4 +1,4 @@
-"""Each rule of Kafka's cleaner once, with what it leaves; `Both` compares every header and record besides."""
+"""Each rule of Kafka's cleaner, with its expected result. `Both` also compares every header and record."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class Begin(Protocol):
 
 @pytest.fixture
 def begin(kafka: KafkaLog, tmp_path: Path) -> Begin:
-    """Makes a log that goes on with our copy and Kafka's by turns."""
+    """Creates a log that continues alternately with our copy and Kafka's."""
 
     def make(limits: Limits = LIMITS, *, start: int = 0) -> Both:
         root = Path(tempfile.mkdtemp(dir=tmp_path))
@@ -54,7 +54,7 @@ def _pair(word: str) -> tuple[bytes | None, bytes | None]:
 
 
 def text(batches: Iterable[Kept]) -> str:
-    """Of each batch in brackets what `pairs` understands; of control batches `commit` and `abort`."""
+    """Formats each batch in brackets, in the syntax of `pairs`; control batches are `commit` and `abort`."""
     return " ".join(f"[{_text(each)}]" for each in batches)
 
 
@@ -275,7 +275,7 @@ def test_small_segments_become_one_within_the_limits(begin: Begin) -> None:
 
 
 def test_segments_become_one_within_the_limits_of_their_indexes(begin: Begin) -> None:
-    # Where one more entry than in all of the sources finds no place, Kafka's cleaner fails.
+    # Kafka's cleaner fails if the index has no room for one entry more than all the source segments have.
     log = begin(Limits(index_interval_bytes=100, segment_index_bytes=72, segment_bytes=10_000))
     for number in range(24):
         log.write([(b"%d" % number, bytes(100))])
@@ -348,9 +348,9 @@ def test_a_producer_of_which_only_a_marker_is_left(begin: Begin) -> None:
 
 
 def test_what_kafka_forgets_when_its_map_was_full(begin: Begin) -> None:
-    """A pass that begins in the middle of a segment does not meet the marker of a transaction that was aborted before.
-    Kafka's cleaner then takes the producer's next transaction for aborted as well, and a key that it deletes comes
-    back. Ours knows where the aborted one ended."""
+    """A pass that begins in the middle of a segment misses the marker of a transaction that was aborted earlier.
+    Kafka's cleaner then treats the producer's next transaction as aborted too, and a key that it deletes reappears. Our
+    cleaner knows where the aborted transaction ended."""
     left = {}
     for cleaner in (OURS, KAFKAS):
         log = begin(Limits(map_bytes=24 * 6, index_interval_bytes=1))

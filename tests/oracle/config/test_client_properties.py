@@ -1,4 +1,4 @@
-"""What Java's clients take, the commands take as well that are made with librdkafka."""
+"""The commands that use librdkafka accept the same properties as the Java clients."""
 
 from __future__ import annotations
 

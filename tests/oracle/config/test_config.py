@@ -1,4 +1,4 @@
-"""The table of keys, the reading of .properties files and the checks between keys, beside Apache Kafka's own."""
+"""Compares the table of keys, the parsing of .properties files and the checks between keys with Apache Kafka's."""
 
 from __future__ import annotations
 
@@ -232,7 +232,8 @@ VARIANTS = {
     ],
 }
 
-# Where we differ on purpose: what would fail a moment later is refused at once, what can mean one thing only is taken.
+# Intended differences: a setting that would fail a moment later is rejected at once, and an unambiguous one is
+# accepted.
 DIFFERENT = {
     "listeners=PLAINTEXT://localhost:99999,CONTROLLER://localhost:9093",
     "max.connections.per.ip.overrides=127.0.0.1:-1",
@@ -260,10 +261,10 @@ def test_the_table_is_that_of_apache_kafka() -> None:
 
 def facts_of(key: ConfigKey, their_validator: str) -> list[str]:
     default = "null" if key.default_text is None else key.default_text
-    # That a list must not be empty is something that Apache Kafka checks and does not say.
+    # Apache Kafka checks that a list is not empty, but does not document it.
     allows = "" if key.allows == "not empty" else key.allows
     if "$" in their_validator or "@" in their_validator:
-        allows = their_validator  # a validator without words
+        allows = their_validator  # a validator without a description
     return [key.type.name, default, allows, key.importance, key.update_mode.value]
 
 
@@ -290,7 +291,7 @@ SPELLINGS = {
     Type.LIST: ["a, b", "a,,b", ",a", "a,", ",", "", " ", "a;b", "a b", "DELETE", "compact , delete", "a,a"],
 }
 
-# Java classes, which are not loaded: whether a name is one is not looked at, or it is at the start.
+# Java classes, which are not loaded: the name is either not checked, or checked at startup.
 CLASSES = {
     "group.consumer.assignors",
     "group.share.assignors",
@@ -298,7 +299,7 @@ CLASSES = {
     "replica.selector.class",
 }
 TAKEN = {*DIFFERENT, "group.streams.rack.aware.assignment.tags=a,a"}
-"""In a file a value that is there twice does no harm."""
+"""A duplicate value in a file does no harm."""
 
 
 def test_every_key_takes_the_spellings_that_apache_kafka_takes() -> None:
@@ -334,7 +335,7 @@ def shown(answer: str) -> str:
 
 
 def test_what_apache_kafka_takes_a_file_for_is_known(tmp_path: Path) -> None:
-    """So its folders are found: it reads ISO-8859-1, whatever the file was saved in."""
+    """Needed to find Kafka's directories: it reads ISO-8859-1, regardless of the file's encoding."""
     file = tmp_path / "server.properties"
     for name in ("Málaga", "Öffentlich", "データ", "\u00a0/x", "😀"):
         for encoding in ("utf-8", "latin-1"):

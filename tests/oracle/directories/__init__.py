@@ -1,5 +1,5 @@
-"""Directories of older versions of Apache Kafka, as people bring them: whatever Kafka serves of them is served here.
+"""Data directories of older Apache Kafka versions: Barnabas serves every record that Kafka serves from them.
 
-`zookeeper-era.tar.xz` holds partitions that Kafka 2.8 wrote while ZooKeeper kept its metadata (`zookeeper_era.py` made
-it): they are put into topics of KRaft, as they come there when a cluster is moved.
+`zookeeper-era.tar.xz` holds partitions that Kafka 2.8 wrote in ZooKeeper mode (`zookeeper_era.py` made it). They are
+put into KRaft topics, as happens when a cluster is migrated.
 """

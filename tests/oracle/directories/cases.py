@@ -1,4 +1,4 @@
-"""Which directories are tried."""
+"""The directories under test."""
 
 from __future__ import annotations
 
@@ -8,11 +8,11 @@ from typing import Final, NamedTuple
 
 class Case(NamedTuple):
     version: str
-    """Of Apache Kafka that wrote the directory."""
+    """The version of Apache Kafka that wrote the directory."""
     is_clean: bool
     """Stopped, not killed."""
     has_checkpoints: bool
-    """Else it was copied without them, as many backups are."""
+    """If false, it was copied without checkpoints, as many backups are."""
 
     def __str__(self) -> str:
         end = "stopped" if self.is_clean else "killed"
@@ -26,7 +26,7 @@ USUAL: Final = [Case("3.3.2", is_clean=False, has_checkpoints=False)]
 
 
 class Handover(NamedTuple):
-    """How a directory goes to and fro between Apache Kafka of today and a node."""
+    """How a directory passes back and forth between the current Apache Kafka and a node."""
 
     kafka_begins: bool
     is_clean: bool

@@ -1,4 +1,4 @@
-"""What older versions of Apache Kafka are made to write: compacted and not, in transactions and not, and both."""
+"""The workload for older Apache Kafka versions: topics with and without compaction, with and without transactions."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ _KEYS: Final = 50
 
 
 def write(bootstrap: str) -> None:
-    """Ends once the cleaner has been through the topics that are compacted."""
+    """Returns once the cleaner has processed the compacted topics."""
     for topic, partitions in WRITTEN.items():
         create_topic(bootstrap, topic, partitions, _COMPACTION if "compacted" in topic else _FOREVER)
     for codec in ("none", "gzip", "snappy", "lz4", "zstd"):
@@ -41,7 +41,7 @@ def write(bootstrap: str) -> None:
             produce(bootstrap, topic, values, {"enable.idempotence": True}, keys=_KEYS, values_at_once=20)
             _delete(bootstrap, topic, range(number, _KEYS, 10))
         _transactions(bootstrap, "compacted-transactions", 5)
-        time.sleep(0.3)  # a segment's time
+        time.sleep(0.3)  # long enough for a segment to roll
     deadline = time.monotonic() + DEADLINE_S
     while len(read_topics(bootstrap, {"once-compacted": 1})["once-compacted"]) > _RECORDS:
         assert time.monotonic() < deadline, "the cleaner did not run"
@@ -55,7 +55,7 @@ def write(bootstrap: str) -> None:
 
 
 def _transactions(bootstrap: str, topic: str, count: int) -> None:
-    """Every third is aborted."""
+    """Every third transaction is aborted."""
     producer = Producer({"bootstrap.servers": bootstrap, "transactional.id": topic})
     producer.init_transactions(DEADLINE_S)
     for number in range(count):

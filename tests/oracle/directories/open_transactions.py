@@ -1,5 +1,5 @@
-"""A directory changes hands in the middle of transactions: what was open goes on with the other program, and ends
-there (`test_alternating_brokers.py`)."""
+"""A directory is handed over in the middle of transactions, which the other broker continues and ends
+(`test_alternating_brokers.py`)."""
 
 from __future__ import annotations
 
@@ -28,14 +28,14 @@ class Broker(Protocol):
 
 
 class Asked:
-    """What a case may be said to have left in a directory, asked of whoever serves it."""
+    """Writes and inspects a test's transactions through the broker that currently serves the directory."""
 
     def __init__(self, broker: Broker) -> None:
         self.bootstrap = broker.bootstrap
         self.client = Client(broker.port, "handover")
 
     def write(self, who: Producer, topic: Topic, sequence: int, *values: bytes) -> int:
-        """The error code of a batch in a transaction, whose partition is added with it."""
+        """Writes a transactional batch, which also adds its partition to the transaction. Returns the error code."""
         ids = {"producer_id": who["producer_id"], "producer_epoch": who["producer_epoch"]}
         records = batch(*values, base_sequence=sequence, is_transactional=True, **ids)
         data = [{"name": topic[0], "topic_id": topic[1], "partition_data": [{"index": 0, "records": records}]}]
@@ -56,7 +56,7 @@ class Asked:
         self._until_settled("TxnOffsetCommit", **who, group_id="group", topics=rows)
 
     def _until_settled(self, api: str, **values: Any) -> dict[str, Any]:
-        """Until no coordinator is loading."""
+        """Retries until no coordinator is loading."""
         deadline = time.monotonic() + DEADLINE_S
         while True:
             answer = self.client.quietly(api, **values)
@@ -73,7 +73,7 @@ class Asked:
         return {**who, "producer_id": answer["producer_id"], "producer_epoch": answer["producer_epoch"]}
 
     def offset(self, topic: Topic) -> tuple[int, int]:
-        """The group's offset and the error, as consumers ask that want no offset of an open transaction."""
+        """Returns the group's offset and the error code, as seen by a consumer that requires stable offsets."""
         rows = [{"name": topic[0], "topic_id": topic[1], "partition_indexes": [0]}]
         groups = [{"group_id": "group", "topics": rows}]
         deadline = time.monotonic() + DEADLINE_S
@@ -86,7 +86,7 @@ class Asked:
         return partition["committed_offset"], partition["error_code"]
 
     def seen(self, topic: Topic) -> dict[str, Any]:
-        """All that clients are told of the topic and of the transactions that are open."""
+        """Returns everything that clients can see of the topic and of the open transactions."""
         states = []
         for name in (OPEN, HELD):
             described = self._until_settled("DescribeTransactions", transactional_ids=[name])
@@ -144,7 +144,7 @@ UNDONE = [b"undone 1", b"undone 2"]
 
 
 class OpenTransactions:
-    """A turn of each broker: what one leaves open, the next ends, and begins another."""
+    """Each broker in turn ends the transactions that the previous one left open, and begins another."""
 
     def __init__(self) -> None:
         self._before: dict[str, Any] = {}

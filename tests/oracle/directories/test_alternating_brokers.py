@@ -1,5 +1,5 @@
-"""Apache Kafka and a node take turns on one data directory: each serves all that the other has left, cleans its logs,
-and goes on with its transactions."""
+"""Apache Kafka and a node alternate on one data directory. Each serves the other's records, cleans its logs, and
+continues its transactions."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from tests.support.librdkafka import DEADLINE_S, Read, admin, create_topic, grou
 from tests.support.node import BarnabasNode
 
 Latest = dict[bytes, bytes]
-"""By key; a deleted one has none."""
+"""The latest value by key; deleted keys are absent."""
 
 CLEANER: Final = {
     **QUICK_CLEANER,
@@ -32,7 +32,7 @@ CLEANER: Final = {
 }
 RESTING, KEYS, TRANSACTIONS = "resting", "keys", "transactions"
 PLAIN = "plain"
-"""Has all of its records for ever, in several segments."""
+"""Keeps all its records forever, in several segments."""
 PLAIN_SEGMENTS: Final = {"segment.bytes": "1048576"}
 INTERNAL: Final = ("__consumer_offsets", "__transaction_state")
 CODECS: Final = ("lz4", "zstd", "none", "gzip", "snappy")
@@ -47,7 +47,7 @@ class Broker(Protocol):
 
 
 class Written:
-    """What the directory has to hold, whoever serves it."""
+    """The expected contents of the directory, with either broker."""
 
     def __init__(self) -> None:
         self.latest: dict[str, Latest] = {RESTING: {}, KEYS: {}, TRANSACTIONS: {}}
@@ -84,7 +84,7 @@ class Written:
                 producer.commit_transaction(DEADLINE_S)
 
     def _produce(self, producer: Producer, topic: str, latest: Latest) -> None:
-        """A batch in which some of forty keys have a new value, and some go."""
+        """Produces a batch that updates some of forty keys and deletes others."""
         for _ in range(20):
             self._count += 7
             key, value = b"%d" % (self._count % 40), sha256(b"%d" % self._count).digest()
@@ -105,7 +105,7 @@ class Written:
             consumer.close()
 
     def served_by(self, broker: Broker) -> dict[str, list[Read]]:
-        """All records that are left, once it is certain that none is missing."""
+        """Returns all remaining records, after checking that none is missing."""
         served = read_topics(broker.bootstrap, dict.fromkeys((*self.latest, PLAIN), 1), "read_committed")
         assert {topic: latest(served[topic]) for topic in self.latest} == self.latest
         for group, offset in self.offsets.items():
@@ -133,7 +133,7 @@ def set_small(bootstrap: str, topic: str) -> None:
 
 
 def files_of(broker: Broker, topic: str) -> list[tuple[str, int]]:
-    """Names and inodes of what is sealed: a segment that takes the place of another has an inode of its own."""
+    """Returns the names and inodes of sealed segments: a replacement segment has a new inode."""
     return [(path.name, path.stat().st_ino) for path in segments_of(broker.data, topic)[:-1]]
 
 
@@ -175,7 +175,7 @@ def test_each_goes_on_with_what_the_other_has_left(tmp_path: Path, handover: Han
                 broker.stop()
             else:
                 written.write(broker, KEYS, TRANSACTIONS)
-                broker.kill()  # Its cleaner is at work.
+                broker.kill()  # Its cleaner is running.
         assert files_of(first, RESTING) == resting, "it was cleaned again, though it was clean"
         assert check([str(node.data)], as_json=False) == OK
     finally:

@@ -1,4 +1,4 @@
-"""What Apache Kafka serves of a directory is served here, and by Apache Kafka again afterwards."""
+"""Barnabas serves the same records from a directory as Apache Kafka, and Kafka serves them again afterwards."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def write(directory: Path, version: str) -> ApacheKafka:
 
 
 def copy_of(kafka: ApacheKafka, directory: Path, version: str | None = None) -> ApacheKafka:
-    """The same node with a copy of its data. Its cleaner rests, or the records would depend on when one looks."""
+    """Returns the same node with a copy of its data. Its cleaner is off, or the records would depend on timing."""
     copied = ApacheKafka(directory, version=version or kafka.version, properties=kafka.properties)
     copied.port, copied.controller_port = kafka.port, kafka.controller_port
     copied.properties["log.cleaner.enable"] = "false"
@@ -50,7 +50,7 @@ def copy_of(kafka: ApacheKafka, directory: Path, version: str | None = None) -> 
 
 
 def put_old_partitions(data: Path) -> None:
-    """What Kafka 2.8 wrote, into the empty partitions of the topics that are there for it."""
+    """Copies the data of Kafka 2.8 into the empty partitions of the topics that were created for it."""
     for topic, partitions in OLD.items():
         for partition in range(partitions):
             for path in (data / f"{topic}-{partition}").iterdir():

@@ -1,4 +1,4 @@
-"""Apache Kafka opens logs that were damaged in all ways and mended, all of them at once, and serves what is left.
+"""Apache Kafka opens all logs that were damaged in different ways and repaired, and serves the remaining records.
 
 Each damaged log becomes a partition of one node, whose metadata log and identity were damaged, too.
 """
@@ -36,7 +36,7 @@ Offsets = dict[str, list[int]]
 
 
 def mended_logs() -> tuple[MemoryFiles, dict[str, Uuid], Offsets]:
-    """Returns a directory with all mended logs, their topics, and the offsets of the records in them."""
+    """Returns a directory with all repaired logs, their topics, and the offsets of the records in them."""
     gathered = MemoryFiles()
     gathered.make_dirs(DATA)
     checkpoints: dict[str, dict[TopicPartition, int]] = {name: {} for name in CHECKPOINTS}
@@ -69,8 +69,7 @@ def mended_logs() -> tuple[MemoryFiles, dict[str, Uuid], Offsets]:
 
 
 def damage_node(files: MemoryFiles) -> None:
-    """Damage a batch of the metadata; and give the node another directory, which was copied from the first, with a log
-    that is there twice."""
+    """Damages a metadata batch, and gives the node a second directory, copied from the first, with a duplicate log."""
     path = f"{DATA}/{METADATA}/{0:020d}.log"
     content = bytearray(files.read_bytes(path))
     content[300] ^= 1

@@ -1,4 +1,4 @@
-"""Has Apache Kafka 2.8 write partitions with ZooKeeper beside it, and keeps them: see the package.
+"""Runs Apache Kafka 2.8 with ZooKeeper to write partitions, and archives them; see the package docstring.
 
 python -m tests.oracle.directories.zookeeper_era
 """
@@ -18,7 +18,7 @@ from tests.support.zookeeper import running_zookeeper
 VERSION: Final = "2.8.2"
 KEPT: Final = Path(__file__).parent / "zookeeper-era.tar.xz"
 PREFIX: Final = "old-"
-"""Of the topics that get these partitions."""
+"""The prefix of the topics that receive these partitions."""
 
 
 def make() -> Path:

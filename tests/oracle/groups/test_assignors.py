@@ -1,4 +1,4 @@
-"""Apache Kafka's assignors give the same partitions to the same members, in thousands of drawn groups."""
+"""Apache Kafka's assignors give the same partitions to the same members, in thousands of random groups."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Drawn patterns match the same names as with re2j, which Apache Kafka uses, or are refused for the same reason."""
+"""Random patterns match the same names as with re2j, which Apache Kafka uses, or are rejected for the same reason."""
 
 from __future__ import annotations
 

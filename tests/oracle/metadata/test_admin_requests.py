@@ -1,4 +1,4 @@
-"""The same administration requests to Apache Kafka and to this node: the answers differ in words and ids alone."""
+"""Apache Kafka and this node get the same admin requests: the responses differ only in error messages and ids."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from tests.support.waiting import wait_until
 from tests.support.wire import api_key, ask
 
 PROPERTIES = {"num.partitions": "3", "log.retention.hours": "7", "node.id": "1"}
-# Words are our own; ids are random.
+# Error messages are our own; ids are random.
 UNCOMPARED = {"error_message", "topic_id", "throttle_time_ms", "unknown_tagged_fields"}
 
 Topic = CreateTopicsRequest.CreatableTopic
@@ -61,7 +61,7 @@ def deleting(*topics: Deletion) -> DeleteTopicsRequest:
     return DeleteTopicsRequest(topics=list(topics), timeout_ms=10_000)
 
 
-# In this order, to one cluster: later requests meet what earlier ones made.
+# Sent in this order to one cluster: later requests depend on earlier ones.
 SCRIPT: list[tuple[Message, int]] = [
     (creation(plain("one")), 7),
     (creation(plain("two", -1, -1, retention_ms="100", cleanup_policy="compact,delete")), 7),
@@ -165,7 +165,7 @@ def nodes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[str, str]]
 
 
 def comparable(value: Any) -> Any:
-    """Without what may differ; lists in an order of their own, because Kafka's depends on hashes."""
+    """Removes the fields that may differ, and sorts lists, because Kafka's order depends on hashes."""
     if isinstance(value, Message):
         return {name: comparable(getattr(value, name)) for name in value.__struct_fields__ if name not in UNCOMPARED}
     if isinstance(value, list):
@@ -206,6 +206,6 @@ def test_the_metadata_is_the_same_in_the_end(nodes: tuple[str, str]) -> None:
         response = ask(address, MetadataRequest(topics=None), 12, MetadataResponse)
         return {topic.name: comparable(topic) for topic in response.topics}
 
-    # A broker may hear a moment later of the topics that were deleted last.
+    # A broker may learn of the last topic deletions a moment later.
     wait_until(lambda: topics(nodes[0]).keys() == topics(nodes[1]).keys(), "both know the same topics")
     assert topics(nodes[0]) == topics(nodes[1])

@@ -1,4 +1,4 @@
-"""Images and changes of partitions beside Apache Kafka's own classes, over drawn histories and situations."""
+"""Compares images and partition changes with Apache Kafka's classes, over random histories and situations."""
 
 from __future__ import annotations
 
@@ -102,7 +102,7 @@ def _kinds(records: Sequence[VersionedRecord]) -> list[tuple[str, int]]:
 
 
 def _situation(random: Random) -> dict[str, Any]:
-    """A partition of brokers 1 to 5, who is alive, and what is to become of it."""
+    """Returns a partition on brokers 1 to 5, the live brokers, and the requested change."""
     replicas = random.sample(range(1, 6), random.randint(1, 4))
     isr = random.sample(replicas, random.randint(1, len(replicas)))
     elr_enabled = random.random() < 0.5
@@ -213,7 +213,7 @@ def _comparable(record: VersionedRecord | None, partition: PartitionRecord) -> d
     message.topic_id = PartitionRecord().topic_id
     elr = message.eligible_leader_replicas
     if elr is not None:
-        # Kafka keeps the ELR in hash sets, and writes it again if only the order is another.
+        # Kafka keeps the ELR in hash sets, and writes it again if only the order differs.
         is_reordered = sorted(elr) == sorted(partition.eligible_leader_replicas or ())
         message.eligible_leader_replicas = None if is_reordered else sorted(elr)
     # The oracle does not know the directories of brokers that are not registered.

@@ -1,4 +1,4 @@
-"""Apache Kafka with the JMX exporter, and a node of ours, after the same work: the same names, labels and counts."""
+"""After the same workload, Apache Kafka's JMX exporter and our node show the same names, labels and counts."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from tests.support.ports import free_ports
 from tests.support.wire import ask
 
 RULES = {path.stem: path.read_text() for path in sorted(Path(__file__).parent.glob("rules*.yml"))}
-"""`rules` are those that the table's names come from."""
+"""`rules` is the rule set that the table's names come from."""
 for name in ("rules", "rules_whole"):
     RULES[f"{name}, cased"] = RULES[name].replace("lowercaseOutputName: true", "lowercaseOutputName: false")
 DEADLINE_S = 60.0
@@ -39,7 +39,8 @@ FAR_AHEAD_MS = 10 * 365 * 24 * 60 * 60 * 1000
 
 
 def work(bootstrap: str) -> Consumer:
-    """One record a batch, one that is too large, one with a time that is refused, a group that reads all and stays."""
+    """Sends one record per batch, an oversized record and one with an invalid timestamp. A group reads them all and
+    stays active."""
     set_quotas(bootstrap)
     admin = AdminClient({"bootstrap.servers": bootstrap})
     topic = NewTopic("orders", 2, 1, config={"max.message.bytes": str(MAX_MESSAGE_BYTES)})
@@ -78,7 +79,7 @@ def work(bootstrap: str) -> Consumer:
 
 
 def set_quotas(bootstrap: str) -> None:
-    """Apache Kafka tells of clients that have a quota. These have more than they need."""
+    """Apache Kafka has metrics only for clients with a quota. These quotas are too high to throttle."""
     request = AlterClientQuotasRequest
     anybody = [request.EntityData(entity_type=kind, entity_name=None) for kind in ("user", "client-id")]
     quotas = [request.OpData(key=key, value=1e9) for key in QUOTAS]
@@ -87,7 +88,7 @@ def set_quotas(bootstrap: str) -> None:
 
 
 def until_led(looking: Consumer, partition: TopicPartition) -> None:
-    """Apache Kafka tells that a topic is there before its broker leads it: a record that comes then is sent twice."""
+    """Apache Kafka reports a topic before its broker leads it, and a record produced in between is sent twice."""
     deadline = time.monotonic() + DEADLINE_S
     while True:
         try:
@@ -122,7 +123,7 @@ def all_pages(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pages]:
         try:
             kafka.start()
             consumers = [work(kafka.bootstrap), work(ours.bootstrap)]
-            time.sleep(2.0)  # Apache Kafka counts what it sends when it has sent it.
+            time.sleep(2.0)  # Apache Kafka counts outgoing data only after sending it.
             theirs: dict[str, list[PageSample]] = {}
             for number, (name, text) in enumerate(RULES.items()):
                 rules.write_text(text)
@@ -145,7 +146,7 @@ def pages(all_pages: Pages) -> tuple[list[PageSample], list[PageSample]]:
 UNPROVOKED = "kafka_server_brokertopicmetrics_failedfetchrequests_total"
 """Apache Kafka shows it for a topic once there is something to count."""
 LOWERED = {"clientid"}
-"""A label that is there twice, as rules with lowercaseOutputLabelNames have it, too."""
+"""A duplicate label, as rules with lowercaseOutputLabelNames also produce it."""
 THROTTLED = {f"kafka_server_{each}replication_byte_rate" for each in ("leader", "follower", "alterlogdirs")}
 """Apache Kafka has them once a replica has been throttled (ReplicationQuotaManager)."""
 UNSEEN = {*THROTTLED, "kafka_server_sharepartitionmetrics_inflightmessagecount"}
@@ -174,7 +175,7 @@ def test_names_and_labels_are_those_that_the_exporter_shows(
 
 @pytest.mark.long
 def test_further_names_are_those_of_other_rules_and_say_the_same(all_pages: Pages) -> None:
-    """With the labels of Apache Kafka's under some of the rules, and where nothing went on meanwhile its values."""
+    """They have Apache Kafka's labels under some rule set, and its values if nothing happened in between."""
     theirs, ours = all_pages
     labels: dict[str, set[tuple[str, ...]]] = {}
     for page in theirs.values():
@@ -202,7 +203,7 @@ def test_further_names_are_those_of_other_rules_and_say_the_same(all_pages: Page
 
 
 def of_orders(page: list[PageSample], name: str) -> list[tuple[str | None, float]]:
-    """The partitions of the topic, and what they say: Apache Kafka leaves out what was 0 all the time."""
+    """Returns the topic's partitions and their values. Apache Kafka omits metrics that have always been 0."""
     return sorted(
         (each.labels.get("partition"), each.value)
         for each in page
@@ -211,7 +212,7 @@ def of_orders(page: list[PageSample], name: str) -> list[tuple[str | None, float
 
 
 def _is_of_reporter(name: str) -> bool:
-    """Of Strimzi's metrics reporter, which is no set of rules."""
+    """Whether it comes from Strimzi's metrics reporter, which is not a rule set."""
     sensors = r"kafka_server_(socket_server|raft_channel)_metrics_(connection_creation|connection_close|connections"
     sensors += r"|incoming_byte|outgoing_byte|request|response"
     sensors += r"|(successful|failed)_(re)?authentication(_no_reauth)?)"

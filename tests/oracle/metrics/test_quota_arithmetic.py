@@ -1,4 +1,4 @@
-"""How long clients have to pause, against Apache Kafka's own classes: thousands of uses of quotas."""
+"""Compares throttle times with Apache Kafka's own classes, over thousands of quota samples."""
 
 from __future__ import annotations
 

@@ -12,13 +12,13 @@ from tests.support.kafka_peer import java_command
 
 
 class MessageOracle:
-    """Asks lines, gets lines; see MessageOracle.java for what may be asked."""
+    """Sends and receives lines; see MessageOracle.java for the supported queries."""
 
     def __init__(self, process: subprocess.Popen[str]) -> None:
         self._process = process
 
     def ask(self, questions: list[str]) -> list[str]:
-        """One answer a question, in order."""
+        """Returns one answer per query, in order."""
         writer = Thread(target=self._write, args=(questions,))
         writer.start()
         answers = [self._read() for _ in questions]

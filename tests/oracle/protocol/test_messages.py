@@ -127,7 +127,7 @@ def assert_same_value(resolved: ResolvedField, version: int, value: Any, told: A
 
 
 def test_defaults_are_kafkas(oracle: MessageOracle) -> None:
-    """A fresh object says the same, or is refused by both where a version cannot carry a default."""
+    """A new object encodes the same, or both reject it if a version cannot carry a default."""
     answers = oracle.ask([f"default {java_class(cls)} {version}" for cls, version in message_versions()])
     for (cls, version), answer in zip(message_versions(), answers, strict=True):
         try:
@@ -138,7 +138,7 @@ def test_defaults_are_kafkas(oracle: MessageOracle) -> None:
 
 
 def test_lower_versions_drop_and_refuse_alike(oracle: MessageOracle) -> None:
-    """A value of the highest version, brought down: what is ignorable goes, anything else is refused, by both."""
+    """A value of the highest version is encoded in a lower one: both drop ignorable fields and reject the others."""
     random = Random(23)
     questions, expected = [], []
     for cls in message_classes():
@@ -167,8 +167,8 @@ def sparse_message(random: Random, cls: type[Message], version: int) -> Message:
     return message
 
 
-# Where this codec is stricter than Kafka, which replaces what is no UTF-8 and does not look at the size of a tagged
-# field that it knows; and where Kafka refuses, but only when it encodes again.
+# Cases in which this codec is stricter than Kafka, which replaces invalid UTF-8 and ignores the size of a known tagged
+# field; and cases that Kafka rejects only when it encodes the message again.
 STRICTER = ("is not UTF-8", "does not end where", "tagged field")
 REFUSED_LATER = ("raw tag field list", "as an undefined tag")
 

@@ -1,4 +1,4 @@
-"""A metadata log changes hands: we go on where Apache Kafka stopped, and it goes on where we did."""
+"""A metadata log is handed over: we continue where Apache Kafka stopped, and it continues where we stopped."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from tests.support.waiting import until
 
 
 class Replica:
-    """All that the log says, as a listener hears it."""
+    """The contents of the log, as a listener receives them."""
 
     def __init__(self) -> None:
         self.topics: list[str] = []
@@ -155,7 +155,7 @@ async def test_kafka_loads_a_snapshot_that_we_wrote(tmp_path: Path) -> None:
         directory = kafka.data / DIRECTORY_NAME
         older = len(list(directory.glob("*.checkpoint")))
         async with asyncio.timeout(60):
-            # The next one may have been begun before the topic was there.
+            # The next snapshot may have been started before the topic existed.
             while len(list(directory.glob("*.checkpoint"))) < older + 2:
                 await asyncio.sleep(0.1)
         kafka.stop()
@@ -173,7 +173,7 @@ async def test_kafka_loads_a_snapshot_that_we_wrote(tmp_path: Path) -> None:
 
 
 async def write_snapshot(ours: Handover) -> None:
-    """Of what the newest snapshot says; nothing but no-ops came after it."""
+    """Writes the state of the newest snapshot; only no-ops came after it."""
     latest = ours.driver.latest_snapshot_id
     assert latest is not None
     old = await ours.driver.load_snapshot(latest)

@@ -48,7 +48,7 @@ def directory_id(node_id: int) -> Uuid:
 
 
 class Quorum:
-    """Where everyone is, under static voters (kraft.version 0) or dynamic ones (1)."""
+    """The addresses of all members, with static voters (kraft.version 0) or dynamic ones (1)."""
 
     def __init__(self, path: Path, *, dynamic: bool) -> None:
         self.path = path
@@ -103,7 +103,7 @@ class KafkaController:
             "log.dirs": str(self.data),
             "metadata.max.idle.interval.ms": "100",
             **({"metadata.log.max.snapshot.interval.ms": "500"} if standalone else {}),
-            # So slow to stand that we are first.
+            # Kafka's timeouts are so long that we become a candidate first.
             "controller.quorum.election.timeout.ms": "30000",
             "controller.quorum.bootstrap.servers" if self.quorum.dynamic else "controller.quorum.voters": (
                 servers if self.quorum.dynamic else voters
@@ -230,7 +230,7 @@ class OurVoter:
             transport.close()
 
     async def describe(self) -> DescribeQuorumResponse.PartitionData:
-        """As the leader tells it, whoever that is."""
+        """Returns the current leader's description of the quorum."""
         request = DescribeQuorumRequest(
             topics=[
                 DescribeQuorumRequest.TopicData(
@@ -280,7 +280,7 @@ async def test_quorum_of_kafka_and_us(tmp_path: Path, dynamic: bool) -> None:
 
 
 async def test_we_join_a_quorum_of_kafka(tmp_path: Path) -> None:
-    """Its snapshot first, then its log; then as a voter, and no longer as one."""
+    """We fetch its snapshot and then its log, become a voter, and are removed again."""
     quorum = Quorum(tmp_path, dynamic=True)
     kafka = quorum.controllers[1]
     await asyncio.to_thread(kafka.format, standalone=True)
@@ -308,10 +308,10 @@ async def test_we_join_a_quorum_of_kafka(tmp_path: Path) -> None:
 
 
 async def we_lead(ours: OurVoter) -> None:
-    """Elected by Kafka, with records that it replicates."""
+    """Kafka elects us and replicates our records."""
     await ours.until(lambda: ours.driver.is_leader and ours.driver.high_watermark is not None)
     epoch = ours.driver.leader_and_epoch.epoch
-    # Without these first Kafka's state machine refuses the log, whoever leads.
+    # Unless these records come first, Kafka's state machine rejects the log under any leader.
     ours.driver.schedule_append(epoch, DataBatch(default_bootstrap().records))
     for _ in range(50):
         ours.driver.schedule_append(epoch, DataBatch([(NoOpRecord(), 0)] * 3))
@@ -329,21 +329,20 @@ async def followers_catch_up(ours: OurVoter) -> None:
 
 
 def leadership_is_kafkas(ours: OurVoter) -> bool:
-    """Gives up leadership, once more if we are elected again: a busy Kafka may take longer than our elections' timeout
-    is here."""
+    """Resigns, and resigns again if we are reelected: a busy Kafka may take longer than our election timeout."""
     if ours.driver.is_leader:
         ours.driver.resign(ours.driver.leader_and_epoch.epoch)
     return ours.driver.leader_and_epoch.leader_id in KAFKA_IDS
 
 
 async def kafka_leads(ours: OurVoter) -> None:
-    """Its controller becomes active and writes, which we replicate and read, and it knows how far we are."""
+    """Its controller becomes active and writes records. We replicate and read them, and it tracks our progress."""
     await ours.until(lambda: ours.driver.leader_and_epoch.leader_id in KAFKA_IDS)
     leader_id, epoch = ours.driver.leader_and_epoch
     await ours.until(lambda: ours.listener.records.get(epoch, 0) > 20)
     offset = ours.driver.log_end_offset
     async with asyncio.timeout(DEADLINE_S):
-        while True:  # It knows how far we were when we fetched last.
+        while True:  # It knows our offset as of our last fetch.
             partition = await ours.describe()
             [we] = [voter for voter in partition.current_voters if voter.replica_id == OUR_ID]
             if we.log_end_offset >= offset:
@@ -375,7 +374,7 @@ async def commits_go_on(ours: OurVoter) -> None:
 
 
 async def all_have_what_is_committed(ours: OurVoter) -> None:
-    """Also who was killed as the leader: until it follows, its log ends with what nobody else has."""
+    """Includes a killed leader: until it follows again, its log ends with records that no other member has."""
     committed = ours.driver.high_watermark or 0
     async with asyncio.timeout(DEADLINE_S):
         while True:
@@ -386,7 +385,7 @@ async def all_have_what_is_committed(ours: OurVoter) -> None:
 
 
 def compare_logs(ours: OurVoter, quorum: Quorum) -> None:
-    """Batch for batch the same, as far as each is known to be committed."""
+    """Checks that the logs are equal batch by batch, as far as each is known to be committed."""
     committed = ours.driver.high_watermark
     assert committed is not None and committed > 150
     logs = [ours.directory, *(controller.data / DIRECTORY_NAME for controller in quorum.controllers.values())]

@@ -1,4 +1,4 @@
-"""quorum-state files that Kafka's own class wrote are the bytes that we write, and it reads ours."""
+"""Kafka's own class writes the same bytes to quorum-state files as we do, and it reads ours."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Questions to Kafka's own record classes: each a line to RecordsOracle.java, many at once, and its answers."""
+"""Queries Kafka's own record classes: sends many lines at once to RecordsOracle.java, and reads its answers."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ NO_TIMESTAMP_TYPE = -1
 
 
 class Answer(NamedTuple):
-    """`text` if Kafka agreed; else the name of the error code and the places of the records at fault."""
+    """`text` if Kafka accepted the input; otherwise the error name and the indexes of the invalid records."""
 
     text: str | None
     error: str = ""
@@ -50,12 +50,12 @@ def describe_record(record: Record) -> str:
 
 
 def _as_java_reads(name: str) -> str:
-    """What is not UTF-8 is lost to Java, and kept by us as surrogates."""
+    """Java loses bytes that are not UTF-8; we keep them as surrogates."""
     return name.encode("utf-8", "surrogateescape").decode("utf-8", "replace")
 
 
 def describe_batch(batch: RecordBatch) -> str:
-    """A batch in the oracle's words."""
+    """Describes a batch in the oracle's format."""
     records = list(batch.records())
     header = (
         batch.base_offset,

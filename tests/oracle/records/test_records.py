@@ -1,4 +1,4 @@
-"""Record batches between us and Apache Kafka's own classes: read, written, validated, and followed by producer."""
+"""Compares reading, writing, validation and producer state of record batches with Apache Kafka's classes."""
 
 from __future__ import annotations
 
@@ -168,7 +168,7 @@ def test_control_batches_are_kafkas_byte_for_byte() -> None:
 
 
 class Case:
-    """A batch and the rules it meets, for both sides."""
+    """A batch and the validation rules for both sides."""
 
     def __init__(
         self, data: bytes, rules: ValidationRules, origin: AppendOrigin = AppendOrigin.CLIENT, version: int = 9
@@ -288,7 +288,7 @@ def verdicts() -> dict[str, list[tuple[Case, Answer]]]:
 
 def assert_same_refusal(ours: ValidatedAppend | RecordValidationError, kafka: Answer, case: Case) -> None:
     assert isinstance(ours, RecordValidationError), (kafka, case.data.hex())
-    if kafka.error == "UNKNOWN_SERVER_ERROR":  # Kafka stumbles; we know what is wrong
+    if kafka.error == "UNKNOWN_SERVER_ERROR":  # Kafka fails unexpectedly; we name the cause
         assert ours.code in (ErrorCode.INVALID_RECORD, ErrorCode.CORRUPT_MESSAGE)
         return
     if kafka.error in ("INVALID_RECORD", "CORRUPT_MESSAGE") and not kafka.places:
@@ -317,7 +317,7 @@ def test_good_batches_are_judged_as_by_kafka(verdicts: dict[str, list[tuple[Case
         if kafka.text is None:
             assert_same_refusal(ours, kafka, case)
         elif isinstance(ours, RecordValidationError):
-            # Kafka's check of the recompressed size is in the caller of what the oracle runs.
+            # Kafka checks the recompressed size in the caller of the code that the oracle runs.
             assert ours.code == ErrorCode.MESSAGE_TOO_LARGE and len(kafka.text) // 2 > case.rules.max_message_bytes
         else:
             accepted += 1
@@ -343,7 +343,7 @@ def test_what_kafka_refuses_we_refuse(verdicts: dict[str, list[tuple[Case, Answe
 
 
 class Twins:
-    """A history of appends, told to Kafka's ProducerStateManager and to ours."""
+    """Applies a history of appends to Kafka's ProducerStateManager and to ours."""
 
     def __init__(self, ours: ProducerState, theirs: Path) -> None:
         self.state = ours
@@ -407,8 +407,8 @@ def some_append(source: random.Random, twins: Twins) -> None:
 
 
 def is_of_an_ended_transaction(entry: ProducerStateEntry, data: bytes) -> bool:
-    """A batch with the sequences of one whose transaction has ended: Kafka takes it for that one, and loses it; see
-    docs/differences.md."""
+    """Whether the batch repeats the sequences of a batch whose transaction has ended. Kafka treats it as a duplicate
+    and loses it; see docs/differences.md."""
     (batch,) = iter_batches(data)
     sequences = batch.base_sequence, batch.last_sequence
     is_known = sequences in [(each.first_sequence, each.last_sequence) for each in entry.batches]

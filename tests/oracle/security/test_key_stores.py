@@ -1,4 +1,4 @@
-"""Key stores that `keytool` of a JDK makes are read: of its present default format, and of the old one, JKS."""
+"""Reads key stores made by the JDK's `keytool`, in its current default format and in the old one, JKS."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ RSA = ("-keyalg", "RSA", "-keysize", "2048", "-validity", "10")
 
 @pytest.fixture(scope="module")
 def directory(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A CA, a broker's key that it has signed, and what trusts the CA, as Kafka's documentation makes them."""
+    """Creates a CA, a broker key signed by it, and a trust store with the CA, as in Kafka's documentation."""
     folder = tmp_path_factory.mktemp("stores")
 
     def tool(store: str, command: str, alias: str, *more: str) -> None:
@@ -83,7 +83,7 @@ def test_a_store_of_a_format_that_only_java_has_earns_the_command_that_converts_
 
 
 def test_a_chain_alone_is_not_trusted(directory: Path) -> None:
-    """The certificates that vouch for a key are in its store, too. Java trusts none of them for that."""
+    """A key store also holds the key's certificate chain. That does not make Java trust those certificates."""
     keytool(
         *("-importkeystore", "-srckeystore", str(directory / "keystore.jks"), "-srcstorepass", "changeit"),
         *("-srcalias", "localhost", "-destkeystore", str(directory / "alone.jks")),
@@ -96,7 +96,7 @@ def test_a_chain_alone_is_not_trusted(directory: Path) -> None:
 
 @pytest.mark.long
 def test_of_several_keys_the_first_valid_one_counts_in_javas_order_of_names(tmp_path: Path) -> None:
-    """Java takes the first in any case, and clients refuse it where it has expired."""
+    """Java always takes the first key, and clients reject it if it has expired."""
     new, old = tmp_path / "new.p12", tmp_path / "old.jks"
 
     def add(name: str, *more: str) -> None:

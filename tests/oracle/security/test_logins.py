@@ -1,7 +1,7 @@
-"""Clients log in at Apache Kafka 4.4, and then at a node of ours that goes on with its file, its data and its port.
+"""Clients authenticate with Apache Kafka 4.4, and then with our node, which takes over its file, data and port.
 
-Who gets in there gets in here, and who is refused there is refused here, but for names and passwords outside ASCII,
-which Kafka does not know from all clients.
+Both accept and reject the same clients, except for non-ASCII names and passwords, which Kafka does not recognize from
+every client.
 """
 
 from __future__ import annotations
@@ -58,7 +58,7 @@ DEADLINE_S = 60.0
 class Way(NamedTuple):
     mechanism: str
     name: str
-    """For OAUTHBEARER that of a token."""
+    """For OAUTHBEARER, the name of a token."""
     password: str = ""
 
 
@@ -82,16 +82,16 @@ WAYS = (
     *(Way("OAUTHBEARER", token) for token in TOKENS),
 )
 IN = {WAYS[0], PLAIN_UMLAUT, WAYS[3], SCRAM_UMLAUT, *(Way("OAUTHBEARER", token) for token in list(TOKENS)[:3])}
-"""Who gets in here, whichever the client."""
+"""The credentials that Barnabas accepts from every client."""
 NOT_AT_KAFKA = {
     "Java": {SCRAM_UMLAUT},
-    # Kafka and Java's clients read the same file as ISO-8859-1. All others send what it says.
+    # Kafka and the Java clients read the same file as ISO-8859-1. All other clients send its actual text.
     **{name: {PLAIN_UMLAUT, SCRAM_UMLAUT} for name in ("librdkafka", "aiokafka", "commands")},
 }
 
 
 class Issuer:
-    """Gives tokens and the keys to check them, by https, with a certificate of a private authority."""
+    """Serves tokens and their verification keys over HTTPS, with a certificate from a private CA."""
 
     def __init__(self, directory: Path) -> None:
         authority = Authority()
@@ -135,7 +135,7 @@ class Issuer:
                 self.wfile.write(body)
 
             def log_message(self, format: str, *arguments: object) -> None:
-                """Says nothing."""
+                """Disables logging."""
 
         self.server = ThreadingHTTPServer(("127.0.0.1", 0), Asked)
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
@@ -162,7 +162,7 @@ def issuer(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Issuer]:
 
 
 class House(NamedTuple):
-    """A broker that clients log in at, and what they need for it."""
+    """A broker that requires authentication, and the files that its clients need."""
 
     port: int
     issuer: Issuer
@@ -173,7 +173,7 @@ class House(NamedTuple):
         return f"127.0.0.1:{self.port}"
 
     def file(self, way: Way) -> str:
-        """The client's property file, in UTF-8. For SCRAM it has escapes, for Kafka knows what the password is."""
+        """The client's property file, in UTF-8. For SCRAM it uses escapes, because Kafka has the real password."""
         options = f'username="{way.name}" password="{way.password}"'
         if way.mechanism == "OAUTHBEARER":
             options = f'clientId="{way.name}" clientSecret="x" extension_traceId="1 2" {self.issuer.trust}'
@@ -261,7 +261,7 @@ def by_aiokafka(house: House) -> set[Way]:
         )
         try:
             await client.bootstrap()
-            # It overlooks that a token is refused. Kafka then answers its first request without brokers.
+            # It ignores that a token was rejected. Kafka then responds to its first request without brokers.
             return bool(client.cluster.brokers())
         except AioError:
             return False
@@ -291,7 +291,7 @@ Seen = dict[str, dict[str, set[Way]]]
 
 @pytest.fixture(scope="module")
 def seen(tmp_path_factory: pytest.TempPathFactory, issuer: Issuer) -> Seen:
-    """Who was let in, by client, at Apache Kafka and at the node that took its place."""
+    """Returns the accepted logins by client, for Apache Kafka and for the node that replaced it."""
     directory = tmp_path_factory.mktemp("houses")
     kafka = ApacheKafka(directory, version=VERSION, jvm=(*QUICK, f"-D{ALLOWED}={issuer.allowed}"))
     [port] = free_ports(1)
@@ -308,7 +308,7 @@ def seen(tmp_path_factory: pytest.TempPathFactory, issuer: Issuer) -> Seen:
         f"{listener}.scram-sha-256.sasl.jaas.config": f"{MODULES['SCRAM-SHA-256']} required;",
         f"{listener}.scram-sha-512.sasl.jaas.config": f"{MODULES['SCRAM-SHA-512']} required;",
         f"{listener}.oauthbearer.sasl.jaas.config": f"{MODULES['OAUTHBEARER']} required {issuer.trust} "
-        # Kafka's broker wants a token of its own, though it has nobody to show it to.
+        # Kafka's broker needs a token of its own, although it never presents it.
         'unsecuredLoginStringClaim_sub="broker";',
         f"{listener}.oauthbearer.sasl.server.callback.handler.class": f"{PACKAGE}.oauthbearer."
         "OAuthBearerValidatorCallbackHandler",

@@ -1,6 +1,6 @@
-"""Clients come over TLS to Apache Kafka 4.4, and then to a node of ours that goes on with its file, data and port.
+"""Clients connect over TLS to Apache Kafka 4.4, and then to our node, which takes over its file, data and port.
 
-Who gets in there gets in here, by keys, authorities and names of hosts. Our commands get in where clients in Java do.
+Both accept the same keys, CAs and host names. Our commands connect whenever Java clients do.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ class Way(NamedTuple):
 
 USUAL = Way()
 OWN = Way(trusted="broker")
-"""The broker's own certificate is trusted, and nobody who has signed it."""
+"""The broker's own certificate is trusted, but not its issuer."""
 OTHERS = Way(trusted="other")
 TWO_KEYS = Way(key="two")
 """Only one of them is accepted, and not the first."""
@@ -67,13 +67,13 @@ IN: Final = {
 
 
 class House(NamedTuple):
-    """A broker that clients come to, and what they need for it."""
+    """A broker with TLS, and the files that its clients need."""
 
     port: int
     directory: Path
 
     def file(self, way: Way) -> Path:
-        """The properties of a client in Java."""
+        """Returns the properties of a Java client."""
         stores = properties_of(self.directory, f"{way.key}.p12", f"{way.trusted}.p12")
         settings = {"bootstrap.servers": self.address(way), "security.protocol": "SSL", **stores}
         path = self.directory / f"{WAYS.index(way)}.properties"
@@ -84,7 +84,7 @@ class House(NamedTuple):
         return f"{way.host}:{self.port}"
 
     def settings(self, way: Way) -> dict[str, str]:
-        """Those of librdkafka."""
+        """Returns the settings for librdkafka."""
         return {
             "bootstrap.servers": self.address(way),
             "security.protocol": "ssl",
@@ -95,7 +95,7 @@ class House(NamedTuple):
 
 
 def make_stores(directory: Path) -> None:
-    """Makes those of the broker, which has the keys of two years, and of its clients."""
+    """Creates the stores of the broker, which has the keys of two years, and of its clients."""
     ours, elsewhere = Authority(), Authority()
     broker, expired = ours.issue_for(SERVED), ours.issue_for(SERVED, days_ago=400)
     client, stranger = ours.issue("client@example.com"), elsewhere.issue("client@example.com")
@@ -155,7 +155,7 @@ def by_kcat(house: House) -> set[Way]:
         options = [part for key, value in house.settings(way).items() for part in ("-X", f"{key}={value}")]
         return not subprocess.run(["kcat", "-L", "-m", "5", *options], capture_output=True, check=False).returncode
 
-    # Full stops are refused by the librdkafka of many systems, and taken since 2.13.
+    # A trailing dot is rejected by the librdkafka of many systems, and accepted since 2.13.
     return {way for way in WAYS if way is not FULL_STOP and is_let_in(way)}
 
 
@@ -207,7 +207,7 @@ Seen = dict[str, set[Way]]
 
 
 def who_gets_in(house: House) -> Seen:
-    """Asks on a thread for which, and for all that it starts, a file stands in the place of /etc/hosts."""
+    """Runs the clients on a thread with its own mount namespace, in which a file replaces /etc/hosts."""
 
     def ask() -> Seen:
         assert ctypes.CDLL(None).unshare(NEW_MOUNTS) == 0
@@ -221,7 +221,7 @@ def who_gets_in(house: House) -> Seen:
 
 @pytest.fixture(scope="module")
 def seen(tmp_path_factory: pytest.TempPathFactory) -> list[Seen]:
-    """Who was let in, by client, at Apache Kafka and at the node that took its place."""
+    """Returns the successful connections by client, for Apache Kafka and for the node that replaced it."""
     needs_linux("only Linux has mounts of a thread")
     needs(os.geteuid() == 0 and shutil.which("mount") is not None, "mounts of its own: root, and mount")
     directory = tmp_path_factory.mktemp("houses")

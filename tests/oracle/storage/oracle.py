@@ -1,4 +1,4 @@
-"""Apache Kafka's own log, in one Java process that is told line by line what to do with it."""
+"""Apache Kafka's own log, in one Java process that takes one command per line."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.support.kafka_peer import EARLIER, java_command
 
 
 class KafkaRefused(Exception):
-    """Kafka's log threw; the name of its exception comes first."""
+    """Kafka's log threw an exception, whose name comes first."""
 
 
 class KafkaLog:

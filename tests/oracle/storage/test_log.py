@@ -1,4 +1,4 @@
-"""The same done to Kafka's log and to ours: the same answers, the same files, and each opens what the other wrote."""
+"""The same operations on Kafka's log and on ours give the same results and files, and each opens the other's files."""
 
 from __future__ import annotations
 
@@ -86,7 +86,7 @@ def next_sequence(log: Log, producer_id: int) -> int:
 
 
 class Pair:
-    """Kafka's log and ours, told the same."""
+    """Kafka's log and ours, which get the same operations."""
 
     def __init__(self, kafka: KafkaLog, root: Path, rng: random.Random) -> None:
         self.kafka = kafka
@@ -101,7 +101,7 @@ class Pair:
         kafka.open(self.theirs_path, SETTINGS)
 
     def both(self, ours: Callable[[], object], *words: object) -> None:
-        """Either both do it or both refuse."""
+        """Checks that both succeed or both fail."""
         try:
             self.kafka.tell(*words)
         except KafkaRefused:
@@ -142,7 +142,7 @@ class Pair:
             with pytest.raises(ApiError):
                 ours()
             if len(self.kafka.describe()["segments"]) > len(self.ours.segments):
-                # Kafka had made room for the batch before it looked at its sequence.
+                # Kafka made room for the batch before it checked the sequence.
                 self.ours.roll(NOW)
             return
         info = ours()
@@ -208,7 +208,7 @@ class Pair:
             assert describe(self.ours) == self.described(), name
 
     def described(self) -> dict[str, Any]:
-        """Kafka's log, with two of its offsets as they should be."""
+        """Describes Kafka's log, with two of its offsets corrected."""
         # After a truncation Kafka takes transactions below the high watermark for unstable until that moves again, and
         # after DeleteRecords into the middle of a batch the last stable offset is before the log's start.
         self.kafka.tell("hw", self.ours.high_watermark)
@@ -246,7 +246,7 @@ def _numbers(found: TimestampAndOffset | None) -> tuple[int, ...]:
 
 
 def contents(path: Path) -> dict[str, bytes]:
-    """By name; an index of aborted transactions that a truncation emptied is as good as none."""
+    """Returns the files by name; a transaction index that a truncation emptied counts as missing."""
     found = {each.name: each.read_bytes() for each in sorted(path.iterdir()) if each.suffix in COMPARED}
     return {name: data for name, data in found.items() if data or not name.endswith(".txnindex")}
 
