@@ -111,7 +111,7 @@ tools-table: setup
 	$(BIN)/python -m tests.tools.table
 
 directories: setup
-	$(BIN)/pytest -n 0 -m '' tests/oracle/directories tests/oracle/compaction/test_random_logs.py --all-versions --drawn-logs 200
+	$(BIN)/pytest -n 0 -m '' tests/oracle/directories tests/oracle/compaction/test_random_logs.py --all-versions --random-logs 200
 
 crash: setup
 	$(PYTEST) tests/crash

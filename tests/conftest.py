@@ -44,7 +44,7 @@ def own_node(tmp_path: Path) -> Iterator[BarnabasNode]:
 
 @pytest.fixture(autouse=True)
 def _levels_of_logs() -> Iterator[None]:
-    """A command that a test calls sets them for the whole process; they must not count for the next test."""
+    """A command that a test calls sets log levels for the whole process; they must not affect the next test."""
     yield
     for packages in SUBSYSTEMS.values():
         for package in packages:
@@ -71,8 +71,8 @@ def unique(request: pytest.FixtureRequest) -> Callable[[str], str]:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    # Whoever started this run may have it ignore signals, as nohup and a shell's `&` do. Programs that tests start
-    # would ignore them, too; a handler, even one that does nothing, is not inherited.
+    # The parent process may have set signals to be ignored, as nohup and a shell's `&` do. Programs that tests start
+    # would inherit that, but they do not inherit a handler, even one that does nothing.
     for number in (signal.SIGHUP, signal.SIGINT):
         if signal.getsignal(number) is signal.SIG_IGN:
             signal.signal(number, lambda *_: None)
@@ -93,7 +93,7 @@ def pytest_collection_finish() -> None:
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    """What a test has logged goes to the process that reports as UTF-8, which names of files need not be."""
+    """A test's log output is sent to the reporting process as UTF-8, but file names need not be valid UTF-8."""
     report = yield
     report.sections = [(name, text.encode(errors="backslashreplace").decode()) for name, text in report.sections]
     return report
@@ -101,8 +101,8 @@ def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.Tes
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Tests go to whichever worker has time; but those that share a fixture go to one, lest each worker makes it. The
-    short ones come last, so that all workers end at once."""
+    """Tests go to any idle worker, but tests that share a fixture go to the same one, so that it is created only once.
+    The short tests come last, so that all workers finish together."""
     items.sort(key=lambda item: item.nodeid.startswith("tests/unit/"))
     for item in items:
         if not tiers.is_quick(item.nodeid):
@@ -120,7 +120,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 def _group(item: pytest.Item) -> str | None:
     module = item.nodeid.partition("::")[0]
     if module.startswith("tests/conformance/"):
-        return "conformance"  # The last of them tells which differences none of the others has met.
+        return "conformance"  # Its last test reports the differences that no other test has hit.
     assert isinstance(item, pytest.Function)
     fixtures = (found[-1] for found in item._fixtureinfo.name2fixturedefs.values())
     return module if any(fixture.scope == "module" for fixture in fixtures) else None

@@ -2,8 +2,8 @@
 
     python -m tests.pythons [--tests PATH ...] [PYTHON ...]
 
-Without a PYTHON, those are taken that are found by their names, such as `python3.12`. Each gets an environment of its
-own with the newest libraries. The oldest ones were made for the oldest Python, 3.11, and are tried with that alone.
+Without a PYTHON, the interpreters are found by name, such as `python3.12`. Each gets its own environment with the
+newest libraries. The oldest libraries were built for the oldest Python, 3.11, and are tested only with it.
 """
 
 from __future__ import annotations
@@ -24,8 +24,8 @@ TESTS = ("tests/unit", "tests/clients/test_pythons.py")
 
 
 def version(python: str) -> str:
-    """Returns the version, such as 3.12; nothing where there is no such Python. What pyenv puts on the path may lead
-    nowhere."""
+    """Returns the version, such as 3.12, or nothing if that Python is missing. A pyenv shim on the path may not
+    work."""
     program = "import sys; print('%d.%d' % sys.version_info[:2])"
     try:
         return subprocess.run([python, "-c", program], capture_output=True, text=True, check=False).stdout.strip()
@@ -40,7 +40,7 @@ def oldest_libraries() -> list[str]:
 
 def passes(python: str, libraries: list[str], tests: list[str]) -> bool:
     """Runs the tests in a new environment, whose libraries are those named and the newest of all others."""
-    # What is pinned judges the sources, and has wishes of its own about libraries.
+    # The pinned packages check the sources, and have library requirements of their own.
     tools = [each for each in EXTRAS["dev"] if "==" not in each]
     with tempfile.TemporaryDirectory() as directory:
         subprocess.run([python, "-m", "venv", directory], check=True)

@@ -8,7 +8,7 @@ import pytest
 from barnabas.testing import Broker, BrokerError
 from tests.apply.support import WITH_ACLS, Target
 from tests.support.cluster import Cluster
-from tests.support.node import ROOT, BarnabasNode, NodeFailed
+from tests.support.node import ROOT, BarnabasNode, NodeFailedError
 from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
 
@@ -24,7 +24,7 @@ def test_a_new_node_needs_its_file_and_one_with_data_does_not(tmp_path):
     try:
         file.write_text("topics: {a: }\nusers: {shop: {password-env: NOT_SET}}")
         for _ in range(2):
-            with pytest.raises(NodeFailed, match=r"cannot start: .*start.yaml:2: user shop: .*NOT_SET is not set"):
+            with pytest.raises(NodeFailedError, match=r"cannot start: .*start.yaml:2: user shop: .*NOT_SET is not set"):
                 node.start()
         file.write_text("topics: {a: {config: {retention.ms: 5000000}}}\nacls: [allow: User:a read topic a]")
         target = Target(node.start({"KAFKA_CREATE_TOPICS": "old:1:1"}).bootstrap, tmp_path)

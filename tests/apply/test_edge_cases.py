@@ -22,7 +22,7 @@ from commands.cluster_file.plan import Applier
 from commands.clusters.config import CLIENT_METRICS
 from protocol.sasl.scram import MECHANISMS
 from tests.apply.support import WITH_ACLS, Target
-from tests.support.node import BarnabasNode, NodeFailed
+from tests.support.node import BarnabasNode, NodeFailedError
 from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
 
@@ -264,7 +264,7 @@ def test_a_node_refuses_a_pipe_as_its_file_and_does_not_hang(tmp_path, is_named)
     os.mkfifo(pipe := tmp_path / "pipe")
     node = BarnabasNode(tmp_path)
     try:
-        with pytest.raises(NodeFailed, match="cannot be a pipe or standard input"):
+        with pytest.raises(NodeFailedError, match="cannot be a pipe or standard input"):
             node.start({"KAFKA_BARNABAS_APPLY_FILE": str(pipe) if is_named else "-"})
     finally:
         node.kill()

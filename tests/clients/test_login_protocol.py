@@ -17,7 +17,7 @@ from jwt.algorithms import RSAAlgorithm
 from protocol.errors import ErrorCode
 from protocol.sasl.oauthbearer import encode_bearer
 from protocol.sasl.plain import encode_plain
-from tests.conformance.client import KEYS, Closed, Connection, framed
+from tests.conformance.client import KEYS, Connection, ConnectionClosedError, framed
 from tests.support.node import BarnabasNode, running_node
 from tests.support.waiting import wait_until
 
@@ -63,7 +63,7 @@ class Client(Connection):
     def is_closed(self) -> bool:
         try:
             self.receive_raw()
-        except Closed:
+        except ConnectionClosedError:
             return True
         return False
 

@@ -15,11 +15,11 @@ from protocol.acls import Operation, ResourceType
 from protocol.apis import APIS
 from protocol.errors import ErrorCode
 from tests.conformance.acls.acl_cases import VISITS, acl, of_administrator
-from tests.conformance.acls.clients import Guest, grant
+from tests.conformance.acls.clients import HostClient, grant
 from tests.conformance.brokers import PROPERTIES, warm_up
 from tests.conformance.cases import versions_of
-from tests.conformance.client import Client, Closed
-from tests.conformance.test_shapes import REQUESTS, Scene
+from tests.conformance.client import Client, ConnectionClosedError
+from tests.conformance.test_shapes import REQUESTS, CaseResources
 from tests.support.node import BarnabasNode, running_node
 
 ASKED = re.compile(r"operation = (\w+) from host = (\S+) on resource = (\w+):LITERAL:.* for request = (\w+) with")
@@ -31,7 +31,7 @@ ON_DEMAND = ("CreateDelegationToken", "DescribeCluster", "DescribeDelegationToke
 FIRST_AND_LAST = [
     visit
     for number, visit in enumerate(VISITS)
-    if not visit.rights or VISITS[number + 1 : number + 2] == () or not VISITS[number + 1].rights
+    if not visit.permissions or VISITS[number + 1 : number + 2] == () or not VISITS[number + 1].permissions
 ]
 """Of each API, those with no rights and with all."""
 
@@ -44,14 +44,14 @@ def test_each_api_asks_for_what_its_row_says(tmp_path: Path) -> None:
         ports = warm_up(node.port)
         admin = Client(ports.broker, "rights", controller_port=ports.controller)
         grant(admin, of_administrator())
-        grant(admin, (acl(visit.host, right) for visit in VISITS for right in visit.rights))
+        grant(admin, (acl(visit.host, permission) for visit in VISITS for permission in visit.permissions))
         for visit in FIRST_AND_LAST:
             at_controller = visit.listener is ListenerKind.CONTROLLER
             for version in {versions_of(visit.api)[0], versions_of(visit.api)[-1]}:
                 admin.case = f"{visit.id}-v{version}"
-                values = REQUESTS[visit.api](Scene(admin, version, at_controller=at_controller))
-                guest = Guest(ports.controller if at_controller else ports.broker, visit.host)
-                with suppress(Closed):
+                values = REQUESTS[visit.api](CaseResources(admin, version, at_controller=at_controller))
+                guest = HostClient(ports.controller if at_controller else ports.broker, visit.host)
+                with suppress(ConnectionClosedError):
                     guest.quietly(visit.api, version, **values)
                 guest.close()
         admin.close()
@@ -89,7 +89,7 @@ def test_who_may_not_alter_brokers_learns_nothing_by_trying(tmp_path: Path) -> N
         admin = Client(node.port, "rights")
         grant(admin, of_administrator())
         admin.close()
-        guest = Guest(node.port, "127.1.0.1")
+        guest = HostClient(node.port, "127.1.0.1")
         for values in curious:
             configs = [{"name": name, "value": str(value)} for name, value in values.items()]
             for api in ("IncrementalAlterConfigs", "AlterConfigs"):

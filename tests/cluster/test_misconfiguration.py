@@ -15,7 +15,7 @@ import pytest
 from protocol.ids import uuid_to_string
 from tests.cluster.test_quorum import admin_of, alive
 from tests.support.cluster import BROKER, COMBINED, CONTROLLER, Cluster, ClusterNode, running_cluster
-from tests.support.node import NodeFailed
+from tests.support.node import NodeFailedError
 from tests.support.ports import free_ports
 from tests.support.raft_simulation import directory_id
 from tests.support.waiting import wait_until
@@ -79,7 +79,7 @@ def test_a_broker_that_finds_no_controller_names_the_address_and_ends(tmp_path: 
             "initial.broker.registration.timeout.ms": "2000",
         }
         why = "it is a listener of a broker" if is_of_a_broker else "it refuses connections"
-        with pytest.raises(NodeFailed, match=rf"exit code 1\n(.*\n)*.*could not register.*{wrong}.*{why}"):
+        with pytest.raises(NodeFailedError, match=rf"exit code 1\n(.*\n)*.*could not register.*{wrong}.*{why}"):
             Cluster(tmp_path / "lost", {2: BROKER}, settings).start()
 
 

@@ -18,7 +18,7 @@ from protocol.messages.describe_quorum import DescribeQuorumRequest, DescribeQuo
 from tests.support import java_tools, wire
 from tests.support.cluster import BROKER, COMBINED, CONTROLLER, Cluster, ClusterNode, running_cluster
 from tests.support.librdkafka import cluster_of
-from tests.support.node import NodeFailed
+from tests.support.node import NodeFailedError
 from tests.support.raft_simulation import directory_id
 from tests.support.views import brokers_at, in_sync, partitions_at
 from tests.support.waiting import wait_until
@@ -242,7 +242,7 @@ def _voting(node: ClusterNode) -> dict[int, str]:
 def test_a_broker_with_the_id_of_the_leading_controller_says_so_and_ends(tmp_path: Path) -> None:
     with running_cluster(Cluster(tmp_path / "cluster", [CONTROLLER])) as cluster:
         quorum = {"controller.quorum.bootstrap.servers": cluster.bootstrap_controllers}
-        with pytest.raises(NodeFailed, match=r"exit code 1\n(.*\n)*barnabas: cannot start: node\.id=1 is taken: "):
+        with pytest.raises(NodeFailedError, match=r"exit code 1\n(.*\n)*barnabas: cannot start: node\.id=1 is taken: "):
             Cluster(tmp_path / "namesake", [BROKER], quorum).start()
 
 

@@ -78,7 +78,7 @@ class Exchange(NamedTuple):
     """CLOSED or NO_ANSWER if there is no response."""
 
 
-class Closed(Exception):
+class ConnectionClosedError(Exception):
     """The broker closed the connection instead of answering."""
 
 
@@ -119,7 +119,7 @@ class Connection:
         try:
             self.socket.sendall(data)
         except OSError as error:
-            raise Closed from error
+            raise ConnectionClosedError from error
 
     def receive_raw(self) -> bytes:
         (size,) = struct.unpack(">i", self._exactly(4))
@@ -133,9 +133,9 @@ class Connection:
             except TimeoutError:
                 raise
             except OSError as error:
-                raise Closed from error
+                raise ConnectionClosedError from error
             if not more:
-                raise Closed
+                raise ConnectionClosedError
             data += more
         return data
 
@@ -259,7 +259,7 @@ class Client:
     def _asked(self, label: str, api: str, version: int, values: dict[str, Any]) -> Answer:
         try:
             answer = self._exchange(api, version, values)
-        except Closed:
+        except ConnectionClosedError:
             self._main = None
             self.note(label, CLOSED)
             return {}
@@ -302,7 +302,7 @@ class Client:
                 answers.append(len(received) if len(received) < 32 else "an answer")
                 if received[:4] == struct.pack(">i", 1) and len(received) > 64:
                     break
-        except Closed:
+        except ConnectionClosedError:
             answers.append(CLOSED)
         except TimeoutError:
             answers.append(NO_ANSWER)

@@ -1,4 +1,4 @@
-"""`compared.md`: what is compared with Apache Kafka, by API, version and case, and what is not and why."""
+"""Generates `compared.md`: the coverage of the comparison with Apache Kafka by API, version and case, and its gaps."""
 
 from __future__ import annotations
 

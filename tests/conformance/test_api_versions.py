@@ -7,7 +7,7 @@ import pytest
 from protocol.apis import APIS
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, ENDS, SERVED, Case, Cases
-from tests.conformance.client import CLOSED, KEYS, Client, Closed, Exchange
+from tests.conformance.client import CLOSED, KEYS, Client, ConnectionClosedError, Exchange
 from tests.conformance.differences import UNSERVED
 
 cases = Cases()
@@ -59,7 +59,7 @@ def unknown_version_with_an_old_header(b: Client, v: int) -> None:
     connection.send_body(KEYS["ApiVersions"], v, b"", header_version=1)
     try:
         b.note("ApiVersions v0 in answer", connection.receive_raw().hex())
-    except Closed:
+    except ConnectionClosedError:
         b.note("ApiVersions v0 in answer", CLOSED)
 
 

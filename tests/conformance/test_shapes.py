@@ -29,7 +29,7 @@ Values = dict[str, Any]
 TOPIC, BROKER, METADATA_VERSION, LEVEL = 2, 4, "metadata.version", 33
 
 
-class Scene:
+class CaseResources:
     """The resources for one case's requests: a topic, a group member, and unused names."""
 
     def __init__(self, client: Client, version: int, *, at_controller: bool = False) -> None:
@@ -110,7 +110,7 @@ def _chosen(values: Values, names: tuple[str, ...]) -> Values:
     return {name: values[name] for name in names}
 
 
-Request = Callable[[Scene], Values]
+Request = Callable[[CaseResources], Values]
 REQUESTS: dict[str, Request] = {}
 """A valid request for each API, with all of its fields."""
 
@@ -124,13 +124,13 @@ def request(api: str) -> Callable[[Request], Request]:
 
 
 @request("Produce")
-def produce(s: Scene) -> Values:
+def produce(s: CaseResources) -> Values:
     data = [{"index": 0, "records": batch(b"a")}]
     return {"acks": -1, "timeout_ms": 10000, "topic_data": [{**s.topic("name", "topic_id"), "partition_data": data}]}
 
 
 @request("Fetch")
-def fetch(s: Scene) -> Values:
+def fetch(s: CaseResources) -> Values:
     topic = s.topic("topic", "topic_id")
     partition = {"partition": 0, "fetch_offset": 0, "partition_max_bytes": 1000}
     return {
@@ -144,18 +144,18 @@ def fetch(s: Scene) -> Values:
 
 
 @request("ListOffsets")
-def list_offsets(s: Scene) -> Values:
+def list_offsets(s: CaseResources) -> Values:
     partition = {"partition_index": 0, "timestamp": -1}
     return {"replica_id": -1, "topics": [{**s.topic("name"), "partitions": [partition]}]}
 
 
 @request("Metadata")
-def metadata(s: Scene) -> Values:
+def metadata(s: CaseResources) -> Values:
     return {"topics": [s.topic("name")], "allow_auto_topic_creation": False}
 
 
 @request("OffsetCommit")
-def offset_commit(s: Scene) -> Values:
+def offset_commit(s: CaseResources) -> Values:
     offset = {"partition_index": 0, "committed_offset": 5, "committed_metadata": "m"}
     return {
         **s.member("group_id", "generation_id_or_member_epoch", "member_id", "group_instance_id"),
@@ -164,7 +164,7 @@ def offset_commit(s: Scene) -> Values:
 
 
 @request("OffsetFetch")
-def offset_fetch(s: Scene) -> Values:
+def offset_fetch(s: CaseResources) -> Values:
     group = s.new_offsets()["group_id"]
     topic = {**s.topic("name"), "partition_indexes": [0]}
     topics = [{**topic, **s.topic("topic_id")}]
@@ -176,12 +176,12 @@ def offset_fetch(s: Scene) -> Values:
 
 
 @request("FindCoordinator")
-def find_coordinator(s: Scene) -> Values:
+def find_coordinator(s: CaseResources) -> Values:
     return {"key": "a-group", "key_type": 0, "coordinator_keys": ["a-group"]}
 
 
 @request("JoinGroup")
-def join_group(s: Scene) -> Values:
+def join_group(s: CaseResources) -> Values:
     values = values_of_join(s.client.name(s.new_name()), group_instance_id="me", reason="because")
     if s.version == 4:  # the only version that makes every new member rejoin, because it has no static members
         refused = s.client.quietly("JoinGroup", 4, **values)
@@ -191,12 +191,12 @@ def join_group(s: Scene) -> Values:
 
 
 @request("Heartbeat")
-def heartbeat(s: Scene) -> Values:
+def heartbeat(s: CaseResources) -> Values:
     return s.member("group_id", "generation_id", "member_id", "group_instance_id")
 
 
 @request("ConsumerGroupHeartbeat")
-def consumer_group_heartbeat(s: Scene) -> Values:
+def consumer_group_heartbeat(s: CaseResources) -> Values:
     topic = s.topic("name", "topic_id")
     member = {
         "group_id": s.client.name(s.new_name()),
@@ -214,13 +214,13 @@ def consumer_group_heartbeat(s: Scene) -> Values:
 
 
 @request("ConsumerGroupDescribe")
-def consumer_group_describe(s: Scene) -> Values:
+def consumer_group_describe(s: CaseResources) -> Values:
     group = consumer_group_heartbeat(s)["group_id"]
     return {"group_ids": [group], "include_authorized_operations": True}
 
 
 @request("StreamsGroupHeartbeat")
-def streams_group_heartbeat(s: Scene) -> Values:
+def streams_group_heartbeat(s: CaseResources) -> Values:
     """A source topic is missing, so that no change of the request has a topic created under an unknown name."""
     internal = {"replication_factor": 1, "topic_configs": [{"key": "retention.ms", "value": "-1"}]}
     reader = {
@@ -249,7 +249,7 @@ def streams_group_heartbeat(s: Scene) -> Values:
     }
 
 
-def heartbeat_with_tasks(s: Scene) -> Values:
+def heartbeat_with_tasks(s: CaseResources) -> Values:
     """A member that joins cannot report tasks."""
     joining = streams_group_heartbeat(s)
     joining["topology"] = {"subtopologies": [{"subtopology_id": "0", "source_topics": [s.topic("name")["name"]]}]}
@@ -266,7 +266,7 @@ def heartbeat_with_tasks(s: Scene) -> Values:
 
 
 @request("StreamsGroupDescribe")
-def streams_group_describe(s: Scene) -> Values:
+def streams_group_describe(s: CaseResources) -> Values:
     joining = streams_group_heartbeat(s)
     s.client.quietly("StreamsGroupHeartbeat", **joining)
     # Apache Kafka forgets the offsets of a group's first request.
@@ -279,7 +279,7 @@ def streams_group_describe(s: Scene) -> Values:
 
 
 @request("StreamsGroupTopologyDescriptionUpdate")
-def streams_group_topology_description_update(s: Scene) -> Values:
+def streams_group_topology_description_update(s: CaseResources) -> Values:
     node = {"name": "n", "source_topics": ["t"], "sink_topic": "u", "stores": ["s"], "successors": ["o"]}
     description = {
         "subtopologies": [{"subtopology_id": "0", "nodes": [node]}],
@@ -289,13 +289,13 @@ def streams_group_topology_description_update(s: Scene) -> Values:
 
 
 @request("LeaveGroup")
-def leave_group(s: Scene) -> Values:
+def leave_group(s: CaseResources) -> Values:
     member = s.new_member()
     leaving = {**_chosen(member, ("member_id", "group_instance_id")), "reason": "because"}
     return {**_chosen(member, ("group_id", "member_id")), "members": [leaving]}
 
 
-def _share_group(s: Scene) -> str:
+def _share_group(s: CaseResources) -> str:
     """Returns a new share group without members, whose offset in the topic is recorded."""
     altered = alter_share_group_offsets(s)
     s.client.quietly("AlterShareGroupOffsets", **altered)
@@ -307,34 +307,34 @@ def _share_group(s: Scene) -> str:
 
 
 @request("ShareGroupHeartbeat")
-def share_group_heartbeat(s: Scene) -> Values:
+def share_group_heartbeat(s: CaseResources) -> Values:
     topics = [s.topic("name")["name"]]
     member = {"group_id": _share_group(s), "member_id": "me", "rack_id": "a-rack", "subscribed_topic_names": topics}
     return {**member, "member_epoch": s.client.quietly("ShareGroupHeartbeat", **member)["member_epoch"]}
 
 
 @request("ShareGroupDescribe")
-def share_group_describe(s: Scene) -> Values:
+def share_group_describe(s: CaseResources) -> Values:
     return {"group_ids": [share_group_heartbeat(s)["group_id"]], "include_authorized_operations": True}
 
 
 @request("DescribeShareGroupOffsets")
-def describe_share_group_offsets(s: Scene) -> Values:
+def describe_share_group_offsets(s: CaseResources) -> Values:
     return {"groups": [{"group_id": _share_group(s), "topics": [{**s.topic("topic_name"), "partitions": [0]}]}]}
 
 
 @request("AlterShareGroupOffsets")
-def alter_share_group_offsets(s: Scene) -> Values:
+def alter_share_group_offsets(s: CaseResources) -> Values:
     topics = [{**s.known_topic("topic_name"), "partitions": [{"partition_index": 0, "start_offset": 0}]}]
     return {"group_id": s.client.name(s.new_name()), "topics": topics}
 
 
 @request("DeleteShareGroupOffsets")
-def delete_share_group_offsets(s: Scene) -> Values:
+def delete_share_group_offsets(s: CaseResources) -> Values:
     return {"group_id": _share_group(s), "topics": [s.topic("topic_name")]}
 
 
-def _share_state(s: Scene, **values: Any) -> Values:
+def _share_state(s: CaseResources, **values: Any) -> Values:
     topics = [{**s.topic("topic_id"), "partitions": [{"partition": 0, **values}]}]
     return {"group_id": _share_group(s), "topics": topics}
 
@@ -346,7 +346,7 @@ for name in ("ReadShareGroupState", "DeleteShareGroupState", "ReadShareGroupStat
 
 
 @request("SyncGroup")
-def sync_group(s: Scene) -> Values:
+def sync_group(s: CaseResources) -> Values:
     return {
         **s.member("group_id", "generation_id", "member_id", "group_instance_id"),
         "protocol_type": "consumer",
@@ -356,28 +356,28 @@ def sync_group(s: Scene) -> Values:
 
 
 @request("DescribeGroups")
-def describe_groups(s: Scene) -> Values:
+def describe_groups(s: CaseResources) -> Values:
     return {"groups": [s.member("group_id")["group_id"]]}
 
 
 @request("ListGroups")
-def list_groups(s: Scene) -> Values:
+def list_groups(s: CaseResources) -> Values:
     s.member()
     return {"states_filter": ["Stable"], "types_filter": ["classic"]}
 
 
 @request("SaslHandshake")
-def sasl_handshake(s: Scene) -> Values:
+def sasl_handshake(s: CaseResources) -> Values:
     return {"mechanism": "PLAIN"}
 
 
 @request("ApiVersions")
-def api_versions(s: Scene) -> Values:
+def api_versions(s: CaseResources) -> Values:
     return {"client_software_name": "conformance", "client_software_version": "1.0"}
 
 
 @request("CreateTopics")
-def create_topics(s: Scene) -> Values:
+def create_topics(s: CaseResources) -> Values:
     topic = {
         "name": s.client.name(s.new_name()),
         "num_partitions": -1,
@@ -389,34 +389,34 @@ def create_topics(s: Scene) -> Values:
 
 
 @request("DeleteTopics")
-def delete_topics(s: Scene) -> Values:
+def delete_topics(s: CaseResources) -> Values:
     name = s.new_topic()
     return {"topics": [{"name": name}], "topic_names": [name], "timeout_ms": 10000}
 
 
 @request("DeleteRecords")
-def delete_records(s: Scene) -> Values:
+def delete_records(s: CaseResources) -> Values:
     partitions = [{"partition_index": 0, "offset": 0}]
     return {"topics": [{**s.topic("name"), "partitions": partitions}], "timeout_ms": 10000}
 
 
 @request("InitProducerId")
-def init_producer_id(s: Scene) -> Values:
+def init_producer_id(s: CaseResources) -> Values:
     return {"transactional_id": None, "transaction_timeout_ms": 1000}
 
 
 @request("AddPartitionsToTxn")
-def add_partitions_to_txn(s: Scene) -> Values:
+def add_partitions_to_txn(s: CaseResources) -> Values:
     return partitions_to_add(s.producer, (s.topic("name")["name"], 0))
 
 
 @request("AddOffsetsToTxn")
-def add_offsets_to_txn(s: Scene) -> Values:
+def add_offsets_to_txn(s: CaseResources) -> Values:
     return {**s.producer, "group_id": s.client.name("group")}
 
 
 @request("EndTxn")
-def end_txn(s: Scene) -> Values:
+def end_txn(s: CaseResources) -> Values:
     return {
         **transaction(s.client, s.version, s.client.name(s.new_name()), (s.topic("name")["name"], 0)),
         "committed": True,
@@ -424,12 +424,12 @@ def end_txn(s: Scene) -> Values:
 
 
 @request("DescribeTransactions")
-def describe_transactions(s: Scene) -> Values:
+def describe_transactions(s: CaseResources) -> Values:
     return {"transactional_ids": [s.producer["transactional_id"]]}
 
 
 @request("ListTransactions")
-def list_transactions(s: Scene) -> Values:
+def list_transactions(s: CaseResources) -> Values:
     return {
         "state_filters": ["Empty"],
         "producer_id_filters": [s.producer["producer_id"]],
@@ -439,7 +439,7 @@ def list_transactions(s: Scene) -> Values:
 
 
 @request("WriteTxnMarkers")
-def write_txn_markers(s: Scene) -> Values:
+def write_txn_markers(s: CaseResources) -> Values:
     """Each request gets a new producer."""
     who = producer(s.client, s.client.name(s.new_name()))
     topics = [{**s.topic("name"), "partition_indexes": [0]}]
@@ -448,7 +448,7 @@ def write_txn_markers(s: Scene) -> Values:
 
 
 @request("TxnOffsetCommit")
-def txn_offset_commit(s: Scene) -> Values:
+def txn_offset_commit(s: CaseResources) -> Values:
     who = producer(s.client, s.client.name(s.new_name()))
     member = s.member("group_id", "generation_id_or_member_epoch", "member_id", "group_instance_id")
     if s.version < 3:  # these versions cannot identify a member, so the group must have none
@@ -459,7 +459,7 @@ def txn_offset_commit(s: Scene) -> Values:
 
 
 @request("OffsetForLeaderEpoch")
-def offset_for_leader_epoch(s: Scene) -> Values:
+def offset_for_leader_epoch(s: CaseResources) -> Values:
     partition = {"partition": 0, "leader_epoch": 0}
     return {"replica_id": -1, "topics": [{**s.topic("topic"), "partitions": [partition]}]}
 
@@ -477,24 +477,24 @@ def an_acl_filter() -> Values:
 
 
 @request("DescribeAcls")
-def describe_acls(s: Scene) -> Values:
+def describe_acls(s: CaseResources) -> Values:
     return an_acl_filter()
 
 
 @request("CreateAcls")
-def create_acls(s: Scene) -> Values:
+def create_acls(s: CaseResources) -> Values:
     who = {"principal": "User:alice", "host": "*"}
     acl = {"resource_type": TOPIC, "resource_name": "t", **who, "operation": 3, "permission_type": 3}
     return {"creations": [acl]}
 
 
 @request("DeleteAcls")
-def delete_acls(s: Scene) -> Values:
+def delete_acls(s: CaseResources) -> Values:
     return {"filters": [an_acl_filter()]}
 
 
 @request("DescribeConfigs")
-def describe_configs(s: Scene) -> Values:
+def describe_configs(s: CaseResources) -> Values:
     """A controller describes only its own configuration."""
     if s.at_controller:
         return {"resources": [{"resource_type": BROKER, "resource_name": "1", "configuration_keys": ["node.id"]}]}
@@ -504,48 +504,48 @@ def describe_configs(s: Scene) -> Values:
 
 @request("AlterConfigs")
 @request("IncrementalAlterConfigs")
-def alter_configs(s: Scene) -> Values:
+def alter_configs(s: CaseResources) -> Values:
     configs = [{"name": "retention.ms", "value": "1000"}]
     return {"resources": [{"resource_type": TOPIC, **s.topic("resource_name"), "configs": configs}]}
 
 
 @request("DescribeLogDirs")
-def describe_log_dirs(s: Scene) -> Values:
+def describe_log_dirs(s: CaseResources) -> Values:
     return {"topics": [{**s.topic("topic"), "partitions": [0]}]}
 
 
 @request("AlterReplicaLogDirs")
-def alter_replica_log_dirs(s: Scene) -> Values:
+def alter_replica_log_dirs(s: CaseResources) -> Values:
     """Moves the replica to its current location, the node's only directory."""
     (result,) = s.client.quietly("DescribeLogDirs", topics=[])["results"]
     return {"dirs": [{"path": result["log_dir"], "topics": [{**s.topic("name"), "partitions": [0]}]}]}
 
 
 @request("SaslAuthenticate")
-def sasl_authenticate(s: Scene) -> Values:
+def sasl_authenticate(s: CaseResources) -> Values:
     return {"auth_bytes": b"\0user\0secret"}
 
 
 @request("CreatePartitions")
-def create_partitions(s: Scene) -> Values:
+def create_partitions(s: CaseResources) -> Values:
     topic = {"name": s.new_topic(), "count": 2, "assignments": [{"broker_ids": [1]}]}
     return {"topics": [topic], "timeout_ms": 10000}
 
 
 @request("CreateDelegationToken")
-def create_delegation_token(s: Scene) -> Values:
+def create_delegation_token(s: CaseResources) -> Values:
     renewer = {"principal_type": "User", "principal_name": "bob"}
     return {"owner_principal_type": "User", "owner_principal_name": "alice", "renewers": [renewer]}
 
 
 @request("RenewDelegationToken")
 @request("ExpireDelegationToken")
-def a_delegation_token(s: Scene) -> Values:
+def a_delegation_token(s: CaseResources) -> Values:
     return {"hmac": b"a"}
 
 
 @request("DescribeDelegationToken")
-def describe_delegation_token(s: Scene) -> Values:
+def describe_delegation_token(s: CaseResources) -> Values:
     return {"owners": [{"principal_type": "User", "principal_name": "alice"}]}
 
 
@@ -554,7 +554,7 @@ def a_scram_user(name: str) -> Values:
 
 
 @request("DescribeUserScramCredentials")
-def describe_user_scram_credentials(s: Scene) -> Values:
+def describe_user_scram_credentials(s: CaseResources) -> Values:
     name = s.new_name()
     s.client.quietly("AlterUserScramCredentials", deletions=[], upsertions=[a_scram_user(name)])
     s.client.settle()  # The broker answers from its own metadata, which may be behind the controller's.
@@ -562,7 +562,7 @@ def describe_user_scram_credentials(s: Scene) -> Values:
 
 
 @request("AlterUserScramCredentials")
-def alter_user_scram_credentials(s: Scene) -> Values:
+def alter_user_scram_credentials(s: CaseResources) -> Values:
     name = s.new_name()
     s.client.quietly("AlterUserScramCredentials", deletions=[], upsertions=[a_scram_user(name)])
     # An earlier request may have created the user that should be unknown.
@@ -571,118 +571,118 @@ def alter_user_scram_credentials(s: Scene) -> Values:
 
 
 @request("DeleteGroups")
-def delete_groups(s: Scene) -> Values:
+def delete_groups(s: CaseResources) -> Values:
     return {"groups_names": [s.new_offsets()["group_id"]]}
 
 
 @request("ElectLeaders")
-def elect_leaders(s: Scene) -> Values:
+def elect_leaders(s: CaseResources) -> Values:
     return {"topic_partitions": [{**s.topic("topic"), "partitions": [0]}], "timeout_ms": 10000}
 
 
 @request("AlterPartitionReassignments")
-def alter_partition_reassignments(s: Scene) -> Values:
+def alter_partition_reassignments(s: CaseResources) -> Values:
     partitions = [{"partition_index": 0, "replicas": [1]}]
     return {"timeout_ms": 10000, "topics": [{**s.topic("name"), "partitions": partitions}]}
 
 
 @request("ListPartitionReassignments")
-def list_partition_reassignments(s: Scene) -> Values:
+def list_partition_reassignments(s: CaseResources) -> Values:
     return {"timeout_ms": 10000, "topics": [{**s.topic("name"), "partition_indexes": [0]}]}
 
 
 @request("OffsetDelete")
-def offset_delete(s: Scene) -> Values:
+def offset_delete(s: CaseResources) -> Values:
     return s.new_offsets()
 
 
 @request("DescribeClientQuotas")
-def describe_client_quotas(s: Scene) -> Values:
+def describe_client_quotas(s: CaseResources) -> Values:
     return {"components": [{"entity_type": "user", "match_type": 0, "match": s.client.name("nobody")}], "strict": True}
 
 
 @request("AlterClientQuotas")
-def alter_client_quotas(s: Scene) -> Values:
+def alter_client_quotas(s: CaseResources) -> Values:
     entity = [{"entity_type": "user", "entity_name": s.client.name("nobody")}]
     return {"entries": [{"entity": entity, "ops": [{"key": "producer_byte_rate", "value": 1e12}]}]}
 
 
 @request("GetTelemetrySubscriptions")
-def get_telemetry_subscriptions(s: Scene) -> Values:
+def get_telemetry_subscriptions(s: CaseResources) -> Values:
     return {"client_instance_id": bytes(16)}
 
 
 @request("PushTelemetry")
-def push_telemetry(s: Scene) -> Values:
+def push_telemetry(s: CaseResources) -> Values:
     asked = s.client.quietly("GetTelemetrySubscriptions", client_instance_id=bytes(16))
     return _chosen(asked, ("client_instance_id", "subscription_id"))
 
 
 @request("DescribeQuorum")
-def describe_quorum(s: Scene) -> Values:
+def describe_quorum(s: CaseResources) -> Values:
     return {"topics": [{"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}]}
 
 
 @request("UpdateFeatures")
-def update_features(s: Scene) -> Values:
+def update_features(s: CaseResources) -> Values:
     return {"timeout_ms": 10000, "feature_updates": [{"feature": METADATA_VERSION, "max_version_level": LEVEL}]}
 
 
 @request("DescribeCluster")
-def describe_cluster(s: Scene) -> Values:
+def describe_cluster(s: CaseResources) -> Values:
     return {}
 
 
 @request("UnregisterBroker")
-def unregister_broker(s: Scene) -> Values:
+def unregister_broker(s: CaseResources) -> Values:
     return {"broker_id": 999}
 
 
 @request("UnregisterController")
-def unregister_controller(s: Scene) -> Values:
+def unregister_controller(s: CaseResources) -> Values:
     return {"controller_id": 999}
 
 
 @request("DescribeProducers")
-def describe_producers(s: Scene) -> Values:
+def describe_producers(s: CaseResources) -> Values:
     return {"topics": [{**s.topic("name"), "partition_indexes": [0]}]}
 
 
 @request("ListConfigResources")
-def list_config_resources(s: Scene) -> Values:
+def list_config_resources(s: CaseResources) -> Values:
     s.topic()
     return {"resource_types": [TOPIC]}
 
 
 @request("DescribeTopicPartitions")
-def describe_topic_partitions(s: Scene) -> Values:
+def describe_topic_partitions(s: CaseResources) -> Values:
     return {"topics": [s.topic("name")], "cursor": {**s.topic("topic_name"), "partition_index": 0}}
 
 
 @request("ShareFetch")
-def share_fetch(s: Scene) -> Values:
+def share_fetch(s: CaseResources) -> Values:
     forgotten = [{"topic_id": s.queue.topic[1], "partitions": [1]}]
     return Member(s.queue, s.new_name()).fetch_values((0, 0, ACCEPT), forgotten_topics_data=forgotten)
 
 
 @request("ShareAcknowledge")
-def share_acknowledge(s: Scene) -> Values:
+def share_acknowledge(s: CaseResources) -> Values:
     return Member(s.queue, s.new_name()).values((0, 0, ACCEPT))
 
 
 @request("AddRaftVoter")
-def add_raft_voter(s: Scene) -> Values:
+def add_raft_voter(s: CaseResources) -> Values:
     voter = {"voter_id": NOBODY, "voter_directory_id": SOME_ID, "listeners": UNREACHABLE}
     return {"cluster_id": quorum_of(s.client).cluster_id, "timeout_ms": 1000, **voter}
 
 
 @request("RemoveRaftVoter")
-def remove_raft_voter(s: Scene) -> Values:
+def remove_raft_voter(s: CaseResources) -> Values:
     return {"cluster_id": quorum_of(s.client).cluster_id, "voter_id": NOBODY, "voter_directory_id": SOME_ID}
 
 
 @request("UpdateRaftVoter")
-def update_raft_voter(s: Scene) -> Values:
+def update_raft_voter(s: CaseResources) -> Values:
     own = quorum_of(s.client)
     return {
         "cluster_id": own.cluster_id,
@@ -786,7 +786,7 @@ UNANSWERED = (
 
 def shapes(api: str, *, at_controller: bool) -> Callable[[Client, int], None]:
     def steps(b: Client, v: int) -> None:
-        scene = Scene(b, v, at_controller=at_controller)
+        scene = CaseResources(b, v, at_controller=at_controller)
         client = b.at_controller() if at_controller else b
         asks(client, v, api, "whole", REQUESTS[api](scene))
         for change in sorted(possible(api, v)):
@@ -814,7 +814,7 @@ for name in APIS_SERVED:
 
 @cases("Produce", ALL)
 def without_records(b: Client, v: int) -> None:
-    scene = Scene(b, v)
+    scene = CaseResources(b, v)
     values = changed(produce(scene), f"{NULL}topic_data.partition_data.records")
     assert values is not None
     b.start("Produce", v, **values).never()
@@ -822,7 +822,7 @@ def without_records(b: Client, v: int) -> None:
 
 @cases("JoinGroup", ALL)
 def a_protocol_without_name(b: Client, v: int) -> None:
-    values = changed(join_group(Scene(b, v)), f"{EMPTY}protocols.name")
+    values = changed(join_group(CaseResources(b, v)), f"{EMPTY}protocols.name")
     assert values is not None
     b.start("JoinGroup", v, **values).never()
 

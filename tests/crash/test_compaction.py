@@ -23,7 +23,7 @@ from protocol.errors import ErrorCode
 from tests.support.files_check import assert_sound, damage_in
 from tests.support.librdkafka import create_topic, read_all
 from tests.support.node import BarnabasNode, running_node
-from tests.support.node_in_memory import DATA, Client, Died, Life, Machine
+from tests.support.node_in_memory import DATA, Client, Life, Machine, MachineDiedError
 from tests.support.requests_in_memory import create, produce_keyed, read_latest
 from tests.support.waiting import until, wait_until
 
@@ -113,7 +113,7 @@ def crash_at(step: int, fate: str) -> bool:
     machine.disk.crash_at_step = scenario.begun_at + step
     try:
         scenario.play()
-    except Died:
+    except MachineDiedError:
         go_down(machine)
         assert damage_in(machine.disk, [DATA]) == []
         scenario.play()

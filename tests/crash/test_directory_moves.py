@@ -16,7 +16,7 @@ from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.delete_records import DeleteRecordsRequest, DeleteRecordsResponse
 from tests.crash.test_steps import FATES, KEPT
-from tests.support.node_in_memory import DATA, Client, Died, Life, Machine
+from tests.support.node_in_memory import DATA, Client, Life, Machine, MachineDiedError
 from tests.support.requests_in_memory import Batch, Expected, create, produce, read_all, topic_ids
 from tests.support.waiting import until_found
 
@@ -116,7 +116,7 @@ def crash_at(step: int, fate: str) -> bool:
     machine.disk.crash_at_step = machine.disk.steps + step
     try:
         scenario.play()
-    except Died:
+    except MachineDiedError:
         go_down(machine)
         scenario.play()
         return True

@@ -21,7 +21,7 @@ import pytest
 
 from protocol.errors import ErrorCode
 from protocol.ids import Uuid
-from tests.support.node_in_memory import Client, Died, Life, Machine
+from tests.support.node_in_memory import Client, Life, Machine, MachineDiedError
 from tests.support.requests_in_memory import (
     Batch,
     Expected,
@@ -81,7 +81,7 @@ class History:
                 self.machine.disk.crash_at_step = self.machine.disk.steps + self.rng.randint(1, 60)
             try:
                 self.machine.run(self._live)
-            except Died:
+            except MachineDiedError:
                 self.machine.disk.power_cut()
             else:
                 self._count_loose_as_synced()

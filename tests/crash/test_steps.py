@@ -20,7 +20,7 @@ import pytest
 from protocol.errors import ErrorCode
 from protocol.ids import Uuid
 from storage.checkpoints import CLEAN_SHUTDOWN
-from tests.support.node_in_memory import DATA, Client, Died, Life, Machine
+from tests.support.node_in_memory import DATA, Client, Life, Machine, MachineDiedError
 from tests.support.requests_in_memory import (
     Batch,
     Expected,
@@ -207,7 +207,7 @@ def crash_at(step: int, fate: str) -> bool:
     machine.disk.crash_at_step = step
     try:
         scenario.play()
-    except Died:
+    except MachineDiedError:
         go_down(machine)
         scenario.recover()
         return True

@@ -18,7 +18,7 @@ from protocol.messages.header import RequestHeader
 from protocol.messages.sasl_authenticate import SaslAuthenticateRequest
 from protocol.messages.sasl_handshake import SaslHandshakeRequest
 from protocol.schema import Message, encode
-from tests.conformance.secured.secured_listeners import CLEAR, DOORS, FRONT, PASSWORD, Door, House
+from tests.conformance.secured.secured_listeners import CLEAR, ENDPOINTS, FRONT, PASSWORD, Endpoint, SecuredBroker
 from tests.fuzz.mutations import mutations
 from tests.fuzz.test_running_node import MEGABYTE, is_closed, resident_bytes
 from tests.support.node import BarnabasNode, running_node
@@ -28,29 +28,29 @@ PRE_AUTHENTICATION_BYTES = 524288
 QUICK_S = 5.0
 """Much longer than any refusal takes: a node that waits for more than it was promised would stay silent."""
 
-Guarded = tuple[BarnabasNode, House]
+Guarded = tuple[BarnabasNode, SecuredBroker]
 
 
 @pytest.fixture(scope="module")
 def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Guarded]:
     directory = tmp_path_factory.mktemp("guarded")
-    house = House(directory / "certificates")
+    house = SecuredBroker(directory / "certificates")
     with running_node(directory / "node", house.properties) as node:
         house.let_in()
         yield node, house
         assert "Traceback" not in node.log_text()
 
 
-def assert_serving(house: House) -> None:
+def assert_serving(house: SecuredBroker) -> None:
     """Through the doors that were tried."""
-    for door in (FRONT, CLEAR):
-        client = house.client(door, "mallory", "serving")
+    for endpoint in (FRONT, CLEAR):
+        client = house.client(endpoint, "mallory", "serving")
         assert client.quietly("ApiVersions", client_software_name="test", client_software_version="1")["api_keys"]
         client.close()
 
 
-def connect(house: House, door: Door) -> socket.socket:
-    return socket.create_connection(("127.0.0.1", house.ports[door]), timeout=QUICK_S)
+def connect(house: SecuredBroker, endpoint: Endpoint) -> socket.socket:
+    return socket.create_connection(("127.0.0.1", house.ports[endpoint]), timeout=QUICK_S)
 
 
 def frame(request: Message, version: int) -> bytes:
@@ -101,9 +101,9 @@ MANY = settings(
 )
 
 
-def send(house: House, door: Door, parts: list[bytes]) -> None:
+def send(house: SecuredBroker, endpoint: Endpoint, parts: list[bytes]) -> None:
     """All of it, and nothing more: the node has to hang up, whatever it had hoped for."""
-    with connect(house, door) as connection, contextlib.suppress(ConnectionError):
+    with connect(house, endpoint) as connection, contextlib.suppress(ConnectionError):
         for part in parts:
             connection.sendall(part)
         with contextlib.suppress(OSError):  # it may have gone by now
@@ -154,8 +154,8 @@ def test_handshakes_that_do_not_go_on_cost_little(guarded: Guarded) -> None:
     half = client_hello()[:-20]
     with contextlib.ExitStack() as stack:
         for _ in range(300):
-            for door in DOORS[:3]:
-                stack.enter_context(connect(house, door)).sendall(half if door.is_encrypted else b"\0\0")
+            for endpoint in ENDPOINTS[:3]:
+                stack.enter_context(connect(house, endpoint)).sendall(half if endpoint.is_encrypted else b"\0\0")
         assert_serving(house)
         assert (resident_bytes(node) - before) / 900 < 64 * 1024
     assert_serving(house)

@@ -25,7 +25,7 @@ from typing import Any
 
 from tests.kafka_suite import listener_principals, rack_assignor
 from tests.support.cluster import BROKER, COMBINED, CONTROLLER, Cluster, ClusterNode
-from tests.support.node import NodeFailed
+from tests.support.node import NodeFailedError
 from tests.support.ports import free_ports
 
 Properties = dict[str, str]
@@ -98,7 +98,7 @@ class Host:
         }
         try:
             return tasks[request.pop("do")](**request) or {}
-        except (NodeFailed, AssertionError) as error:
+        except (NodeFailedError, AssertionError) as error:
             return {"error": str(error)}
 
 

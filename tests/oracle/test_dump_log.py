@@ -111,7 +111,7 @@ def files_of(data: Path) -> dict[str, list[Path]]:
 
 @pytest.mark.parametrize("detail", [[], ["--print-data-log"]], ids=["batches", "records"])
 @pytest.mark.parametrize("author", ["kafkas", "barnabases"])
-def test_prints_what_apache_kafkas_tool_prints(author: str, detail: list[str], request: pytest.FixtureRequest) -> None:
+def test_output_matches_apache_kafkas_tool(author: str, detail: list[str], request: pytest.FixtureRequest) -> None:
     files = files_of(request.getfixturevalue(author))
     suffixes = {path.suffix for paths in files.values() for path in paths}
     assert suffixes >= {".log", ".index", ".timeindex", ".txnindex", ".snapshot"}
@@ -163,7 +163,7 @@ def test_messages_of_old_formats(tmp_path: Path) -> None:
     assert lines_of(done.stdout) == lines_of(run("4.4.0", "dump-log", "--print-data-log", "--files", str(path)))
 
 
-def test_damage_is_told(kafkas: Path, tmp_path: Path) -> None:
+def test_damage_is_reported(kafkas: Path, tmp_path: Path) -> None:
     segment = next((kafkas / "gzip-0").glob("*.log"))
     content = bytearray(segment.read_bytes())
     content[200] ^= 1

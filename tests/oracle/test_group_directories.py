@@ -126,7 +126,7 @@ def listed(bootstrap: str) -> dict[str, str]:
     return dict(re.findall(r"^(\w+) +(Classic|Consumer)\b", text, re.MULTILINE))
 
 
-def test_groups_of_the_newer_protocols_there_and_back(tmp_path: Path) -> None:
+def test_groups_of_the_newer_protocols_survive_a_move_from_kafka_and_back(tmp_path: Path) -> None:
     kafka = ApacheKafka(tmp_path / "kafka", properties=SESSIONS)
     node = BarnabasNode(tmp_path / "ours", SESSIONS)
     node.data = kafka.data

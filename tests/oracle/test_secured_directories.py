@@ -10,10 +10,10 @@ from typing import Any
 import pytest
 
 from protocol.errors import ErrorCode
-from tests.conformance.client import Client, Closed
+from tests.conformance.client import Client, ConnectionClosedError
 from tests.conformance.records import batch
 from tests.conformance.secured.minimal_acls import acls_of
-from tests.conformance.secured.secured_listeners import CLEAR, DOORS, House
+from tests.conformance.secured.secured_listeners import CLEAR, ENDPOINTS, SecuredBroker
 from tests.support.apache_kafka import ApacheKafka
 from tests.support.kafka_peer import kafka_libs
 from tests.support.node import running_node
@@ -30,7 +30,7 @@ EVERYTHING = {
 }
 
 
-def known(house: House) -> tuple[list[Any], list[Any]]:
+def known(house: SecuredBroker) -> tuple[list[Any], list[Any]]:
     """Returns all ACLs and users that the node reports."""
     admin = house.admin("known")
     acls = admin.quietly("DescribeAcls", **EVERYTHING)
@@ -46,7 +46,7 @@ def known(house: House) -> tuple[list[Any], list[Any]]:
     )
 
 
-def produces(house: House, user: str) -> int:
+def produces(house: SecuredBroker, user: str) -> int:
     """Produces a record as a user with a valid password, and returns the error code."""
     admin = house.admin("known")
     topic_id = admin.await_topic(TOPIC)
@@ -59,7 +59,7 @@ def produces(house: House, user: str) -> int:
     return int(answer["responses"][0]["partition_responses"][0]["error_code"])
 
 
-def changes(house: House, api: str, field: str, values: list[dict[str, Any]]) -> None:
+def changes(house: SecuredBroker, api: str, field: str, values: list[dict[str, Any]]) -> None:
     admin = house.admin("changes")
     answer = admin.quietly(api, **{field: values})
     admin.settle()
@@ -69,11 +69,11 @@ def changes(house: House, api: str, field: str, values: list[dict[str, Any]]) ->
 
 
 @pytest.mark.long
-def test_users_and_rights_go_there_and_back(tmp_path: Path) -> None:
+def test_users_and_acls_survive_a_move_from_kafka_and_back(tmp_path: Path) -> None:
     kafka_libs()
-    house = House(tmp_path / "certificates")
+    house = SecuredBroker(tmp_path / "certificates")
     kafka = ApacheKafka(tmp_path / "kafka", properties=house.properties, heap="256m")
-    kafka.port = house.ports[DOORS[0]]
+    kafka.port = house.ports[ENDPOINTS[0]]
     kafka.format("--standalone")
 
     @contextmanager
@@ -110,6 +110,6 @@ def test_users_and_rights_go_there_and_back(tmp_path: Path) -> None:
         assert produces(house, "Fetch") == 0
         try:
             produces(house, "Produce")
-        except Closed:
+        except ConnectionClosedError:
             return
         raise AssertionError("a user who was removed is let in")

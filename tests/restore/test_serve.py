@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from tests.support.librdkafka import create_topic, produce, read_all
-from tests.support.node import ROOT, NodeFailed, running_node
+from tests.support.node import ROOT, NodeFailedError, running_node
 
 
 def test_it_restores_itself_after_a_clean_stop_and_refuses_after_a_crash(tmp_path):
@@ -22,7 +22,7 @@ def test_it_restores_itself_after_a_clean_stop_and_refuses_after_a_crash(tmp_pat
         assert [each.value for each in read_all(node.bootstrap, "orders")] == [b"the last one"]
         node.kill()
         shutil.rmtree(node.data)
-        with pytest.raises(NodeFailed, match=r"cannot start: .*restore --force.*--fork"):
+        with pytest.raises(NodeFailedError, match=r"cannot start: .*restore --force.*--fork"):
             node.start()
         command = [each for each in node.command() if "listeners" not in each] + [
             "--processes=2",

@@ -11,7 +11,7 @@ import pytest
 from protocol.errors import ErrorCode
 from tests.support import java_tools, wire
 from tests.support.librdkafka import DEADLINE_S, admin, create_topic, produce, read_all
-from tests.support.node import BarnabasNode, NodeFailed, running_node
+from tests.support.node import BarnabasNode, NodeFailedError, running_node
 from tests.support.ports import free_ports
 from tests.support.two_directories import topic_in
 from tests.support.waiting import wait_until
@@ -23,7 +23,7 @@ def _node(directory: Path, *log_dirs: str) -> BarnabasNode:
 
 def _reason(node: BarnabasNode) -> str:
     """What a start that must fail says, in one line at the end, without a traceback."""
-    with pytest.raises(NodeFailed) as failed:
+    with pytest.raises(NodeFailedError) as failed:
         node.start()
     text = str(failed.value)
     assert "Traceback" not in text, text

@@ -18,7 +18,7 @@ from config.definition import Effect
 from config.dynamic import TOPIC_SYNONYMS
 from config.keys import BROKER_KEYS, TOPIC_KEYS
 from protocol.records.batch import iter_batches
-from tests.conformance.client import Client, Closed
+from tests.conformance.client import Client, ConnectionClosedError
 from tests.conformance.records import batch
 from tests.support.node import BarnabasNode, running_node
 from tests.support.ports import free_ports
@@ -419,7 +419,7 @@ def is_served(port: int, *, within_s: float = 10.0) -> bool:
         connection = probe.connect()
         connection.socket.settimeout(within_s)
         connection.receive("ApiVersions", 0, connection.send("ApiVersions", 0, {}))
-    except (Closed, TimeoutError, OSError):
+    except (ConnectionClosedError, TimeoutError, OSError):
         return False
     finally:
         probe.close()
@@ -459,7 +459,7 @@ def test_connections_above_a_new_limit_are_closed(node: BarnabasNode, client: Cl
     for other in others:
         try:
             other.receive("ApiVersions", 0, other.send("ApiVersions", 0, {}))
-        except Closed:
+        except ConnectionClosedError:
             closed += 1
     assert closed == 4, "one more than the client's own may stay"
 
@@ -493,7 +493,7 @@ def test_listeners_come_and_go(tmp_path: Path) -> None:
         there = Client(port, "extra")
         there.quietly("ApiVersions", 0)
         alter(client, BROKER, "1", ("listeners", DELETE, None))
-        with pytest.raises(Closed):
+        with pytest.raises(ConnectionClosedError):
             there.quietly("ApiVersions", 0)
         there.close()
         with pytest.raises(ConnectionRefusedError):

@@ -10,9 +10,9 @@ from urllib.request import urlopen
 import pytest
 from cryptography.hazmat.primitives import serialization
 
-from tests.conformance.client import Client, Closed
-from tests.conformance.secured.secured_listeners import ADMIN, CLEAR, House, authenticate
-from tests.support.node import BarnabasNode, NodeFailed, running_node
+from tests.conformance.client import Client, ConnectionClosedError
+from tests.conformance.secured.secured_listeners import ADMIN, CLEAR, SecuredBroker, authenticate
+from tests.support.node import BarnabasNode, NodeFailedError, running_node
 from tests.support.sasl import ITERATIONS, plain, salted, scram
 
 MARK = "m4rk3d"
@@ -37,7 +37,7 @@ def encrypted(keystore: Path, password: str) -> Path:
     return path
 
 
-def marked(house: House) -> dict[str, str]:
+def marked(house: SecuredBroker) -> dict[str, str]:
     keystore = encrypted(Path(house.properties["ssl.keystore.location"]), f"{MARK}-key")
     return {
         **house.properties,
@@ -52,20 +52,20 @@ def marked(house: House) -> dict[str, str]:
 
 
 @pytest.fixture(scope="module")
-def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[BarnabasNode, House]]:
+def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[BarnabasNode, SecuredBroker]]:
     directory = tmp_path_factory.mktemp("secrets")
-    house = House(directory / "certificates")
+    house = SecuredBroker(directory / "certificates")
     with running_node(directory / "node", marked(house)) as node:
         yield node, house
 
 
-def log_in(house: House, mechanism: str, user: str, password: str) -> str:
+def log_in(house: SecuredBroker, mechanism: str, user: str, password: str) -> str:
     """What is said to somebody who logs in."""
     connection = house.dial(CLEAR, None)(house.ports[CLEAR])
     exchange = plain(user, password) if mechanism == "PLAIN" else scram(mechanism, user, password)
     try:
         authenticate(connection, mechanism, exchange)
-    except Closed as refused:
+    except ConnectionClosedError as refused:
         return str(refused.args)
     finally:
         connection.close()
@@ -78,7 +78,7 @@ def alter(client: Client, values: dict[str, str]) -> Any:
     return client.quietly("IncrementalAlterConfigs", resources=resources)
 
 
-def test_no_secret_comes_out(guarded: tuple[BarnabasNode, House]) -> None:
+def test_no_secret_comes_out(guarded: tuple[BarnabasNode, SecuredBroker]) -> None:
     """CVE-2026-33558: neither logs of any level nor answers nor metrics hold a secret that the node was given."""
     node, house = guarded
     client = house.admin("secrets")
@@ -132,10 +132,10 @@ def test_no_secret_comes_out(guarded: tuple[BarnabasNode, House]) -> None:
     ids=["key", "jaas", "module", "inline", "another"],
 )
 def test_no_secret_is_in_what_a_node_says_that_cannot_start(wrong: dict[str, str], tmp_path: Path) -> None:
-    house = House(tmp_path / "certificates")
+    house = SecuredBroker(tmp_path / "certificates")
     node = BarnabasNode(tmp_path / "node", {**marked(house), **wrong})
     try:
-        with pytest.raises(NodeFailed):
+        with pytest.raises(NodeFailedError):
             node.start()
     finally:
         node.kill()

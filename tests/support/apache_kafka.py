@@ -28,7 +28,7 @@ MEASURED = (
 )
 """As Kafka's own start script: the measured peer must run with the collector and heap that its users run."""
 LOGS_ERRORS = ("-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-Dorg.slf4j.simpleLogger.log.kafka.server=off")
-"""Those of its threads; what requests meet is in their answers."""
+"""Logs the errors of its threads; the errors of requests are in their responses."""
 
 
 class ApacheKafka:
@@ -45,8 +45,8 @@ class ApacheKafka:
         jvm: Sequence[str] | None = None,
         version: str = VERSION,
     ) -> None:
-        """`properties` come on top of what a single node needs; an empty one takes away what is there. `jvm` takes the
-        place of the options with which it is ready soonest."""
+        """`properties` override the defaults for a single node; an empty value removes a default. `jvm` replaces the
+        JVM options, which by default favour a fast start."""
         self.directory = directory
         self.data = data or directory / "data"
         self.heap = heap
@@ -63,7 +63,7 @@ class ApacheKafka:
 
     @property
     def log_file(self) -> Path:
-        """Where its errors are."""
+        """The file with its error log."""
         return self.directory / "kafka.log"
 
     @property
@@ -118,7 +118,7 @@ class ApacheKafka:
             subprocess.run([*self._java("64m"), "kafka.tools.StorageTool", *line], check=True, capture_output=True)
 
     def spawn(self) -> None:
-        """The process alone, ready or not."""
+        """Starts the process without waiting until it is ready."""
         properties = self.write_properties()
         with self.log_file.open("ab") as log:
             self.process = subprocess.Popen(
@@ -155,8 +155,8 @@ class ApacheKafka:
         raise RuntimeError(f"Apache Kafka is not ready\n{self.log_text()[-4000:]}")
 
     def await_broker(self) -> ApacheKafka:
-        """Until clients hear of it. Those that come before see a cluster without brokers, and librdkafka may not
-        ask again for minutes."""
+        """Waits until the broker appears in metadata. Earlier clients see a cluster without brokers, and librdkafka may
+        not ask again for minutes."""
         deadline = time.monotonic() + START_DEADLINE_S
         while not ask(self.bootstrap, MetadataRequest(topics=[]), 9, MetadataResponse).brokers:
             assert time.monotonic() < deadline, "Apache Kafka has not registered"
@@ -185,7 +185,7 @@ def _parsed_classes(version: str) -> list[str]:
     if version != VERSION:
         return []
     archive = kafka_libs(version).parent / "classes.jsa"
-    # It does without the archive, and says nothing of it, where that is of another JVM.
+    # The JVM silently ignores an archive that another JVM made.
     options = [f"-XX:SharedArchiveFile={archive}", "-Xlog:disable"]
     if archive.exists():
         return options

@@ -1,4 +1,4 @@
-"""Asks an application without a socket."""
+"""Calls an ASGI application without a socket."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def ask(
 
     async def receive() -> Message:
         if not left:
-            await asyncio.Event().wait()  # The visitor waits for the answer.
+            await asyncio.Event().wait()  # The client waits for the response.
         return left.pop()
 
     async def send(message: Message) -> None:

@@ -1,4 +1,4 @@
-"""Groups with their partitions as lines of text, as Apache Kafka's assignors are asked for them, and drawn ones."""
+"""Random groups, and the text format in which groups and their partitions are passed to Apache Kafka's assignors."""
 
 from __future__ import annotations
 
@@ -75,8 +75,8 @@ def answer_of(assigned: Mapping[str, Partitions]) -> str:
     return " ".join(f"{member_id}/{text_of(partitions)}" for member_id, partitions in assigned.items())
 
 
-def drawn_group(assignor: str, chance: random.Random, members_max: int = 8) -> Group:
-    """Returns a group with partitions that lie anywhere, or as the assignor gave them to other members."""
+def random_group(assignor: str, chance: random.Random, members_max: int = 8) -> Group:
+    """Returns a group whose partitions are assigned at random, or as the assignor gave them to other members."""
     topics = {topic_id(number): TopicMetadata(chance.choice(COUNTS), ()) for number in range(chance.randint(1, 6))}
     subscriptions = [
         frozenset(chance.sample(sorted(topics), chance.randint(0, len(topics))))

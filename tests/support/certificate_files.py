@@ -1,4 +1,4 @@
-"""Certificates in a folder, as an operator has them: a keystore of type PEM for each name, and what all trust."""
+"""Certificates in a folder, as an operator keeps them: a PEM keystore for each name, and the shared CA certificate."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ NAME_RULE = "RULE:^CN=([^,]+).*$/$1/,DEFAULT"
 
 
 class CertificateFolder:
-    """`file` is what all trust. Another folder has another authority."""
+    """`file` is the CA certificate that everyone trusts. Each folder has its own CA."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -31,7 +31,8 @@ class CertificateFolder:
         self.file.write_text(self._authority.certificate)
 
     def issue(self, name: str, **options: Any) -> Path:
-        """The keystore of a name, with a new key; one that is there is replaced at once. `options` are trustme's."""
+        """Writes the keystore of a name with a new key, atomically replacing an existing one. `options` go to
+        trustme."""
         path = self.directory / f"{name}.pem"
         unfinished = path.with_suffix(".new")
         issued = self._authority.issue(*HOSTS, common_name=name, **options)

@@ -1,4 +1,4 @@
-"""Certificates for tests, as the properties of Kafka's that name them."""
+"""Certificates for tests, in the form of Kafka properties."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 
 class Authority:
-    """Signs certificates, and is trusted by those who are given its `trust`."""
+    """A CA that signs certificates. Peers trust it through its `trust`."""
 
     def __init__(self) -> None:
         self._ca = trustme.CA()
@@ -29,7 +29,7 @@ class Authority:
         return {"ssl.truststore.type": "PEM", "ssl.truststore.certificates": self.certificate}
 
     def issue(self, *names: str, **options: Any) -> trustme.LeafCert:
-        """Of the owner only his host names are told, unless `options` say more: trustme's words for an owner."""
+        """The subject has only its host names, unless `options`, which go to trustme, add more."""
         owner = {"organization_name": "Example", "organization_unit_name": "Tests"}
         return self._ca.issue_cert(*(names or ("localhost", "127.0.0.1")), **(owner | options))
 
@@ -68,5 +68,5 @@ def chain_of(issued: trustme.LeafCert) -> str:
 
 
 def pem_file(issued: trustme.LeafCert) -> str:
-    """Returns what a PEM key store has in it."""
+    """Returns the contents of a PEM key store."""
     return issued.private_key_pem.bytes().decode() + chain_of(issued)

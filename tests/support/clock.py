@@ -1,4 +1,4 @@
-"""Time that passes when a test says so."""
+"""Clocks that advance only when a test advances them."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class ManualClock:
 
 
 class HurriedClock(ManualClock):
-    """Each look at it takes as long as a slice of work, so that work is interrupted wherever it can be."""
+    """Each reading advances it by one time slice, so that work is interrupted at every opportunity."""
 
     def monotonic(self) -> float:
         self.now_s += SLICE_S

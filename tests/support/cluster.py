@@ -20,7 +20,7 @@ from tests.support.apache_kafka import CLUSTER_ID
 from tests.support.files_check import assert_sound
 from tests.support.kafka_peer import java_command, logger_jar
 from tests.support.netns import Network
-from tests.support.node import ROOT, START_DEADLINE_S, STOP_DEADLINE_S, NodeFailed
+from tests.support.node import ROOT, START_DEADLINE_S, STOP_DEADLINE_S, NodeFailedError
 from tests.support.ports import free_ports
 from tests.support.processes import end_of
 from tests.support.raft_simulation import directory_id
@@ -103,15 +103,15 @@ class ClusterNode:
         self.properties_file.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
 
     def format(self, *flags: str) -> None:
-        """By the command, without a process for it."""
+        """Runs the format command in this process."""
         self.write_properties()
         with redirect_stdout(io.StringIO()), redirect_stderr(io.StringIO()) as errors:
             code = main(["format", "-t", CLUSTER_ID, "-c", str(self.properties_file), *flags])
         if code != OK:
-            raise NodeFailed(f"node {self.id} cannot be formatted: {errors.getvalue()}")
+            raise NodeFailedError(f"node {self.id} cannot be formatted: {errors.getvalue()}")
 
     def launch(self) -> None:
-        """Starts the process; `await_ready` says when it serves."""
+        """Starts the process; `await_ready` waits until it serves."""
         with self.log_file.open("ab") as log:
             self._offset = log.tell()
             on_host = [] if self.cluster.network is None else self.cluster.network.run_in(self.id)
@@ -135,9 +135,9 @@ class ClusterNode:
             if re.search(r"Kafka Server started", text):
                 return
             if self.process is not None and self.process.poll() is not None:
-                raise NodeFailed(f"node {self.id}: exit code {self.process.returncode}\n{text[-4000:]}")
+                raise NodeFailedError(f"node {self.id}: exit code {self.process.returncode}\n{text[-4000:]}")
             time.sleep(0.01)
-        raise NodeFailed(f"node {self.id} is not ready after {START_DEADLINE_S} s\n{self.log_text()[-4000:]}")
+        raise NodeFailedError(f"node {self.id} is not ready after {START_DEADLINE_S} s\n{self.log_text()[-4000:]}")
 
     def start(self) -> None:
         self.launch()
@@ -182,13 +182,13 @@ class ClusterNode:
         try:
             return end_of(process, STOP_DEADLINE_S)
         except subprocess.TimeoutExpired:
-            raise NodeFailed(f"node {self.id} did not stop\n{self.log_text()[-4000:]}") from None
+            raise NodeFailedError(f"node {self.id} did not stop\n{self.log_text()[-4000:]}") from None
 
 
 class Cluster:
-    """`roles`: of nodes 1, 2, ..., or by id. `is_static`: the voters stand in controller.quorum.voters; else the first
-    formatting names them. `network`: where every node is a host of its own, the one of its id; else all are on
-    loopback."""
+    """`roles` lists the roles of nodes 1, 2, ..., or maps ids to roles. With `is_static`, the voters are in
+    controller.quorum.voters; otherwise the first format names them. With `network`, each node runs on the host with its
+    id; otherwise all are on loopback."""
 
     def __init__(
         self,
@@ -201,7 +201,7 @@ class Cluster:
         network: Network | None = None,
         users: Sequence[str] = (),
     ) -> None:
-        """`users` are those of SCRAM that the cluster begins with, as `format --add-scram` takes them."""
+        """`users` are the cluster's initial SCRAM users, in the syntax of `format --add-scram`."""
         self.users = users
         self.directory = directory
         self.network = network

@@ -1,4 +1,4 @@
-"""Compacted logs as they lie on disk, whoever has compacted them."""
+"""Reads compacted logs from disk, whether Apache Kafka or Barnabas compacted them."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def records_of(segments: Iterable[Path]) -> list[Record]:
 
 
 def await_cleaned(data: Path, *topics: str) -> None:
-    """Until nothing is left to do for the cleaner."""
+    """Waits until the cleaner has nothing left to do."""
     for topic in topics:
         wait_until(partial(is_clean, data, topic), f"{topic} is cleaned")
         keys = [each.key for each in records_of(segments_of(data, topic)[:-1])]

@@ -1,4 +1,4 @@
-"""Requests that change configuration, in a few words."""
+"""Short builders for requests that change configuration."""
 
 from __future__ import annotations
 

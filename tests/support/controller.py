@@ -1,5 +1,5 @@
 """A controller without disk, network and time, for unit tests of metadata and controller: a quorum of one that commits
-when told to, a clock that is set by hand, and images made of a few words."""
+on demand, a manual clock, and short builders for images."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ from protocol.schema import Message
 from raft.driver import NotLeaderError
 from raft.records import DataBatch
 
-# What Apache Kafka 4.3 serves: tests of rules do not wait until all of it is served here.
+# The features of Apache Kafka 4.3, so that tests of rules do not depend on Barnabas serving all of them.
 ALL_FEATURES = {
     **supported_features(),
     **{feature.name: VersionRange(0, feature.latest) for feature in FEATURES.values()},
@@ -191,7 +191,7 @@ class Batch:
 
 
 class FakeQuorum:
-    """A quorum of one: what is appended is committed when `commit` is called, or at once."""
+    """A quorum of one: appended records are committed when `commit` is called, or at once."""
 
     def __init__(self, *, commits_at_once: bool = True) -> None:
         self.commits_at_once = commits_at_once

@@ -52,7 +52,7 @@ class VirtualTime:
         return alarm
 
     def pass_ms(self, duration_ms: float) -> None:
-        """Lets time pass, and rings the alarms that become due, in order."""
+        """Advances the time, and fires the alarms that become due, in order."""
         end_s = self._now_s + duration_ms / 1000
         while self._alarms and self._alarms[0][0] <= end_s + 1e-9:
             deadline_s, _, alarm = heapq.heappop(self._alarms)
@@ -79,8 +79,9 @@ class Partition:
 
 
 class MemoryLog:
-    """A PartitionWriter. `fail_with` refuses appends, `batches_max` those behind so many batches, `is_held` stops the
-    high watermark, `has_silent_follower` leaves it to the controller to tell who leads, and `is_cut_off` to nobody."""
+    """A PartitionWriter. `fail_with` rejects appends, `batches_max` rejects them after that many batches, and `is_held`
+    stops the high watermark. With `has_silent_follower` only the controller can confirm the leader, and with
+    `is_cut_off` nothing can."""
 
     def __init__(self) -> None:
         self.partitions: dict[TopicPartition, Partition] = {}
@@ -89,7 +90,7 @@ class MemoryLog:
         self.is_cut_off = False
         self.has_silent_follower = False
         self.held_up: list[Callable[[], None]] | None = None
-        """The work that waits while something else has the log; None while nothing has."""
+        """The work that waits while the log is in use elsewhere; None while it is free."""
         self.fail_with: ErrorCode | None = None
         self.batches_max: int | None = None
         self.size_max = 1_048_588
@@ -190,7 +191,7 @@ class MemoryLog:
         if listener in listeners:
             listeners.remove(listener)
 
-    # ---- what happens to it
+    # ---- test controls
 
     def put(self, topic_partition: TopicPartition, batch: bytes) -> None:
         """Appends a batch without any checks, as a transaction marker or a replica's fetch does."""

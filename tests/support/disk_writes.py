@@ -11,6 +11,6 @@ from storage.files import DiskFile
 
 
 def replace_writes(patch: pytest.MonkeyPatch, pwritev: Callable[[DiskFile, Sequence[Buffer], int], int]) -> None:
-    """Has `pwritev` do what is written, also what the C extension writes otherwise."""
+    """Routes all writes through `pwritev`, including the writes that the C extension would otherwise make."""
     patch.setattr(DiskFile, "pwritev", pwritev)
     patch.setattr("storage.files.write_batch", lambda *_: 0)

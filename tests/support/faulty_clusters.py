@@ -112,7 +112,7 @@ class FaultyCluster:
 
     @contextmanager
     def serving(self):
-        """The commands that only look see this cluster."""
+        """Makes the read-only commands see this cluster."""
         client = mock.MagicMock(of_controllers=False)
         client.__enter__.return_value = client
         client.retry = lambda attempt: attempt()

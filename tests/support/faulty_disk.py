@@ -13,7 +13,7 @@ SOURCE = Path(__file__).with_suffix(".c")
 
 
 class FaultyDisk:
-    """Give `environment` to a node at its start; then order trouble and call it off while the node runs."""
+    """Start a node with `environment`, then turn faults on and off while it runs."""
 
     def __init__(self, directory: Path) -> None:
         needs_linux("the faulty disk comes between a program and the libc of Linux")

@@ -1,4 +1,4 @@
-"""Whether the files of a node are sound while it does not run, as `barnabas fsck` judges them."""
+"""Checks the files of a stopped node, as `barnabas fsck` does."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from storage.files import ReadableFiles
 
 
 def findings_in(files: ReadableFiles, paths: Sequence[str]) -> list[Finding]:
-    """Of the log directories of one node."""
+    """Returns the findings for the log directories of one node."""
     found: list[Finding] = []
     check_directories(files, paths, Findings(found.append), check_metadata_log=check_metadata_log)
     return found

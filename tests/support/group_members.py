@@ -39,12 +39,12 @@ _PASSING: Final = frozenset(
 )
 
 
-class Refused(Exception):
+class RetryError(Exception):
     """The member has to try again, beginning with a heartbeat."""
 
 
 class Group:
-    """All members, and what they have seen. Times are those of `time.monotonic`."""
+    """All members and their observations. Times come from `time.monotonic`."""
 
     def __init__(self, bootstrap: str, topic: str, partitions: int, commit_interval_s: float, seed: int = 0) -> None:
         self.brokers = [(host, int(port)) for host, port in (each.split(":") for each in bootstrap.split(","))]
@@ -72,7 +72,7 @@ class Group:
         self.add(paused_s)
 
     def kill(self, member: Member) -> None:
-        """The coordinator sees the same as after `kill -9`: the connection ends without a word."""
+        """The coordinator sees the same as after `kill -9`: the connection closes without a request."""
         member.kill()
         self.members.remove(member)
 
@@ -99,7 +99,7 @@ class Group:
 
 
 class _Connection:
-    """A member's way to its coordinator."""
+    """A member's connection to its coordinator."""
 
     def __init__(self, group_id: str, brokers: Sequence[Address], rng: random.Random) -> None:
         self._group_id = group_id
@@ -113,7 +113,7 @@ class _Connection:
             return await self._exchange(request, version, answer)
         except (OSError, asyncio.IncompleteReadError) as error:
             self.close()
-            raise Refused from error
+            raise RetryError from error
 
     async def _find(self) -> None:
         asked = next(self._brokers)
@@ -185,7 +185,7 @@ class Member:
                     return await self._leave()
                 await self._turn()
                 backoff_s = BACKOFF_S
-            except Refused:
+            except RetryError:
                 self._reported = None
                 await asyncio.sleep(backoff_s * self._group.rng.uniform(0.8, 1.2))
                 backoff_s = min(2 * backoff_s, BACKOFF_MAX_S)
@@ -304,4 +304,4 @@ class Member:
             self._connection.close()
         else:
             assert code in _PASSING, ErrorCode(code).name
-        raise Refused
+        raise RetryError

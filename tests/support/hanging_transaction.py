@@ -1,6 +1,7 @@
 """A transaction that hangs: a partition waits for its end, and its coordinator has never heard of it.
 
-Kafka up to 3.5 let that happen. Newer clusters must be told to let it (`transaction.partition.verification.enable`).
+Kafka up to 3.5 allowed that. Newer clusters must be configured to allow it
+(`transaction.partition.verification.enable`).
 """
 
 from __future__ import annotations

@@ -9,7 +9,7 @@ A script runs as root in namespaces of its own, with a loopback network that nob
 
 The container's root is the current folder of the script; `user` is who the container runs as.
 
-Packages are not installed: what they bring is the host's. Files live in memory and are gone afterwards.
+Packages are not installed: their files come from the host. Files live in memory and are gone afterwards.
 """
 
 from __future__ import annotations
@@ -56,7 +56,7 @@ rm -rf opt/barnabas
 
 
 def image_script(script: str, *, timeout_s: float = 280) -> str:
-    """What the script says, standard error among it; the test fails where it ends with an error."""
+    """Returns the script's output, including standard error. Fails the test if the script fails."""
     needs_linux("images are for Linux")
     can_unshare = os.geteuid() == 0 and subprocess.run(["unshare", "-mn", "true"], capture_output=True).returncode == 0
     needs_tool(can_unshare, "root, and leave to make namespaces")
@@ -104,7 +104,7 @@ def _program(script: str) -> str:
 
 
 def _last_stage() -> tuple[list[str], list[str], str, list[str]]:
-    """Shell commands that do what the Dockerfile says; the variables, the working folder and the entry point."""
+    """Returns shell commands that replay the Dockerfile, and its variables, working directory and entry point."""
     text = (ROOT / "Dockerfile").read_text().rpartition("\nFROM ")[2]
     steps, environment, folder, entry_point = [], [], "/", []
     for line in re.sub(r"\\\n", "", text).splitlines():

@@ -47,12 +47,12 @@ _CLASSES = {
 }
 
 
-# What keeps its state in statics.
+# Tools that keep their state in static fields.
 _ANEW = {"console-producer", "console-consumer"}
 
 
 def command(version: str, tool: str, *arguments: str) -> list[str]:
-    """The command line of a process of its own: for what takes or gives much, or is to be stopped."""
+    """Returns the command line for a separate process, for tools with much input or output, or that must be stopped."""
     return ["java", "-Xmx256m", *QUICK, "-cp", f"{kafka_libs(version)}/*", _CLASSES[version][tool], *arguments]
 
 

@@ -10,5 +10,5 @@ from tests.support.maven import jar
 
 @cache
 def jmx_exporter() -> Path:
-    """Its jar; skips the test where it cannot be had."""
+    """Returns its jar; skips the test if it is unavailable."""
     return jar("io.prometheus.jmx:jmx_prometheus_javaagent:0.20.0")

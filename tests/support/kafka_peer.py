@@ -1,10 +1,9 @@
-"""Apache Kafka's jars, and programs of Java that run with them.
+"""Apache Kafka's jars, and Java programs that run with them.
 
-A test that asks for jars that cannot be had (`maven.py`), or for Java where there is none, is skipped with the reason,
-and fails in CI.
+A test that needs unavailable jars (`maven.py`) or a missing Java is skipped with the reason, and fails in CI.
 
-Programs of ours are compiled beside them: all at once, since javac takes as long for one, and once for as long as they
-stay as they are.
+Our own programs are compiled next to the jars: all together, since javac takes as long for one, and again only when
+they change.
 """
 
 from __future__ import annotations
@@ -32,9 +31,9 @@ ARTIFACTS = (
     "connect-mirror",
 )
 OLDEST = {"2.2.2": ("org.apache.kafka:kafka_2.12:2.2.2", "org.apache.zookeeper:zookeeper:3.5.9")}
-"""Releases that have less. The client of ZooKeeper that this one came with finds no server on newer Java."""
+"""Releases with fewer artifacts. The ZooKeeper client that came with this one finds no server on newer Java."""
 LACKING = {VERSION: ("connect-file", "connect-mirror")}
-"""What Maven Central does not have of a release."""
+"""The artifacts of a release that Maven Central lacks."""
 EARLIER = "4.3.1"
 """The newest release with connectors."""
 COMPILE_DEADLINE_S = 300
@@ -52,7 +51,7 @@ PROGRAMS = {
     EARLIER: ("tests/ecosystem/*.java", "tests/oracle/storage/*.java"),
     "3.6.2": ("tests/ecosystem/WordsAndPairs.java",),
 }
-"""Patterns of what is compiled with a version."""
+"""Patterns of the sources that are compiled with each version."""
 
 QUICK = ("-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Xshare:auto")
 """For a JVM that lives for seconds: it starts in half the time, and is slower once it is warm."""
@@ -64,7 +63,7 @@ def java_available() -> bool:
 
 @cache
 def kafka_libs(version: str = VERSION) -> Path:
-    """The directory with Kafka's jars and all that they need; skips the test where it cannot be had."""
+    """Returns the directory with Kafka's jars and their dependencies; skips the test if they are unavailable."""
     needs_tool(java_available(), "java and javac")
     there_are = [artifact for artifact in ARTIFACTS if artifact not in LACKING.get(version, ())]
     artifacts = OLDEST.get(version) or [f"org.apache.kafka:{artifact}:{version}" for artifact in there_are]
@@ -73,7 +72,8 @@ def kafka_libs(version: str = VERSION) -> Path:
 
 @cache
 def logger_jar() -> Path:
-    """Writes to standard error what Kafka's classes log; it has to come before `kafka_libs`, whose logger is silent."""
+    """Returns a logger that writes Kafka's log to standard error. It must precede `kafka_libs`, whose logger is
+    silent."""
     return jar("org.slf4j:slf4j-simple:1.7.36")
 
 

@@ -1,5 +1,5 @@
 """Kafka's command line tools, and programs of ours with its classes, many in one JVM (KafkaTools.java): a JVM for each
-call would take a second of it."""
+call would add a second to each."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from typing import NamedTuple
 from tests.support.kafka_peer import QUICK, VERSION, kafka_libs, programs
 
 ANEW, BACKGROUND, LINGERING = "+", "&", "~"
-"""Modes: the class is loaded anew, for tools that keep their state in statics; it is, and nobody waits for its end; it
-is, and what comes after the end is waited for."""
+"""The modes all reload the class, for tools that keep their state in static fields. BACKGROUND does not wait for the
+tool to end; LINGERING also waits for output after its end."""
 
 
 class Printed(NamedTuple):
@@ -32,7 +32,7 @@ class KafkaTools:
         jars = sorted(map(str, kafka_libs(version).glob("*.jar")))
         options = [f"-Xmx{heap}", *QUICK, f"-Dtools.path={':'.join([*jars, str(programs())])}"]
         line = ["java", *options, "-cp", str(programs()), "KafkaTools"]
-        # It ends when nobody can ask it any more.
+        # The JVM exits when its input is closed.
         self._process = subprocess.Popen(
             line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, start_new_session=True
         )
@@ -62,14 +62,14 @@ def kafka_tools() -> Iterator[KafkaTools]:
 
 @cache
 def shared_tools(version: str = VERSION) -> KafkaTools:
-    """One for all that this process asks."""
+    """Returns the JVM that this whole process shares."""
     tools = KafkaTools(version)
     atexit.register(tools.kill)
     return tools
 
 
 def run_java(main: str, arguments: Sequence[str] = (), stdin: bytes = b"") -> str:
-    """What a program has printed to its standard output; an exit code other than 0 fails with all that it said."""
+    """Returns a program's standard output. A nonzero exit code fails the test with the program's whole output."""
     printed = shared_tools().run(main, arguments, stdin)
     assert printed.code == 0, f"{main} {arguments}: {printed.code}\n{printed.text}"
     return printed.out

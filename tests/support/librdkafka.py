@@ -1,4 +1,4 @@
-"""What several suites do through confluent-kafka (librdkafka): create topics, produce, read everything."""
+"""Shared confluent-kafka (librdkafka) helpers: create topics, produce, read everything."""
 
 from __future__ import annotations
 
@@ -30,13 +30,13 @@ def admin(bootstrap: str) -> AdminClient:
 
 def create_topic(bootstrap: str, topic: str, partitions: int = 1, config: Mapping[str, str] | None = None) -> None:
     request = NewTopic(topic, partitions, 1, config=dict(config or {}))
-    client = admin(bootstrap)  # its futures fail when it goes
+    client = admin(bootstrap)  # its futures fail once it is garbage-collected
     client.create_topics([request])[topic].result(DEADLINE_S)
 
 
 def cluster_of(client: AdminClient, topic: str | None = None) -> ClusterMetadata:
-    """Returns what the cluster tells of itself. librdkafka stays with the broker that it has asked, also where that one
-    is killed, so each gets a few seconds."""
+    """Returns the cluster's metadata. librdkafka keeps waiting for the broker that it asked, even a killed one, so each
+    broker gets a few seconds."""
 
     def asked() -> ClusterMetadata | None:
         try:
@@ -52,7 +52,7 @@ def producer(bootstrap: str, settings: Settings | None = None) -> Producer:
 
 
 def group_consumer(bootstrap: str, group: str, settings: Settings | None = None) -> Consumer:
-    """Commits by hand only, and begins at the beginning."""
+    """Returns a consumer that commits manually and starts at the earliest offset."""
     defaults = {"auto.offset.reset": "earliest", "enable.auto.commit": False}
     return Consumer({"bootstrap.servers": bootstrap, "group.id": group, **defaults, **(settings or {})})
 
@@ -76,8 +76,8 @@ def produce(
     keys: int | None = None,
     values_at_once: int | None = None,
 ) -> dict[bytes, Read]:
-    """Where each value landed. Keys are numbers, each value's own unless there are to be only so many; `values_at_once`
-    makes many small batches. AssertionError where a value is refused."""
+    """Produces the values and returns their positions. Keys are numbers, unique per value unless their count is
+    limited; `values_at_once` makes many small batches. Raises AssertionError if a value is rejected."""
     landed: dict[bytes, Read] = {}
     client = producer(bootstrap, {"linger.ms": 5, **(settings or {})})
 
@@ -110,7 +110,7 @@ def read_all(
 def read_topics(
     bootstrap: str, topics: Mapping[str, int], isolation: str = "read_uncommitted", settings: Settings | None = None
 ) -> dict[str, list[Read]]:
-    """As `read_all`, of topics that come with how many partitions they have. One partition stands after the other."""
+    """Like `read_all`, for topics given with their partition counts. The result is ordered by partition."""
     settings = {"isolation.level": isolation, "enable.partition.eof": True, **(settings or {})}
     consumer = group_consumer(bootstrap, "read-all", settings)
     unfinished = {(topic, partition) for topic, partitions in topics.items() for partition in range(partitions)}

@@ -1,4 +1,4 @@
-"""`barnabas topic ...` and its like in this process, and what a table of them expects."""
+"""Runs `barnabas topic` and similar commands in this process, and checks them against a table."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _READING: Final = ("list", "get", "describe", "info", "health", "dirs")
 
 
 class Line(NamedTuple):
-    """A command, and what must come of it: rows with at least these values, or a part of the error."""
+    """A command and its expected result: rows with at least these values, or a part of the error."""
 
     words: str
     expected: Sequence[Mapping[str, Any]] | str
@@ -31,7 +31,7 @@ class Line(NamedTuple):
 
 
 def run_line(words: str, bootstrap: str, stdin: str = "") -> Done:
-    """Runs a command about a cluster, which finds its output to be no terminal."""
+    """Runs a cluster command whose output is not a terminal."""
     command, *rest = shlex.split(words)
     assert command in COMMANDS
     out, errors = io.StringIO(), io.StringIO()
@@ -44,9 +44,10 @@ def run_line(words: str, bootstrap: str, stdin: str = "") -> Done:
 
 
 def problems(lines: Iterable[Line], bootstrap: str, settle: Callable[[], None] = lambda: None) -> list[str]:
-    """Runs the lines one after the other, and returns what was not as expected.
+    """Runs the lines in order, and returns the unexpected results.
 
-    `settle` is called after changes, for brokers that hear of them only after the answer."""
+    `settle` is called after changes, for brokers that learn of them only after the response.
+    """
     found = []
     for line in lines:
         done = run_line(line.words, bootstrap, line.stdin)

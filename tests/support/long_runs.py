@@ -1,4 +1,4 @@
-"""Programs that kill nodes again and again, as a seed draws it, until they are told to end."""
+"""Programs that repeatedly kill nodes, chosen from a random seed, until they are told to stop."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ def say(text: str) -> None:
 def parser_of_kills(documentation: str | None, kills: int) -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(description=documentation, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--kills", type=int, default=kills)
-    parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="default: one drawn anew")
+    parser.add_argument("--seed", type=int, default=random.randrange(10**6), help="default: a random one")
     return parser
 
 
 @contextmanager
 def directory_of_run(name: str, seed: int, given: Path | None = None) -> Iterator[Path]:
-    """The given directory or a new one. After a failure it stays, and is told with the seed."""
+    """The given directory or a new one. After a failure it is kept, and printed with the seed."""
     say(f"{name}, seed {seed}")
     directory = given or Path(tempfile.mkdtemp(prefix=f"barnabas-{name}-"))
     try:

@@ -1,4 +1,4 @@
-"""An Executor without threads: calls on the running loop, in order, each after a delay drawn by chance."""
+"""An Executor without threads: calls on the running loop, in order, each after a random delay."""
 
 from __future__ import annotations
 

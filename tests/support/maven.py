@@ -1,7 +1,7 @@
 """Jars from Maven Central, fetched once.
 
-They lie under `$KAFKA_PEER` (by default `~/.cache/kafka-peer`), which test workers and other checkouts share. A test
-that wants what is neither there nor can be fetched, which needs `mvn`, is skipped with the reason, and fails in CI.
+They are stored under `$KAFKA_PEER` (by default `~/.cache/kafka-peer`), which test workers and other checkouts share. If
+a jar is missing and cannot be fetched, which needs `mvn`, the test is skipped with the reason, and fails in CI.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ def libraries(name: str, artifacts: Sequence[str]) -> Path:
 
 
 def jar(artifact: str) -> Path:
-    """That of the artifact alone, without what it needs."""
+    """Returns the artifact's jar without its dependencies."""
     home = _peers()
     path = home / _file_name(artifact)
 

@@ -1,4 +1,4 @@
-"""The page of a node, as a scraper gets it, and as samples."""
+"""Scrapes a node's metrics page, and parses it into samples."""
 
 from __future__ import annotations
 

@@ -35,7 +35,7 @@ def needs_linux(reason: str) -> None:
 
 
 def forget_cached(file: int) -> None:
-    """Syncs a file, and has the kernel drop what it has of it in memory."""
+    """Syncs a file, and drops it from the page cache."""
     if sys.platform != "linux":
         pytest.skip("only Linux empties its page cache on demand")
     os.fsync(file)

@@ -1,9 +1,9 @@
-"""Hosts of a network of their own: a network namespace each, joined by a bridge in another one.
+"""Hosts on a private network: each is a network namespace, joined by a bridge in another one.
 
-Nothing appears in the namespace that this process lives in. `run_in` says how a command is started on a host,
-`inside` moves the calling thread there for a while, and with it the threads and processes that begin meanwhile: so
-clients in this process can be on a host, too. `cut` lets packets between two hosts vanish in both directions, as a
-broken cable would: they go to a hardware address that nobody has, and nobody is told. Needs root and `ip`.
+This process's own namespace is not changed. `run_in` gives the prefix that starts a command on a host. `inside`
+temporarily moves the calling thread there, with the threads and processes that it starts, so clients in this process
+can be on a host too. `cut` silently drops packets between two hosts in both directions, like a broken cable, by sending
+them to an unused hardware address. Needs root and `ip`.
 """
 
 from __future__ import annotations
@@ -75,7 +75,7 @@ class Network:
                 _ip("netns", "delete", namespace)
 
     def run_in(self, host: int) -> list[str]:
-        """What stands before a command that is to run there."""
+        """Returns the prefix for a command that runs on the host."""
         return ["ip", "netns", "exec", self.namespace(host)]
 
     @contextmanager
@@ -96,7 +96,7 @@ class Network:
             _ip("-n", self.namespace(here), "neigh", "replace", *place, "lladdr", NOBODY, "nud", "permanent")
 
     def cut_off(self, host: int, others: Sequence[int] | None = None) -> None:
-        """From the others; from everybody if none are given."""
+        """Cuts the host off from the given hosts, or from all if none are given."""
         for other in self.hosts if others is None else others:
             if other != host:
                 self.cut(host, other)

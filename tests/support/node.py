@@ -32,7 +32,7 @@ TEST_PROPERTIES = {
 }
 
 
-class NodeFailed(Exception):
+class NodeFailedError(Exception):
     """The process ended, or did not get ready; the text carries the end of its log."""
 
 
@@ -46,7 +46,7 @@ class BarnabasNode:
         self.properties = {**TEST_PROPERTIES, **(properties or {})}
         self.port = free_ports(1)[0]
         self.checkout = ROOT
-        """Whose code it runs."""
+        """The checkout whose code it runs."""
         self.process: subprocess.Popen[bytes] | None = None
         self._log_offset = 0
         """Where the log of the last start begins."""
@@ -68,7 +68,7 @@ class BarnabasNode:
 
     @property
     def metrics_port(self) -> int:
-        """Of this start: what the log says."""
+        """The port of the current run, read from the log."""
         ports = re.findall(r"metrics are served on http://127\.0\.0\.1:(\d+)/", self.log_text())
         return int(ports[-1])
 
@@ -77,7 +77,7 @@ class BarnabasNode:
         return self.await_ready()
 
     def spawn(self, extra_environment: Mapping[str, str] | None = None) -> None:
-        """The process alone, ready or not."""
+        """Starts the process without waiting until it is ready."""
         self.directory.mkdir(parents=True, exist_ok=True)
         self._log_offset = self.log_file.stat().st_size if self.log_file.exists() else 0
         with self.log_file.open("ab") as log:
@@ -101,10 +101,10 @@ class BarnabasNode:
                 self.port = int(ready.group(1))
                 return self
             if self.process is not None and self.process.poll() is not None:
-                raise NodeFailed(f"exit code {self.process.returncode}\n{text[-4000:]}")
+                raise NodeFailedError(f"exit code {self.process.returncode}\n{text[-4000:]}")
             time.sleep(0.01)
         self.kill()
-        raise NodeFailed(f"not ready after {START_DEADLINE_S} s\n{self._log_from(self._log_offset)[-4000:]}")
+        raise NodeFailedError(f"not ready after {START_DEADLINE_S} s\n{self._log_from(self._log_offset)[-4000:]}")
 
     def _log_from(self, offset: int) -> str:
         with self.log_file.open("rb") as log:
@@ -131,7 +131,7 @@ class BarnabasNode:
         try:
             code = end_of(process, STOP_DEADLINE_S)
         except subprocess.TimeoutExpired:
-            raise NodeFailed(f"did not stop\n{self.log_text()[-4000:]}") from None
+            raise NodeFailedError(f"did not stop\n{self.log_text()[-4000:]}") from None
         self.process = None
         return code
 

@@ -1,11 +1,10 @@
-"""Doors in front of nodes: all that clients and other nodes say to a node, and its answers, pass through one.
+"""Proxies for nodes: all requests to a node from clients and other nodes, and its responses, pass through one.
 
-A `Trap` catches the first request or answer that it is meant for and holds it until it is let go or lost, so that a
-test can do something at just that step: kill whoever sent it, whoever was to have it, or anybody else. What comes
-behind it on its connection waits with it; other connections do not.
+A `Trap` holds the first matching request or response until it is released or dropped, so that a test can act at exactly
+that step: kill the sender, the receiver, or another process. Later frames on the same connection wait with it; other
+connections do not.
 
-All doors share a thread. A door that is shut refuses connections, as the listener of a dead process does, and keeps its
-port.
+All proxies share a thread. A shut proxy refuses connections, like the listener of a dead process, and keeps its port.
 """
 
 from __future__ import annotations
@@ -38,18 +37,18 @@ class Frame(NamedTuple):
     api_key: int
     client_id: str
     target: int
-    """The port of the node that has, or gave, it."""
+    """The port of the node that receives or sent the frame."""
 
 
 def frames(
     side: Side, request: type[Message], is_client: Callable[[str], bool] = lambda client_id: True
 ) -> Callable[[Frame], bool]:
-    """What to trap: requests of this kind, or their answers, of clients with such ids."""
+    """Returns a filter for requests of this type, or their responses, from clients with matching ids."""
     return lambda frame: frame.side is side and frame.api_key == request.SPEC.key and is_client(frame.client_id)
 
 
 class Trap:
-    """`wanted` is asked on the doors' thread."""
+    """`wanted` is called on the proxies' thread."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, wanted: Callable[[Frame], bool]) -> None:
         self.wanted = wanted
@@ -59,15 +58,15 @@ class Trap:
         self._gate = asyncio.Event()
 
     def wait(self, deadline_s: float) -> Frame:
-        """What was caught, and is held; TimeoutError if nothing came."""
+        """Returns the held frame; raises TimeoutError if none arrives."""
         return self.caught.result(deadline_s)
 
     def let_go(self) -> None:
-        """It goes on to whoever is to have it, if both are still there."""
+        """Forwards the frame to its receiver, if both ends are still connected."""
         self._loop.call_soon_threadsafe(self._gate.set)
 
     def lose(self) -> None:
-        """Nobody gets it, and its connection breaks."""
+        """Drops the frame and breaks its connection."""
         self._is_lost = True
         self.let_go()
 
@@ -78,7 +77,7 @@ class Trap:
             raise ConnectionAbortedError
 
 
-class Doors:
+class NodeProxies:
     def __init__(self) -> None:
         self.loop = asyncio.new_event_loop()
         self.traps: list[Trap] = []
@@ -86,9 +85,9 @@ class Doors:
         self._thread = threading.Thread(target=self.loop.run_forever, daemon=True)
         self._thread.start()
 
-    def door(self, target: int) -> Door:
-        """In front of the node that listens on this port; it is shut."""
-        return Door(self, target)
+    def proxy(self, target: int) -> NodeProxy:
+        """Returns a proxy, initially shut, for the node that listens on this port."""
+        return NodeProxy(self, target)
 
     def trap(self, wanted: Callable[[Frame], bool]) -> Trap:
         """Catches one frame."""
@@ -97,7 +96,7 @@ class Doors:
         return made
 
     def remove(self, trap: Trap) -> None:
-        """It catches nothing any more, and lets go what it has."""
+        """Disables the trap, and releases the frame that it holds."""
 
         def forget() -> None:
             if trap in self.traps:
@@ -107,7 +106,7 @@ class Doors:
         trap.let_go()
 
     def unanswered(self, client_id: str) -> list[int]:
-        """API keys of what the client has asked and not heard of."""
+        """Returns the API keys of the client's requests that have no response yet."""
 
         async def look() -> list[int]:
             return [key for link in self.links for key, asker in link.asked.values() if asker == client_id]
@@ -134,10 +133,10 @@ class Doors:
         self.loop.close()
 
 
-class Door:
-    def __init__(self, doors: Doors, target: int) -> None:
+class NodeProxy:
+    def __init__(self, proxies: NodeProxies, target: int) -> None:
         self.target = target
-        self._doors = doors
+        self._proxies = proxies
         self._server: asyncio.Server | None = None
         self._socket = _bound(0)
         self.port = int(self._socket.getsockname()[1])
@@ -146,16 +145,16 @@ class Door:
         async def serve() -> None:
             self._server = await asyncio.start_server(self._serve, sock=self._socket)
 
-        asyncio.run_coroutine_threadsafe(serve(), self._doors.loop).result(10)
+        asyncio.run_coroutine_threadsafe(serve(), self._proxies.loop).result(10)
 
     def shut(self) -> None:
-        """To new connections."""
+        """Refuses new connections."""
 
         async def stop() -> None:
             assert self._server is not None
             self._server.close()
 
-        asyncio.run_coroutine_threadsafe(stop(), self._doors.loop).result(10)
+        asyncio.run_coroutine_threadsafe(stop(), self._proxies.loop).result(10)
         self._socket = _bound(self.port)  # keeps the port, and refuses
 
     async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -163,8 +162,8 @@ class Door:
         try:
             node_reader, node_writer = await asyncio.open_connection(HOST, self.target)
             writers.append(node_writer)
-            link = _Link(self._doors, self.target)
-            self._doors.links.add(link)
+            link = _Link(self._proxies, self.target)
+            self._proxies.links.add(link)
             ways = [
                 asyncio.ensure_future(link.carry(reader, node_writer, link.request)),
                 asyncio.ensure_future(link.carry(node_reader, writer, link.answer)),
@@ -172,11 +171,11 @@ class Door:
             try:
                 await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)
             finally:
-                self._doors.links.discard(link)
+                self._proxies.links.discard(link)
                 for way in ways:
                     way.cancel()
         except (OSError, asyncio.CancelledError):
-            pass  # the node is down, or all doors are closed
+            pass  # the node is down, or all proxies are closed
         finally:
             for each in writers:
                 each.close()
@@ -185,8 +184,8 @@ class Door:
 class _Link:
     """One connection; remembers which answer belongs to which request."""
 
-    def __init__(self, doors: Doors, target: int) -> None:
-        self._doors = doors
+    def __init__(self, proxies: NodeProxies, target: int) -> None:
+        self._proxies = proxies
         self._target = target
         self.asked: dict[int, tuple[int, str]] = {}
 
@@ -207,11 +206,11 @@ class _Link:
             while True:
                 size = await reader.readexactly(_SIZE.size)
                 body = await reader.readexactly(_SIZE.unpack(size)[0])
-                await self._doors.passing(read(body))
+                await self._proxies.passing(read(body))
                 writer.write(size + body)
                 await writer.drain()
         except (OSError, asyncio.IncompleteReadError):
-            pass  # one of both has gone
+            pass  # one side has disconnected
 
 
 def _bound(port: int) -> socket.socket:

@@ -1,4 +1,4 @@
-"""What the coordinators of a cluster say of transactions, by requests that any version of the clients could make."""
+"""Queries a cluster's coordinators about transactions, with requests that any client version could send."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ ENDED: Final = ("Empty", "CompleteCommit", "CompleteAbort")
 
 
 def state_of(cluster: Cluster, transactional_id: str) -> str | None:
-    """None: none of the nodes that live coordinates it now."""
+    """Returns None if no live node currently coordinates the transaction."""
     request = DescribeTransactionsRequest(transactional_ids=[transactional_id])
     for node in cluster.brokers:
         if node.process is not None:

@@ -1,8 +1,8 @@
 """Ports for servers that must know theirs before they start, or that come back on the one they had.
 
-A port that the system draws (port 0) is safe only while it is bound: once it is let go, any connection that another
-test opens may get it. These lie below the range that the system draws from, and a counter that all test processes of a
-user share hands each of them out once a round.
+An ephemeral port (port 0) is safe only while it is bound: once it is released, any connection that another test opens
+may get it. These ports lie below the ephemeral range, and a counter shared by all test processes of a user hands out
+each of them once per cycle.
 """
 
 from __future__ import annotations
@@ -16,18 +16,18 @@ from pathlib import Path
 from typing import Final
 
 RANGE: Final = Path("/proc/sys/net/ipv4/ip_local_port_range")
-"""What the system draws from, on Linux."""
+"""The ephemeral port range on Linux."""
 USUAL_FIRST_DRAWN: Final = 32768
 FIRST: Final = 16384
 
 
 def free_ports(count: int) -> list[int]:
-    """Ports that nobody has, all different, and that no other test is given soon."""
+    """Returns distinct unused ports that no other test will be given soon."""
     return [free_range(1)[0] for _ in range(count)]
 
 
 def free_range(count: int, address: str = "127.0.0.1") -> range:
-    """The same for ports that follow one another."""
+    """The same for consecutive ports."""
     with (Path(tempfile.gettempdir()) / f"barnabas-test-ports-{os.getuid()}").open("a+") as counter:
         fcntl.flock(counter, fcntl.LOCK_EX)
         end = _end()
@@ -55,6 +55,6 @@ def _is_free(address: str, port: int) -> bool:
 
 
 def _end() -> int:
-    """The first port that the system may draw, unless it draws from nearly all."""
+    """Returns the first ephemeral port, unless nearly all ports are ephemeral."""
     first_drawn = int(RANGE.read_text().split()[0]) if RANGE.exists() else USUAL_FIRST_DRAWN
     return first_drawn if first_drawn > FIRST + 1000 else USUAL_FIRST_DRAWN

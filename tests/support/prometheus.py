@@ -53,7 +53,7 @@ class Prometheus:
 
 @contextmanager
 def prometheus_of(metrics_port: int, directory: Path, rules: Path) -> Iterator[Prometheus]:
-    """Scrapes twice a second what listens on the port."""
+    """Runs a Prometheus that scrapes the port twice per second."""
     needs_tool(shutil.which("prometheus") is not None, "prometheus is not installed (Debian package prometheus)")
     configuration, log_file = directory / "prometheus.yml", directory / "prometheus.log"
     configuration.write_text(CONFIGURATION.format(rules=rules, port=metrics_port))

@@ -6,40 +6,40 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from tests.support.cluster import Cluster, ClusterNode
-from tests.support.node_proxies import HOST, Door, Doors
+from tests.support.node_proxies import HOST, NodeProxies, NodeProxy
 
 
 class GuardedCluster:
     def __init__(self, cluster: Cluster) -> None:
         """`cluster` is not started yet."""
         self.cluster = cluster
-        self.doors = Doors()
-        self._doors: dict[int, Door] = {}
+        self.proxies = NodeProxies()
+        self._proxies: dict[int, NodeProxy] = {}
         for node in cluster.brokers:
-            door = self._doors[node.id] = self.doors.door(node.port)
-            node.extra["advertised.listeners"] = f"PLAINTEXT://{HOST}:{door.port}"
+            proxy = self._proxies[node.id] = self.proxies.proxy(node.port)
+            node.extra["advertised.listeners"] = f"PLAINTEXT://{HOST}:{proxy.port}"
 
     @property
     def bootstrap(self) -> str:
-        return ",".join(f"{HOST}:{door.port}" for door in self._doors.values())
+        return ",".join(f"{HOST}:{proxy.port}" for proxy in self._proxies.values())
 
     def start(self) -> None:
         self.cluster.start()
-        for door in self._doors.values():
-            door.open()
+        for proxy in self._proxies.values():
+            proxy.open()
 
     def node_at(self, port: int) -> ClusterNode:
-        """The node that listens on the port behind its door."""
+        """Returns the node that listens on this port, behind its proxy."""
         return next(node for node in self.cluster.brokers if node.port == port)
 
     def kill_node(self, node: ClusterNode) -> None:
-        self._doors[node.id].shut()  # before its connections break: whoever tries it then must be refused
+        self._proxies[node.id].shut()  # first, so that a client that reconnects is refused
         node.kill()
 
     def start_node(self, node: ClusterNode) -> None:
         node.check_files()
         node.start()
-        self._doors[node.id].open()
+        self._proxies[node.id].open()
 
 
 @contextmanager
@@ -50,4 +50,4 @@ def guarded_cluster(cluster: Cluster) -> Iterator[GuardedCluster]:
         yield guarded
     finally:
         cluster.kill()
-        guarded.doors.close()
+        guarded.proxies.close()

@@ -1,6 +1,7 @@
-"""A metadata log in memory that forgets what was not synced when its machine loses power.
+"""An in-memory metadata log that loses unsynced data when its machine loses power.
 
-`Disk` is what survives: `MemoryLog` works on it as `KafkaMetadataLog` does on files, `MemoryQuorumState` likewise.
+`Disk` is the state that survives: `MemoryLog` uses it as `KafkaMetadataLog` uses files, and so does
+`MemoryQuorumState`.
 """
 
 from __future__ import annotations
@@ -27,7 +28,7 @@ class Disk:
     syncs: int = 0
 
     def lose_power(self, kept_unsynced: int = 0) -> None:
-        """Lose what was not synced, except for some batches that happened to be written back."""
+        """Loses unsynced data, except for some batches that happened to be written back."""
         ends = [batch.next_offset for batch in self.views()]
         synced = sum(end <= self.synced_offset for end in ends)
         del self.batches[synced + kept_unsynced :]

@@ -1,8 +1,8 @@
-"""A quorum of pure machines over an in-memory network, in virtual time, with faults drawn from a seed.
+"""A quorum of pure state machines on an in-memory network, in virtual time, with seeded random faults.
 
-Each node performs its machine's effects in order on a `Disk` that forgets what was not synced. Crashes come between any
-two effects; messages are encoded, delayed, dropped and cut off. `Checker` holds what must be true of Raft at every
-moment, by the names of Kafka's RaftEventSimulationTest.
+Each node applies its state machine's effects in order to a `Disk` that loses unsynced data. Crashes happen between any
+two effects; messages are encoded, delayed, dropped and cut off. `Checker` asserts Raft's invariants at every moment,
+under the names used in Kafka's RaftEventSimulationTest.
 """
 
 from __future__ import annotations
@@ -103,7 +103,7 @@ class Checker:
     def __init__(self) -> None:
         self.leaders: dict[int, tuple[int, int]] = {}  # epoch -> node, incarnation
         self.votes: dict[tuple[int, int], int] = {}
-        self.epochs: dict[int, int] = {}  # node -> the highest that it told anyone
+        self.epochs: dict[int, int] = {}  # node -> the highest epoch that it has sent
         self.committed: dict[int, tuple[int, int, bytes]] = {}  # base offset -> epoch, last offset, batch
         self.committed_offset = 0
         self.truncations = 0
@@ -134,7 +134,7 @@ class Checker:
                 self._check_completeness(node)
 
     def _check_completeness(self, node: SimulatedNode) -> None:
-        """LeaderCompleteness: who leads has all that was ever committed."""
+        """LeaderCompleteness: a leader has every record that was ever committed."""
         batches = {batch.base_offset: batch for batch in node.disk.views()}
         for base_offset, (_, _, content) in self.committed.items():
             if base_offset >= node.disk.start_offset:
@@ -143,7 +143,7 @@ class Checker:
                 assert bytes(batch.buffer) == content, f"leader {node.id} has another batch at {base_offset}"
 
     def on_high_watermark(self, node: SimulatedNode, offset: int) -> None:
-        """ConsistentCommittedData: whatever is committed anywhere is the same everywhere, for ever."""
+        """ConsistentCommittedData: data that is committed anywhere is the same everywhere, forever."""
         for batch in node.disk.views():
             if batch.next_offset > offset:
                 break
@@ -156,13 +156,13 @@ class Checker:
 
     def _commit(self, batch: RecordBatch, content: bytes, node: SimulatedNode) -> None:
         if batch.base_offset < self.committed_offset:
-            return  # of before a cut at the snapshot's end
+            return  # stale: from before a truncation at the snapshot's end
         assert batch.base_offset == self.committed_offset, (batch, self.committed_offset, node.id)
         self.committed[batch.base_offset] = (batch.partition_leader_epoch, batch.last_offset, content)
         self.committed_offset = batch.next_offset
 
     def on_leader_high_watermark(self, leader: SimulatedNode, offset: int, nodes: Iterable[SimulatedNode]) -> None:
-        """MajorityReachedHighWatermark: what the leader calls committed is on the platters of a majority."""
+        """MajorityReachedHighWatermark: data that the leader considers committed is durable on a majority."""
         assert leader.quorum is not None
         voters = leader.quorum.membership.voters
         durable = [node.id for node in nodes if node.id in voters and node.durable_end_offset >= offset]
@@ -339,7 +339,7 @@ class SimulatedNode:
     def durable_end_offset(self) -> int:
         return max(self.disk.start_offset, self.disk.synced_offset)
 
-    # ---- life
+    # ---- lifecycle
 
     def start(self) -> None:
         assert self.quorum is None
@@ -352,7 +352,7 @@ class SimulatedNode:
         self._run(self.quorum.start(self.simulation.now))
 
     def crash(self, *, power: bool = True) -> None:
-        """The process dies; with `power` also what the disk had not synced, but for what chance wrote back."""
+        """The process dies. With `power`, unsynced data is lost too, except for a random part that was written back."""
         self.quorum = None
         self.incarnation += 1
         self._queue.clear()
@@ -402,12 +402,12 @@ class SimulatedNode:
             self._arm()
 
     def later(self, ms: float, event: Callable[[], Event]) -> None:
-        """The event reaches this incarnation, or nobody."""
+        """Delivers the event only to this incarnation."""
         incarnation = self.incarnation
         self.simulation.after(ms, lambda: self.step(event()) if incarnation == self.incarnation else None)
 
     def append(self, count: int = 1) -> int:
-        """As leader, a batch of records; the offset of the last."""
+        """Appends a batch of records as the leader, and returns the last offset."""
         quorum = self.quorum
         assert quorum is not None and quorum.is_leader
         base_offset = quorum.outline.end_offset

@@ -1,4 +1,4 @@
-"""What crash tests ask of a node in memory, what it answered, and what a partition must therefore hold."""
+"""The requests that crash tests send to an in-memory node, and the expected contents of its partitions."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ _NOT_YET = frozenset(
 
 
 async def create(client: Client, name: str, config: Mapping[str, str], partitions: int = 1) -> Uuid | None:
-    """Its id; None if there is a topic of this name."""
+    """Creates a topic and returns its id, or None if it already exists."""
     topic = CreateTopicsRequest.CreatableTopic(
         name=name,
         num_partitions=partitions,
@@ -97,8 +97,8 @@ async def produce_keyed(client: Client, topic: str, key: bytes, value: bytes) ->
 
 
 async def _high_watermark_is_known(client: Client, topic: str, partition: int) -> None:
-    """A new leader does not know at once how much of its log is committed; it says so to who asks for the end
-    (OFFSET_NOT_AVAILABLE, KIP-207), and has fetches wait."""
+    """A new leader does not know at once how much of its log is committed. Until then it returns OFFSET_NOT_AVAILABLE
+    for the end offset (KIP-207), and delays fetches."""
     request = ListOffsetsRequest(
         replica_id=-1,
         topics=[
@@ -181,7 +181,7 @@ async def new_producer_id(client: Client, given: set[int]) -> int:
 
 
 async def make_offsets_topic(client: Client) -> None:
-    """Until group requests are served, with what they write synced."""
+    """Waits until group requests are served and their writes are synced."""
     await until_found(lambda: _finds_coordinator(client))
     answer = await client.ask(
         IncrementalAlterConfigsRequest(
@@ -216,7 +216,7 @@ async def commit(client: Client, offset: int) -> ErrorCode:
 
 
 async def fetch_committed(client: Client) -> int:
-    """0 if nothing is; waits for the coordinator to load."""
+    """Returns 0 if no offset is committed; waits for the coordinator to load."""
     committed: int = await until_found(lambda: _committed(client))
     return committed
 
@@ -240,7 +240,8 @@ async def _finds_coordinator(client: Client) -> bool | None:
 
 
 class Expected:
-    """What one partition must hold: acknowledged values at their offsets; others that were sent may be there, once."""
+    """A partition's expected contents: acknowledged values at their offsets. Other sent values may appear, at most
+    once."""
 
     def __init__(self) -> None:
         self.acknowledged: dict[int, bytes] = {}

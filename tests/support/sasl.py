@@ -1,4 +1,4 @@
-"""The client's side of SASL as tests speak it, apart from the node's own: both can be wrong in different ways."""
+"""A SASL client for tests, independent of the node's own, so that the two do not share bugs."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ ITERATIONS = 4096
 HASHES = {"SCRAM-SHA-256": "sha256", "SCRAM-SHA-512": "sha512"}
 
 Exchange = Generator[bytes, bytes, None]
-"""Gives what is to be sent, takes what is answered."""
+"""Yields the messages to send, and receives the responses."""
 
 
 def plain(user: str, password: str, *, authorization_id: str = "") -> Exchange:
@@ -28,8 +28,8 @@ def salted(mechanism: str, password: str, salt: bytes, iterations: int = ITERATI
 def scram(
     mechanism: str, user: str, password: str, *, authorization_id: str = "", replayed_nonce: str | None = None
 ) -> Exchange:
-    """RFC 5802 without channel binding; the server's proof is looked at, too. `authorization_id` is whom the user would
-    rather be, `replayed_nonce` stands in the last message in place of the server's."""
+    """RFC 5802 without channel binding; also verifies the server's proof. `authorization_id` is the user to
+    impersonate, and `replayed_nonce` replaces the server's nonce in the last message."""
     digest = HASHES[mechanism]
     nonce = secrets.token_urlsafe(18)
     first = f"n={user.replace('=', '=3D').replace(',', '=2C')},r={nonce}"

@@ -1,4 +1,4 @@
-"""A cluster with everything on: clients come with SCRAM over TLS, nodes with certificates; there are ACLs and quotas.
+"""A cluster with all security on: SCRAM over TLS for clients, certificates for nodes, ACLs and quotas.
 
 Its nodes are those of `cluster.py`: `port` is where clients connect.
 """

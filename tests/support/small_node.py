@@ -1,4 +1,4 @@
-"""The log directory of a node that is a cluster by itself, as it lies there after a stop; written without a process."""
+"""Writes the log directory of a stopped single-node cluster, without running a process."""
 
 from __future__ import annotations
 
@@ -60,9 +60,9 @@ def write_metadata(
     snapshot_behind: int | None = None,
     others: Sequence[str] = (),
 ) -> None:
-    """Write all but the logs of partitions. The broker has registered this log directory and `others`.
-    Each topic is a batch of its own, and a batch of nothing follows it.
-    `snapshot_behind` is the number of topics behind which there is a snapshot."""
+    """Writes everything except the partition logs. The broker has registered this log directory and `others`. Each
+    topic is a batch of its own, followed by a no-op batch. `snapshot_behind` is the number of topics after which there
+    is a snapshot."""
     files.make_dirs(path)
     identity = MetaProperties(CLUSTER_ID, NODE_ID, directory_id(path))
     files.write_bytes(f"{path}/{META_PROPERTIES}", encode_meta_properties(identity), sync=True)

@@ -1,4 +1,4 @@
-"""A node with two log directories of which one can be troubled, and the latency of a partition in the other."""
+"""A node with two log directories, one of which can be made faulty, and the latency of a partition in the other."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class TwoDirectories:
     def __init__(self, tmp_path: Path) -> None:
         self.faults = FaultyDisk(tmp_path / "faults")
         self.first, self.second = tmp_path / "first", tmp_path / "second"
-        # The metadata log is the first directory's: trouble is ordered for the second.
+        # The metadata log is in the first directory; faults are injected into the second.
         self.node = BarnabasNode(tmp_path / "node", {"log.dirs": f"{self.first},{self.second}"})
 
     def start(self) -> None:

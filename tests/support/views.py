@@ -1,6 +1,5 @@
-"""What the brokers of a cluster say of a topic, each by itself. A broker answers from the metadata that it has, and one
-that hears late, or hung for a while, tells what has been: so a test asks all of them, or the one that it goes on with.
-"""
+"""Each broker's own view of a topic. A broker answers from its own metadata, which is stale if it lags or hung for a
+while. So a test asks all brokers, or the one that it uses next."""
 
 from __future__ import annotations
 
@@ -15,13 +14,13 @@ NO_LEADER = -1
 
 
 def brokers_at(node: ClusterNode) -> dict[int, int]:
-    """The ports of all brokers that are alive, as this very one knows."""
+    """Returns the ports of all live brokers, according to this broker."""
     brokers = wire.ask(node.bootstrap, MetadataRequest(topics=[]), 9, MetadataResponse).brokers
     return {broker.node_id: broker.port for broker in brokers}
 
 
 def partitions_at(node: ClusterNode, topic: str) -> list[MetadataResponse.MetadataResponsePartition]:
-    """As this very broker knows them; none where it does not know the topic."""
+    """Returns the partitions according to this broker; none if it does not know the topic."""
     asked = [MetadataRequest.MetadataRequestTopic(name=topic)]
     request = MetadataRequest(topics=asked, allow_auto_topic_creation=False)
     [described] = wire.ask(node.bootstrap, request, 9, MetadataResponse).topics
@@ -35,7 +34,7 @@ def in_sync(nodes: Iterable[ClusterNode], topic: str) -> list[set[int]]:
 
 
 def leader_of(cluster: Cluster, topic: str, partition: int = 0) -> ClusterNode:
-    """Once all that run say the same."""
+    """Returns the leader once all running brokers agree on it."""
 
     def agreed() -> ClusterNode | None:
         views = [partitions_at(node, topic) for node in cluster.running_brokers]

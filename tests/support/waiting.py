@@ -1,4 +1,4 @@
-"""Tests wait for what they have caused, and for nothing else: no test depends on being quick."""
+"""Tests wait only for conditions that they have caused, so no test depends on speed."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ async def until_found(probe: Callable[[], Awaitable[T | None]]) -> T:
 
 
 def wait_until(condition: Callable[[], T | None], what: str = IT, deadline_s: float = WITH_PROCESSES_S) -> T:
-    """Blocks until other processes have come so far, and returns what the condition gives then."""
+    """Blocks until other processes make the condition true, and returns its value."""
     deadline = time.monotonic() + deadline_s
     while not (found := condition()):
         assert time.monotonic() < deadline, f"not within {deadline_s} s: {what}"

@@ -1,4 +1,4 @@
-"""Requests made by hand through the project's own codecs, for what no client lets one ask."""
+"""Raw requests through the project's own codecs, for cases that no client can send."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def receive(connection: socket.socket) -> bytes:
 
 
 def _receive_exactly(connection: socket.socket, size: int) -> bytes:
-    """Not by MSG_WAITALL, which a socket with a timeout does not heed."""
+    """Avoids MSG_WAITALL, which a socket with a timeout ignores."""
     data = bytearray()
     while len(data) < size:
         piece = connection.recv(size - len(data))
@@ -67,7 +67,7 @@ def init_producer_id(bootstrap: str) -> int:
 
 
 def produce(bootstrap: str, topic: str, value: bytes) -> ErrorCode:
-    """One record to partition 0 with acks=all, whatever Metadata says of its leader; the node must answer."""
+    """Produces one record to partition 0 with acks=all, regardless of the leader in Metadata. The node must respond."""
     data = ProduceRequest.PartitionProduceData(index=0, records=build_batch([Record(0, 0, None, value)]))
     topic_data = ProduceRequest.TopicProduceData(name=topic, partition_data=[data])
     request = ProduceRequest(acks=-1, timeout_ms=30_000, topic_data=[topic_data])

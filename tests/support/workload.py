@@ -1,7 +1,7 @@
-"""A load whose every acknowledged record is written down, to be looked for afterwards.
+"""A producer load that records every acknowledged record, for verification afterwards.
 
-Values are unique numbers, a producer's in rising order. What counts as acknowledged is what the client's delivery
-report said; a record without a report may be there or not, but never twice when the producer is idempotent.
+Values are unique numbers, increasing per producer. A record counts as acknowledged if the client's delivery report says
+so. A record without a report may or may not be stored, but never twice if the producer is idempotent.
 """
 
 from __future__ import annotations
@@ -14,10 +14,10 @@ from confluent_kafka import Message, Producer
 from tests.support.librdkafka import Settings, read_all
 
 UNTOLD = -1
-"""The offset of a record that the client takes for acknowledged because one behind it was."""
+"""The offset of a record that the client considers acknowledged because a later one was."""
 
 Places = dict[int, list[tuple[int, int]]]
-"""Every value in a topic, with all the (partition, offset) where it stands."""
+"""Every value in a topic, with all the (partition, offset) positions that hold it."""
 
 
 class RecordedLoad:
@@ -41,7 +41,7 @@ class RecordedLoad:
         self.pause_s = pause_s
         self.acknowledged: dict[int, tuple[int, int]] = {}
         self.failures: list[str] = []
-        """What reports said of records that were given up: their fate is open."""
+        """The errors of records that the client gave up on; their outcome is unknown."""
         self.next_value = first
         self._stopping = threading.Event()
         defaults = {"enable.idempotence": True, "linger.ms": 1, "message.timeout.ms": 120_000}
@@ -53,7 +53,7 @@ class RecordedLoad:
         return self
 
     def stop(self) -> None:
-        """Stops writing and forgets what is still in flight: its fate is open."""
+        """Stops writing and abandons the records in flight; their outcome is unknown."""
         self._stopping.set()
         self._thread.join(60)
         self._producer.purge()

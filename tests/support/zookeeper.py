@@ -33,7 +33,7 @@ class ZooKeeperServer:
         settings: Mapping[str, str] | None = None,
         jvm: Sequence[str] = (),
     ) -> None:
-        """`settings` come on top of those of a single server."""
+        """`settings` override the defaults for a single server."""
         self.directory = directory
         self._settings = dict(settings or {})
         self._jvm = jvm

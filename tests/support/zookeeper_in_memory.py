@@ -1,6 +1,6 @@
-"""A ZooKeeper in this process: those calls of kazoo's client that the bridge makes, with their answers and exceptions.
+"""An in-process ZooKeeper: the kazoo client calls that the bridge makes, with their results and exceptions.
 
-`outcomes` makes all of them, and says what came of each; a test has a real ZooKeeper do the same.
+`outcomes` makes all these calls and yields their results; a test compares them with a real ZooKeeper's.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ class MemoryZooKeeper:
                 results.append(self._change(kind, path, rest, session))
             except KazooException as error:
                 self.nodes = before
-                raise _Failed(index, error) from error
+                raise _ChangeFailedError(index, error) from error
             parent = path.rpartition("/")[0] or "/"
             if kind == "set":
                 news.append((EventType.CHANGED, path))
@@ -106,7 +106,7 @@ class MemoryZooKeeper:
         return True
 
 
-class _Failed(Exception):
+class _ChangeFailedError(Exception):
     def __init__(self, index: int, error: KazooException) -> None:
         self.index = index
         self.error = error
@@ -206,7 +206,7 @@ class MemoryClient:
         self._connected()
         try:
             return self._server.change([operation], self._session)[0]
-        except _Failed as failed:
+        except _ChangeFailedError as failed:
             raise failed.error from None
 
     def create(self, path: str, value: bytes = b"", acl: object = None, ephemeral: bool = False) -> str:
@@ -228,14 +228,14 @@ class MemoryClient:
         self.commits += 1
         try:
             return self._server.change(operations, self._session)
-        except _Failed as failed:
+        except _ChangeFailedError as failed:
             results: list[Any] = [RolledBackError()] * failed.index
             after = len(operations) - failed.index - 1
             return [*results, failed.error, *([RuntimeInconsistency()] * after)]
 
 
 class _Answer:
-    """An answer that is there before it is asked for, as soon as kazoo's may be."""
+    """An asynchronous result that is ready at once, which is the earliest that kazoo's can be."""
 
     def __init__(self, ask: Callable[[], Any]) -> None:
         try:
@@ -271,7 +271,7 @@ class _Transaction:
 
 
 def outcomes(connect: Callable[[], Any]) -> Iterator[object]:
-    """Yields what came of every call, for two clients of one ZooKeeper that is empty below /o."""
+    """Yields the outcome of every call, for two clients of one ZooKeeper that is empty below /o."""
     one, two = connect(), connect()
     events: list[tuple[str, str]] = []
 

@@ -67,7 +67,9 @@ class Clients:
         """Whoever has waited for long although no node owes it an answer, has itself to blame."""
         for transactional_id, life in self.lives.items():
             if life.is_alive and life.last_said == "stuck":
-                owed = [key for key in self._guarded.doors.unanswered(transactional_id) if key != FetchRequest.SPEC.key]
+                owed = [
+                    key for key in self._guarded.proxies.unanswered(transactional_id) if key != FetchRequest.SPEC.key
+                ]
                 if not owed:
                     life.kill()
                     self.stuck += 1

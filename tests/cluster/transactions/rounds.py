@@ -79,14 +79,14 @@ class Rounds:
             self._strike(victim, transactional_id, step, frame, traps)
         finally:
             for trap in traps:
-                self._guarded.doors.remove(trap)
+                self._guarded.proxies.remove(trap)
         self.counts[victim] += 1
         self._clients.until_all_commit()
 
     def _traps(self, step: Step, transactional_id: str) -> list[Trap]:
         asker = step.asker or transactional_id
         wanted = frames(step.side, step.request, lambda client_id: asker in client_id)
-        return [self._guarded.doors.trap(wanted) for _ in range(step.held)]
+        return [self._guarded.proxies.trap(wanted) for _ in range(step.held)]
 
     def _strike(self, victim: str, transactional_id: str, step: Step, frame: Frame, traps: list[Trap]) -> None:
         if victim == TAKEN_OVER:

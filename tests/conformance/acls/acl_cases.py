@@ -17,7 +17,7 @@ ADMINISTRATOR: Final = "127.0.0.1"
 KINDS: Final = (ResourceType.TOPIC, ResourceType.GROUP, ResourceType.CLUSTER, ResourceType.TRANSACTIONAL_ID)
 
 
-class Right(NamedTuple):
+class Grant(NamedTuple):
     operation: Operation
     resource: ResourceType
     name: str = "*"
@@ -28,37 +28,41 @@ class Right(NamedTuple):
 class Visit(NamedTuple):
     api: str
     listener: ListenerKind
-    rights: tuple[Right, ...]
+    permissions: tuple[Grant, ...]
     host: str
 
     @property
     def id(self) -> str:
-        rights = "-and-".join(f"{each.operation.name}-{each.resource.name}".lower() for each in self.rights)
-        return f"{self.api}-{self.listener.value}-{rights or 'nothing'}"
+        permissions = "-and-".join(f"{each.operation.name}-{each.resource.name}".lower() for each in self.permissions)
+        return f"{self.api}-{self.listener.value}-{permissions or 'nothing'}"
 
 
-def acl(host: str, right: Right) -> dict[str, Any]:
+def acl(host: str, grant: Grant) -> dict[str, Any]:
     """Returns the ACL in the format of CreateAcls."""
     return {
-        "resource_type": right.resource,
-        "resource_name": CLUSTER_NAME if right.resource is ResourceType.CLUSTER else right.name,
-        "resource_pattern_type": right.pattern,
+        "resource_type": grant.resource,
+        "resource_name": CLUSTER_NAME if grant.resource is ResourceType.CLUSTER else grant.name,
+        "resource_pattern_type": grant.pattern,
         "principal": "User:*",
         "host": host,
-        "operation": right.operation,
-        "permission_type": right.permission,
+        "operation": grant.operation,
+        "permission_type": grant.permission,
     }
 
 
 def of_administrator() -> list[dict[str, Any]]:
-    return [acl(ADMINISTRATOR, Right(Operation.ALL, kind)) for kind in KINDS]
+    return [acl(ADMINISTRATOR, Grant(Operation.ALL, kind)) for kind in KINDS]
 
 
-def _combinations(needs: tuple[RequiredAcl, ...]) -> Iterator[tuple[Right, ...]]:
-    rights = tuple(dict.fromkeys(Right(need.operation, need.resource) for need in needs))
-    rights += tuple(Right(need.instead, need.resource) for need in needs if need.instead is not None)
-    chosen = [(), *((each,) for each in rights), *itertools.combinations(rights, len(rights) - 1 if rights else 0)]
-    yield from dict.fromkeys([*chosen, rights])
+def _combinations(needs: tuple[RequiredAcl, ...]) -> Iterator[tuple[Grant, ...]]:
+    permissions = tuple(dict.fromkeys(Grant(need.operation, need.resource) for need in needs))
+    permissions += tuple(Grant(need.instead, need.resource) for need in needs if need.instead is not None)
+    chosen = [
+        (),
+        *((each,) for each in permissions),
+        *itertools.combinations(permissions, len(permissions) - 1 if permissions else 0),
+    ]
+    yield from dict.fromkeys([*chosen, permissions])
 
 
 def _visits() -> Iterator[Visit]:
@@ -71,9 +75,9 @@ def _visits() -> Iterator[Visit]:
             needed = api.required_acls(listener)
             if needed.is_left_to_controller:
                 needed = api.required_acls(ListenerKind.CONTROLLER)
-            for rights in _combinations(needed.whole + needed.each):
+            for permissions in _combinations(needed.whole + needed.each):
                 number += 1
-                yield Visit(name, listener, rights, f"127.1.{number // 200}.{number % 200 + 1}")
+                yield Visit(name, listener, permissions, f"127.1.{number // 200}.{number % 200 + 1}")
 
 
 VISITS: Final = tuple(_visits())

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from tests.conformance.acls.acl_cases import Right, acl
+from tests.conformance.acls.acl_cases import Grant, acl
 from tests.conformance.brokers import STOPPED, Ports, differences
 from tests.conformance.cases import Case
 from tests.conformance.client import ANSWER_DEADLINE_S, Client, Connection
@@ -26,7 +26,7 @@ class _From(Connection):
         self._correlation_ids = itertools.count(1)
 
 
-class Guest(Client):
+class HostClient(Client):
     def __init__(self, port: int, host: str, case: str = "") -> None:
         super().__init__(port, case)
         self.host = host
@@ -45,16 +45,16 @@ class Party:
         self.admin = Client(ports.broker, case, controller_port=ports.controller)
         self.transcript: list[tuple[str, Any]] = []
         self._hosts = first_host.rpartition(".")
-        self._guests: list[Guest] = []
+        self._guests: list[HostClient] = []
 
-    def guest(self, *rights: Right, host: str | None = None, at_controller: bool = False) -> Guest:
+    def guest(self, *permissions: Grant, host: str | None = None, at_controller: bool = False) -> HostClient:
         """Returns a client whose responses are compared, once the broker has applied its ACLs."""
         network, _, first = self._hosts
         host = host or f"{network}.{int(first) + len(self._guests)}"
-        if rights:
-            grant(self.admin, (acl(host, right) for right in rights))
+        if permissions:
+            grant(self.admin, (acl(host, permission) for permission in permissions))
             self.admin.settle()
-        guest = Guest(self.ports.controller if at_controller else self.ports.broker, host)
+        guest = HostClient(self.ports.controller if at_controller else self.ports.broker, host)
         guest.case, guest.transcript = self.admin.case, self.transcript
         self._guests.append(guest)
         return guest

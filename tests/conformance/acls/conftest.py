@@ -22,22 +22,22 @@ AUTHORIZED = {**PROPERTIES, "authorizer.class.name": STANDARD, "allow.everyone.i
 @pytest.fixture(scope="package")
 def authorized(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Pair]:
     kafka_libs()
-    directory = tmp_path_factory.mktemp("rights")
+    directory = tmp_path_factory.mktemp("acls")
     kafka = ApacheKafka(directory / "kafka", properties=AUTHORIZED, heap="256m")
     try:
         kafka.format("--standalone")
         kafka.start()
         with running_node(directory / "ours", AUTHORIZED) as node:
-            yield Pair(_with_rights(kafka.port), _with_rights(node.port))
+            yield Pair(_with_acls(kafka.port), _with_acls(node.port))
     finally:
         kafka.kill()
 
 
-def _with_rights(port: int) -> Ports:
+def _with_acls(port: int) -> Ports:
     ports = warm_up(port)
     admin = Client(port, "rights")
     grant(admin, of_administrator())
-    grant(admin, (acl(visit.host, right) for visit in VISITS for right in visit.rights))
+    grant(admin, (acl(visit.host, permission) for visit in VISITS for permission in visit.permissions))
     admin.settle()
     admin.close()
     return ports

@@ -8,7 +8,7 @@ from broker.api.api import ListenerKind
 from tests.conformance.acls.acl_cases import VISITS
 from tests.conformance.acls.clients import Pair, Party
 from tests.conformance.cases import versions_of
-from tests.conformance.test_shapes import REQUESTS, Scene, asks
+from tests.conformance.test_shapes import REQUESTS, CaseResources, asks
 
 ASKED = list(dict.fromkeys((visit.api, visit.listener) for visit in VISITS))
 
@@ -22,7 +22,7 @@ def test_rights(api: str, listener: ListenerKind, authorized: Pair) -> None:
             if (visit.api, visit.listener) == (api, listener):
                 version = versions_of(api)[-1]
                 party.admin.case = visit.id
-                values = REQUESTS[api](Scene(party.admin, version, at_controller=at_controller))
+                values = REQUESTS[api](CaseResources(party.admin, version, at_controller=at_controller))
                 guest = party.guest(host=visit.host, at_controller=at_controller)
                 asks(guest, version, api, "whole", values)
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 
 from protocol.acls import Operation, PatternType, Permission, ResourceType
-from tests.conformance.acls.acl_cases import Right
+from tests.conformance.acls.acl_cases import Grant
 from tests.conformance.acls.clients import Pair, Party
 from tests.conformance.records import batch
 from tests.conformance.test_streams_groups import holding
@@ -25,7 +25,7 @@ UNKNOWN_ID = b"\7" * 16
 
 def topics_by_name(p: Party) -> None:
     seen, hidden = p.admin.create("seen"), p.admin.create("hidden")
-    guest = p.guest(Right(Operation.DESCRIBE, TOPIC, seen[0]))
+    guest = p.guest(Grant(Operation.DESCRIBE, TOPIC, seen[0]))
     named = [{"name": name} for name in (seen[0], hidden[0], p.admin.name("none"))]
     for creates in (False, True):
         guest.ask("Metadata", 12, topics=named, allow_auto_topic_creation=creates)
@@ -37,7 +37,7 @@ def topics_by_name(p: Party) -> None:
 
 def all_topics(p: Party) -> None:
     seen, _ = p.admin.create("seen"), p.admin.create("hidden")
-    guest = p.guest(Right(Operation.READ, TOPIC, seen[0]))
+    guest = p.guest(Grant(Operation.READ, TOPIC, seen[0]))
     for version in (0, 9, 13):
         guest.ask("Metadata", version, topics=None if version else [], include_topic_authorized_operations=True)
     guest.ask("DescribeTopicPartitions", 0, topics=[])
@@ -46,9 +46,9 @@ def all_topics(p: Party) -> None:
 def new_topics(p: Party) -> None:
     prefix = p.admin.name("mine")
     guest = p.guest(
-        Right(Operation.CREATE, TOPIC, prefix, PatternType.PREFIXED),
-        Right(Operation.DESCRIBE, TOPIC, p.admin.name(""), PatternType.PREFIXED),
-        Right(Operation.DESCRIBE_CONFIGS, TOPIC, f"{prefix}2"),
+        Grant(Operation.CREATE, TOPIC, prefix, PatternType.PREFIXED),
+        Grant(Operation.DESCRIBE, TOPIC, p.admin.name(""), PatternType.PREFIXED),
+        Grant(Operation.DESCRIBE_CONFIGS, TOPIC, f"{prefix}2"),
     )
     names = (f"{prefix}1", f"{prefix}2", p.admin.name("theirs"), "__cluster_metadata")
     topics = [{"name": name, "num_partitions": 1, "replication_factor": 1} for name in (*names, f"{prefix}3")]
@@ -63,9 +63,9 @@ def new_topics(p: Party) -> None:
 def deleted_topics(p: Party) -> None:
     mine, seen, hidden = (p.admin.create(name) for name in ("mine", "seen", "hidden"))
     guest = p.guest(
-        Right(Operation.DELETE, TOPIC, mine[0]),
-        Right(Operation.DESCRIBE, TOPIC, seen[0]),
-        Right(Operation.DESCRIBE, TOPIC, p.admin.name("none")),
+        Grant(Operation.DELETE, TOPIC, mine[0]),
+        Grant(Operation.DESCRIBE, TOPIC, seen[0]),
+        Grant(Operation.DESCRIBE, TOPIC, p.admin.name("none")),
     )
     by_name = [{"name": name} for name in (seen[0], hidden[0], p.admin.name("none"), p.admin.name("nothing"))]
     by_id = [{"topic_id": topic_id} for topic_id in (seen[1], hidden[1], UNKNOWN_ID, mine[1])]
@@ -77,9 +77,9 @@ def deleted_topics(p: Party) -> None:
 def denials_come_first(p: Party) -> None:
     name, _ = p.admin.create("t")
     guest = p.guest(
-        Right(Operation.ALL, TOPIC, p.admin.name(""), PatternType.PREFIXED),
-        Right(Operation.WRITE, TOPIC, name, permission=Permission.DENY),
-        Right(Operation.READ, TOPIC, p.admin.name("t"), PatternType.PREFIXED, Permission.DENY),
+        Grant(Operation.ALL, TOPIC, p.admin.name(""), PatternType.PREFIXED),
+        Grant(Operation.WRITE, TOPIC, name, permission=Permission.DENY),
+        Grant(Operation.READ, TOPIC, p.admin.name("t"), PatternType.PREFIXED, Permission.DENY),
     )
     guest.ask("Metadata", 12, topics=[{"name": name}], include_topic_authorized_operations=True)
     data = [{"index": 0, "records": batch(b"a")}]
@@ -90,7 +90,7 @@ def denials_come_first(p: Party) -> None:
 
 def writing(p: Party) -> None:
     mine, theirs = p.admin.create("mine"), p.admin.create("theirs")
-    guest = p.guest(Right(Operation.WRITE, TOPIC, mine[0]))
+    guest = p.guest(Grant(Operation.WRITE, TOPIC, mine[0]))
 
     def topics(*chosen: tuple[str, bytes], records: bytes | None = None) -> list[dict[str, object]]:
         data = [{"index": index, "records": records or batch(b"a")} for index in (0, 7)]
@@ -116,7 +116,7 @@ def writing(p: Party) -> None:
 
 def reading(p: Party) -> None:
     mine, theirs = p.admin.create("mine"), p.admin.create("theirs")
-    guest = p.guest(Right(Operation.READ, TOPIC, mine[0]))
+    guest = p.guest(Grant(Operation.READ, TOPIC, mine[0]))
 
     def topics(*chosen: tuple[str, bytes]) -> list[dict[str, object]]:
         data = [{"partition": 0, "fetch_offset": 0, "partition_max_bytes": 1000}]
@@ -141,7 +141,7 @@ def groups_and_offsets(p: Party) -> None:
 
     for group in groups:
         p.admin.quietly("OffsetCommit", group_id=group, topics=topics(seen, hidden, committed_offset=5))
-    guest = p.guest(Right(Operation.READ, GROUP, groups[0]), Right(Operation.READ, TOPIC, seen[0]))
+    guest = p.guest(Grant(Operation.READ, GROUP, groups[0]), Grant(Operation.READ, TOPIC, seen[0]))
     none = p.admin.name("none"), UNKNOWN_ID
     for version in (9, 10):
         asked = [
@@ -163,7 +163,7 @@ def groups_and_offsets(p: Party) -> None:
 def transactions(p: Party) -> None:
     seen, hidden = p.admin.create("seen"), p.admin.create("hidden")
     mine, theirs = (producer(p.admin, p.admin.name(name)) for name in ("mine", "theirs"))
-    guest = p.guest(Right(Operation.WRITE, ID, mine["transactional_id"]), Right(Operation.WRITE, TOPIC, seen[0]))
+    guest = p.guest(Grant(Operation.WRITE, ID, mine["transactional_id"]), Grant(Operation.WRITE, TOPIC, seen[0]))
     for who in (mine, theirs):
         asked = [{"name": name, "partitions": [0]} for name in (seen[0], hidden[0], p.admin.name("none"))]
         fields = {f"v3_and_below_{name}": value for name, value in who.items()}
@@ -177,7 +177,7 @@ def transactions(p: Party) -> None:
 
 def configurations(p: Party) -> None:
     seen, hidden = p.admin.create("seen"), p.admin.create("hidden")
-    guest = p.guest(Right(Operation.ALTER_CONFIGS, TOPIC, seen[0]))
+    guest = p.guest(Grant(Operation.ALTER_CONFIGS, TOPIC, seen[0]))
     resources = [(2, seen[0]), (2, hidden[0]), (2, p.admin.name("none")), (4, "1"), (4, ""), (32, "g"), (16, "m")]
     named = [{"resource_type": kind, "resource_name": name} for kind, name in resources]
     keys = {"configuration_keys": ["retention.ms"]}
@@ -208,7 +208,7 @@ def acls(p: Party) -> None:
         "operation": 1,
         "permission_type": 1,
     }
-    guest = p.guest(Right(Operation.ALTER, CLUSTER))
+    guest = p.guest(Grant(Operation.ALTER, CLUSTER))
     wrong = (
         {"resource_name": ""},
         {"resource_type": CLUSTER},
@@ -237,7 +237,7 @@ def acls_of_kinds_that_only_filters_have(p: Party) -> None:
         "operation": Operation.READ,
         "permission_type": Permission.ALLOW,
     }
-    guest = p.guest(Right(Operation.ALTER, CLUSTER))
+    guest = p.guest(Grant(Operation.ALTER, CLUSTER))
     for field in ("resource_pattern_type", "operation", "permission_type"):
         guest.ask("CreateAcls", 3, creations=[{**entry, field: 1}])
 
@@ -251,7 +251,7 @@ def many_filters_for_all_acls(p: Party) -> None:
         "operation": 1,
         "permission_type": 1,
     }
-    guest = p.guest(Right(Operation.ALTER, CLUSTER))
+    guest = p.guest(Grant(Operation.ALTER, CLUSTER))
     for count in (20, 21):
         filters = [{**any_acl, "host_filter": f"192.0.2.{number}"} for number in range(count)]
         guest.ask("DeleteAcls", 3, filters=filters)
@@ -260,12 +260,12 @@ def many_filters_for_all_acls(p: Party) -> None:
 def internal_topics_of_streams(p: Party) -> None:
     """The broker creates them only for an authorized member."""
     source, changelog = p.admin.create("source")[0], p.admin.name("changelog")
-    reading = Right(Operation.READ, GROUP), Right(Operation.DESCRIBE, TOPIC)
+    reading = Grant(Operation.READ, GROUP), Grant(Operation.DESCRIBE, TOPIC)
     subtopology = {"subtopology_id": "0", "source_topics": [source], "state_changelog_topics": [{"name": changelog}]}
     joining = {"group_id": p.admin.name("g"), "member_id": "m", "rebalance_timeout_ms": 30000, **holding()}
     joining["topology"] = {"subtopologies": [subtopology]}
     p.guest(*reading).ask("StreamsGroupHeartbeat", 1, **joining)
-    creator = p.guest(*reading, Right(Operation.CREATE, TOPIC, changelog))
+    creator = p.guest(*reading, Grant(Operation.CREATE, TOPIC, changelog))
     creator.ask("Metadata", 12, topics=[{"name": changelog}], allow_auto_topic_creation=False)
     creator.ask("StreamsGroupHeartbeat", 1, **joining)
     p.admin.await_topic(changelog)

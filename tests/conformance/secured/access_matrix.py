@@ -10,14 +10,14 @@ from broker.api.api import ListenerKind, served_on
 from protocol.apis import APIS
 from tests.conformance.brokers import judge
 from tests.conformance.cases import Case, versions_of
-from tests.conformance.client import CLOSED, Client, Closed
+from tests.conformance.client import CLOSED, Client, ConnectionClosedError
 from tests.conformance.error_codes import NOT_ASKED_AT
 from tests.conformance.normalization import Normaliser
 from tests.conformance.secured.response_summary import word
-from tests.conformance.secured.secured_listeners import DOORS, Door, House, Visitor, user
-from tests.conformance.test_shapes import REQUESTS, Scene, asks
+from tests.conformance.secured.secured_listeners import ENDPOINTS, Endpoint, SecuredBroker, UserKind, user
+from tests.conformance.test_shapes import REQUESTS, CaseResources, asks
 
-Words = dict[tuple[Door, Visitor], str]
+Words = dict[tuple[Endpoint, UserKind], str]
 """The summary of the response for each listener and user."""
 
 
@@ -28,19 +28,19 @@ class Visit(NamedTuple):
     version: int
 
     @property
-    def doors(self) -> list[Door]:
+    def endpoints(self) -> list[Endpoint]:
         """Authorization depends on the request version, but not on the combination of version and listener."""
-        doors = [door for door in DOORS if door.at == self.at]
-        return doors if self.version == versions_of(self.api)[-1] else doors[:1]
+        endpoints = [endpoint for endpoint in ENDPOINTS if endpoint.at == self.at]
+        return endpoints if self.version == versions_of(self.api)[-1] else endpoints[:1]
 
     @property
     def is_between_nodes(self) -> bool:
         return self.api not in REQUESTS or (self.api, self.at) in NOT_ASKED_AT
 
     @property
-    def visitors(self) -> list[Visitor]:
+    def user_kinds(self) -> list[UserKind]:
         """Requests between nodes would harm the cluster if another user were authorized to send them."""
-        return [Visitor.NOBODY, Visitor.WRONG] if self.is_between_nodes else list(Visitor)
+        return [UserKind.NOBODY, UserKind.WRONG] if self.is_between_nodes else list(UserKind)
 
 
 def visits() -> Iterator[Visit]:
@@ -52,13 +52,13 @@ def visits() -> Iterator[Visit]:
                 yield Visit(api, kind.value, version)
 
 
-Answers = dict[tuple[Door, Visitor], Any]
+Answers = dict[tuple[Endpoint, UserKind], Any]
 """The response for each listener and user, normalized for comparison with another broker."""
 
 
-class Houses(NamedTuple):
-    kafka: House
-    ours: House
+class SecuredBrokers(NamedTuple):
+    kafka: SecuredBroker
+    ours: SecuredBroker
 
     def visit(self, visit: Visit) -> tuple[Answers, Answers]:
         """Returns the responses of Apache Kafka and of this node."""
@@ -67,26 +67,26 @@ class Houses(NamedTuple):
         return theirs, mine
 
 
-def _answers(house: House, visit: Visit) -> Answers:
-    who = [(door, visitor) for door in visit.doors for visitor in visit.visitors]
-    admin = house.admin(f"{visit.api}-{visit.version}-{visit.at}")
-    scene = Scene(admin, visit.version, at_controller=visit.at == "controller")
+def _answers(secured_broker: SecuredBroker, visit: Visit) -> Answers:
+    who = [(endpoint, user_kind) for endpoint in visit.endpoints for user_kind in visit.user_kinds]
+    admin = secured_broker.admin(f"{visit.api}-{visit.version}-{visit.at}")
+    scene = CaseResources(admin, visit.version, at_controller=visit.at == "controller")
     steps: list[tuple[str, Any]] = []
-    for door, visitor in who:
-        guest = house.client(door, user(visitor, visit.api), admin.case)
+    for endpoint, user_kind in who:
+        guest = secured_broker.client(endpoint, user(user_kind, visit.api), admin.case)
         _ask(scene, guest, visit)
         guest.close()
         ((label, answer),) = guest.transcript
         steps.append((label, answer))
     admin.close()
-    answers = (answer for _, answer in Normaliser([*house.ports.values()]).transcript(steps))
+    answers = (answer for _, answer in Normaliser([*secured_broker.ports.values()]).transcript(steps))
     return dict(zip(who, answers, strict=True))
 
 
 TELL_OF_METADATA = ("DescribeAcls", "DescribeDelegationToken", "DescribeUserScramCredentials")
 
 
-def _ask(scene: Scene, guest: Client, visit: Visit) -> None:
+def _ask(scene: CaseResources, guest: Client, visit: Visit) -> None:
     if visit.is_between_nodes:
         guest.ask(visit.api, visit.version)
         return
@@ -95,7 +95,7 @@ def _ask(scene: Scene, guest: Client, visit: Visit) -> None:
         scene.client.settle()
     try:
         asks(guest, visit.version, visit.api, "whole", values)
-    except Closed:  # where only a part of the answer is compared
+    except ConnectionClosedError:  # where only a part of the answer is compared
         guest.note(f"{visit.api} v{visit.version}", CLOSED)
 
 
@@ -106,11 +106,13 @@ def compare(visit: Visit, theirs: Answers, mine: Answers) -> None:
 
 
 def _labelled(answers: Answers) -> dict[str, Any]:
-    return {f"{visitor.value} at {door.title}": answer for (door, visitor), answer in answers.items()}
+    return {f"{user_kind.value} at {endpoint.title}": answer for (endpoint, user_kind), answer in answers.items()}
 
 
 def words(answers: Answers) -> Words:
     return {
-        (door, visitor): word(answer, answers.get((door, Visitor.SUPER)), is_super=visitor is Visitor.SUPER)
-        for (door, visitor), answer in answers.items()
+        (endpoint, user_kind): word(
+            answer, answers.get((endpoint, UserKind.SUPER)), is_super=user_kind is UserKind.SUPER
+        )
+        for (endpoint, user_kind), answer in answers.items()
     }

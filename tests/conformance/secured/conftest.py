@@ -7,8 +7,8 @@ from collections.abc import Iterator
 import pytest
 
 from tests.conformance.brokers import PROPERTIES, warm_up
-from tests.conformance.secured.access_matrix import Houses
-from tests.conformance.secured.secured_listeners import DOORS, House
+from tests.conformance.secured.access_matrix import SecuredBrokers
+from tests.conformance.secured.secured_listeners import ENDPOINTS, SecuredBroker
 from tests.support.apache_kafka import ApacheKafka
 from tests.support.kafka_peer import kafka_libs
 from tests.support.node import running_node
@@ -19,19 +19,19 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 @pytest.fixture(scope="package")
-def houses(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Houses]:
+def secured_brokers(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SecuredBrokers]:
     kafka_libs()
     directory = tmp_path_factory.mktemp("secured")
-    theirs, ours = House(directory / "certificates-1"), House(directory / "certificates-2")
+    theirs, ours = SecuredBroker(directory / "certificates-1"), SecuredBroker(directory / "certificates-2")
     kafka = ApacheKafka(directory / "kafka", properties={**PROPERTIES, **theirs.properties}, heap="256m")
-    kafka.port = theirs.ports[DOORS[0]]
+    kafka.port = theirs.ports[ENDPOINTS[0]]
     try:
         kafka.format("--standalone")
         kafka.start()
         with running_node(directory / "ours", {**PROPERTIES, **ours.properties}):
-            for house in (theirs, ours):
-                warm_up(0, house.admin("warm-up"))
-                house.let_in()
-            yield Houses(theirs, ours)
+            for secured_broker in (theirs, ours):
+                warm_up(0, secured_broker.admin("warm-up"))
+                secured_broker.let_in()
+            yield SecuredBrokers(theirs, ours)
     finally:
         kafka.kill()

@@ -47,7 +47,7 @@ RULES = (
     ),
     Rule(
         "CVE-2022-34917",
-        "What strangers announce is not made room for.",
+        "No memory is reserved for a size that an unauthenticated client announces.",
         ("fuzz/test_handshakes.py::test_strangers_have_small_frames",),
     ),
     Rule(

@@ -110,7 +110,7 @@ NEEDS: dict[str, str] = {
 
 def acls_of(api: str, principal: str) -> list[dict[str, Any]]:
     """Returns the CreateAcls entries that allow the principal to call the API."""
-    rights = [need.split() for need in NEEDS[api].split(", ") if need]
+    required = [need.split() for need in NEEDS[api].split(", ") if need]
     return [
         {
             "resource_type": RESOURCES[resource],
@@ -121,5 +121,5 @@ def acls_of(api: str, principal: str) -> list[dict[str, Any]]:
             "operation": OPERATIONS[operation],
             "permission_type": ALLOW,
         }
-        for resource, operation in rights
+        for resource, operation in required
     ]

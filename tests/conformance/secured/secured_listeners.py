@@ -9,7 +9,7 @@ from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.conformance.client import Client, Closed, Connection
+from tests.conformance.client import Client, Connection, ConnectionClosedError
 from tests.conformance.secured.minimal_acls import NEEDS, acls_of
 from tests.support.certificate_files import NAME_RULE, CertificateFolder
 from tests.support.ports import free_ports
@@ -20,7 +20,7 @@ SALT = b"salt-of-this-test"
 NODE, ADMIN = "node", "admin"
 
 
-class Door(NamedTuple):
+class Endpoint(NamedTuple):
     listener: str
     title: str
     protocol: str
@@ -33,17 +33,17 @@ class Door(NamedTuple):
         return self.protocol in ("SSL", "SASL_SSL")
 
 
-DOORS = (
-    Door("TLS", "TLS", "SSL"),
-    Door("USERS", "SCRAM over TLS", "SASL_SSL", "SCRAM-SHA-512"),
-    Door("CLEAR", "SCRAM", "SASL_PLAINTEXT", "SCRAM-SHA-256"),
-    Door("CONTROLLER", "TLS", "SSL", at="controller"),
-    Door("OPERATORS", "SCRAM over TLS", "SASL_SSL", "SCRAM-SHA-512", at="controller"),
+ENDPOINTS = (
+    Endpoint("TLS", "TLS", "SSL"),
+    Endpoint("USERS", "SCRAM over TLS", "SASL_SSL", "SCRAM-SHA-512"),
+    Endpoint("CLEAR", "SCRAM", "SASL_PLAINTEXT", "SCRAM-SHA-256"),
+    Endpoint("CONTROLLER", "TLS", "SSL", at="controller"),
+    Endpoint("OPERATORS", "SCRAM over TLS", "SASL_SSL", "SCRAM-SHA-512", at="controller"),
 )
-FRONT, CLEAR, CONTROLLERS = DOORS[0], DOORS[2], DOORS[3]
+FRONT, CLEAR, CONTROLLERS = ENDPOINTS[0], ENDPOINTS[2], ENDPOINTS[3]
 
 
-class Visitor(Enum):
+class UserKind(Enum):
     NOBODY = "nobody"
     """Without a certificate, or without SASL authentication."""
     WRONG = "a wrong user"
@@ -51,19 +51,19 @@ class Visitor(Enum):
     SUPER = "a super user"
 
 
-def user(visitor: Visitor, api: str) -> str | None:
+def user(user_kind: UserKind, api: str) -> str | None:
     """Each API has its own right user."""
-    names = {Visitor.NOBODY: None, Visitor.WRONG: "mallory", Visitor.RIGHT: api, Visitor.SUPER: ADMIN}
-    return names[visitor]
+    names = {UserKind.NOBODY: None, UserKind.WRONG: "mallory", UserKind.RIGHT: api, UserKind.SUPER: ADMIN}
+    return names[user_kind]
 
 
 USERS = ("mallory", ADMIN, *NEEDS)
 
 
-def sasl_settings(door: Door) -> dict[str, str]:
+def sasl_settings(endpoint: Endpoint) -> dict[str, str]:
     """The plaintext listener accepts every mechanism."""
-    mechanisms = ["PLAIN", *HASHES] if door is CLEAR else [door.mechanism] if door.mechanism else []
-    prefix = f"listener.name.{door.listener.lower()}"
+    mechanisms = ["PLAIN", *HASHES] if endpoint is CLEAR else [endpoint.mechanism] if endpoint.mechanism else []
+    prefix = f"listener.name.{endpoint.listener.lower()}"
     security = "org.apache.kafka.common.security"
     users = " ".join(f'user_{name}="{PASSWORD}"' for name in (ADMIN, "mallory"))
     settings = {f"{prefix}.sasl.enabled.mechanisms": ",".join(mechanisms)} if mechanisms else {}
@@ -75,23 +75,23 @@ def sasl_settings(door: Door) -> dict[str, str]:
     return settings
 
 
-class House:
+class SecuredBroker:
     """The certificates and passwords of all users, and the properties of the node that accepts them."""
 
     def __init__(self, directory: Path) -> None:
         self.authority = CertificateFolder(directory)
-        self.ports = dict(zip(DOORS, free_ports(len(DOORS)), strict=True))
+        self.ports = dict(zip(ENDPOINTS, free_ports(len(ENDPOINTS)), strict=True))
         for name in (NODE, *USERS):
             self.authority.issue(name)
         self._contexts: dict[str | None, ssl.SSLContext] = {}
 
     @cached_property
     def properties(self) -> dict[str, str]:
-        def listeners(at: str) -> list[Door]:
-            return [door for door in DOORS if door.at == at]
+        def listeners(at: str) -> list[Endpoint]:
+            return [endpoint for endpoint in ENDPOINTS if endpoint.at == at]
 
-        def addresses(doors: list[Door]) -> str:
-            return ",".join(f"{door.listener}://127.0.0.1:{self.ports[door]}" for door in doors)
+        def addresses(endpoints: list[Endpoint]) -> str:
+            return ",".join(f"{endpoint.listener}://127.0.0.1:{self.ports[endpoint]}" for endpoint in endpoints)
 
         return {
             "process.roles": "broker,controller",
@@ -101,11 +101,13 @@ class House:
             "share.coordinator.state.topic.replication.factor": "1",
             "share.coordinator.state.topic.min.isr": "1",
             "transaction.state.log.min.isr": "1",
-            "listeners": addresses(list(DOORS)),
+            "listeners": addresses(list(ENDPOINTS)),
             "advertised.listeners": addresses(listeners("broker")),
-            "controller.listener.names": ",".join(door.listener for door in listeners("controller")),
+            "controller.listener.names": ",".join(endpoint.listener for endpoint in listeners("controller")),
             "inter.broker.listener.name": FRONT.listener,
-            "listener.security.protocol.map": ",".join(f"{door.listener}:{door.protocol}" for door in DOORS),
+            "listener.security.protocol.map": ",".join(
+                f"{endpoint.listener}:{endpoint.protocol}" for endpoint in ENDPOINTS
+            ),
             "controller.quorum.bootstrap.servers": f"127.0.0.1:{self.ports[CONTROLLERS]}",
             "ssl.keystore.type": "PEM",
             "ssl.keystore.location": str(self.authority.directory / f"{NODE}.pem"),
@@ -113,7 +115,7 @@ class House:
             "ssl.truststore.location": str(self.authority.file),
             "ssl.client.auth": "requested",
             "ssl.principal.mapping.rules": NAME_RULE,
-            **{key: value for door in DOORS for key, value in sasl_settings(door).items()},
+            **{key: value for endpoint in ENDPOINTS for key, value in sasl_settings(endpoint).items()},
             "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
             "super.users": f"User:{NODE};User:{ADMIN}",
             "connection.failed.authentication.delay.ms": "0",
@@ -128,22 +130,22 @@ class House:
             self._contexts[name] = context
         return self._contexts[name]
 
-    def dial(self, door: Door, name: str | None) -> Callable[[int], Connection]:
+    def dial(self, endpoint: Endpoint, name: str | None) -> Callable[[int], Connection]:
         """Returns a function that connects to a listener as a user, or anonymously."""
 
         def connect(port: int) -> Connection:
             connection = Connection(port)
-            if door.is_encrypted:
-                context = self._context(None if door.mechanism else name)
+            if endpoint.is_encrypted:
+                context = self._context(None if endpoint.mechanism else name)
                 connection.socket = context.wrap_socket(connection.socket, server_hostname="127.0.0.1")
-            if door.mechanism and name is not None:
-                authenticate(connection, door.mechanism, scram(door.mechanism, name, PASSWORD))
+            if endpoint.mechanism and name is not None:
+                authenticate(connection, endpoint.mechanism, scram(endpoint.mechanism, name, PASSWORD))
             return connection
 
         return connect
 
-    def client(self, door: Door, name: str | None, case: str) -> Client:
-        return Client(self.ports[door], case, dial=self.dial(door, name), listener=door.at)
+    def client(self, endpoint: Endpoint, name: str | None, case: str) -> Client:
+        return Client(self.ports[endpoint], case, dial=self.dial(endpoint, name), listener=endpoint.at)
 
     def admin(self, case: str) -> Client:
         """Returns the client that creates resources for the others. It authenticates with a certificate."""
@@ -169,13 +171,13 @@ def authenticate(connection: Connection, mechanism: str, exchange: Exchange) -> 
     """Runs the whole SASL exchange. Raises ConnectionClosedError with the broker's response if it fails."""
     answer = connection.receive("SaslHandshake", 1, connection.send("SaslHandshake", 1, {"mechanism": mechanism}))
     if answer["error_code"]:
-        raise Closed(answer)
+        raise ConnectionClosedError(answer)
     message = next(exchange)
     while True:
         sent = connection.send("SaslAuthenticate", 2, {"auth_bytes": message})
         answer = connection.receive("SaslAuthenticate", 2, sent)
         if answer["error_code"]:
-            raise Closed(answer)
+            raise ConnectionClosedError(answer)
         try:
             message = exchange.send(answer["auth_bytes"])
         except StopIteration:

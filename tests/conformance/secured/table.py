@@ -10,7 +10,7 @@ from tests.conformance.client import CLOSED
 from tests.conformance.secured.access_matrix import Visit, Words
 from tests.conformance.secured.minimal_acls import NEEDS
 from tests.conformance.secured.response_summary import SERVED
-from tests.conformance.secured.secured_listeners import Visitor
+from tests.conformance.secured.secured_listeners import UserKind
 
 DOCUMENT = Path(__file__).with_name("secured.md")
 BETWEEN_NODES = "CLUSTER CLUSTER_ACTION"
@@ -39,15 +39,19 @@ def document(gathered: dict[Visit, Words]) -> str:
     return HEAD + "\n".join(_part(at, gathered) for at in ("broker", "controller"))
 
 
-Who = tuple[Visitor, bool]
+Who = tuple[UserKind, bool]
 """A kind of user, and whether the listener uses SASL."""
 
 
 def _part(at: str, gathered: dict[Visit, Words]) -> str:
     columns: dict[str, list[Who]] = {
-        "nobody, over TLS": [(Visitor.NOBODY, False)],
-        "nobody, with SASL": [(Visitor.NOBODY, True)],
-        **{visitor.value: [(visitor, False), (visitor, True)] for visitor in Visitor if visitor is not Visitor.NOBODY},
+        "nobody, over TLS": [(UserKind.NOBODY, False)],
+        "nobody, with SASL": [(UserKind.NOBODY, True)],
+        **{
+            user_kind.value: [(user_kind, False), (user_kind, True)]
+            for user_kind in UserKind
+            if user_kind is not UserKind.NOBODY
+        },
     }
     lines = [f"## At the {at}\n\n", f"| API | needs | {' | '.join(columns)} |\n", f"|{'---|' * (len(columns) + 2)}\n"]
     for visit, words in gathered.items():
@@ -59,13 +63,13 @@ def _part(at: str, gathered: dict[Visit, Words]) -> str:
 
 
 def _cell(words: Words, wanted: list[Who]) -> str:
-    doors: dict[str, list[str]] = {}
-    for (door, visitor), word in words.items():
-        if (visitor, bool(door.mechanism)) in wanted:
-            doors.setdefault("closed" if word == CLOSED else word, []).append(door.title)
-    if len(doors) <= 1:
-        return "".join(doors)
-    return "; ".join(f"{word} ({', '.join(titles)})" for word, titles in doors.items())
+    endpoints: dict[str, list[str]] = {}
+    for (endpoint, user_kind), word in words.items():
+        if (user_kind, bool(endpoint.mechanism)) in wanted:
+            endpoints.setdefault("closed" if word == CLOSED else word, []).append(endpoint.title)
+    if len(endpoints) <= 1:
+        return "".join(endpoints)
+    return "; ".join(f"{word} ({', '.join(titles)})" for word, titles in endpoints.items())
 
 
 def let_in(visit: Visit, theirs: Words, mine: Words) -> Iterable[str]:
@@ -73,6 +77,6 @@ def let_in(visit: Visit, theirs: Words, mine: Words) -> Iterable[str]:
     are open to all."""
     if NEEDS.get(visit.api) == "":
         return
-    for (door, visitor), word in mine.items():
-        if word == SERVED != theirs[door, visitor]:
-            yield f"{visitor.value} at {door.title}: {theirs[door, visitor]}"
+    for (endpoint, user_kind), word in mine.items():
+        if word == SERVED != theirs[endpoint, user_kind]:
+            yield f"{user_kind.value} at {endpoint.title}: {theirs[endpoint, user_kind]}"

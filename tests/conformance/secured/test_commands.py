@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.conformance.secured.access_matrix import Houses
-from tests.conformance.secured.secured_listeners import ADMIN, FRONT, House
+from tests.conformance.secured.access_matrix import SecuredBrokers
+from tests.conformance.secured.secured_listeners import ADMIN, FRONT, SecuredBroker
 from tests.support.kafka_tools import shared_tools
 from tests.support.node import ROOT
 
@@ -68,15 +68,15 @@ LINES = {
 }
 
 
-def properties(house: House, directory: Path) -> Path:
+def properties(secured_broker: SecuredBroker, directory: Path) -> Path:
     """Returns an administrator's properties."""
     file = directory / "admin.properties"
     settings = {
         "security.protocol": "SSL",
         "ssl.keystore.type": "PEM",
-        "ssl.keystore.location": house.authority.directory / f"{ADMIN}.pem",
+        "ssl.keystore.location": secured_broker.authority.directory / f"{ADMIN}.pem",
         "ssl.truststore.type": "PEM",
-        "ssl.truststore.location": house.authority.file,
+        "ssl.truststore.location": secured_broker.authority.file,
     }
     file.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
     return file
@@ -89,14 +89,14 @@ def told(text: str) -> list[str]:
 
 @pytest.mark.long
 @pytest.mark.parametrize("main", LINES, ids=NAMES.values())
-def test_commands_print_the_same(main: str, houses: Houses, tmp_path: Path) -> None:
+def test_commands_print_the_same(main: str, secured_brokers: SecuredBrokers, tmp_path: Path) -> None:
     theirs, mine = (tmp_path / "theirs", tmp_path / "mine")
     for directory in (theirs, mine):
         directory.mkdir()
-    at_kafka = [f"--bootstrap-server=127.0.0.1:{houses.kafka.ports[FRONT]}"]
-    at_kafka += ["--command-config", str(properties(houses.kafka, theirs))]
-    here = [f"--bootstrap-server=127.0.0.1:{houses.ours.ports[FRONT]}"]
-    here += ["--command-config", str(properties(houses.ours, mine))]
+    at_kafka = [f"--bootstrap-server=127.0.0.1:{secured_brokers.kafka.ports[FRONT]}"]
+    at_kafka += ["--command-config", str(properties(secured_brokers.kafka, theirs))]
+    here = [f"--bootstrap-server=127.0.0.1:{secured_brokers.ours.ports[FRONT]}"]
+    here += ["--command-config", str(properties(secured_brokers.ours, mine))]
     for line in LINES[main].strip().splitlines():
         expected = shared_tools().run(main, [*at_kafka, *line.split()])
         command = [sys.executable, "-m", "broker", NAMES[main], *here, *line.split()]

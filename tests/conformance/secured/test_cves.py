@@ -13,11 +13,11 @@ import pytest
 
 from protocol.errors import ErrorCode
 from protocol.records.batch import iter_batches
-from tests.conformance.client import Client, Closed, framed
+from tests.conformance.client import Client, ConnectionClosedError, framed
 from tests.conformance.records import batch
-from tests.conformance.secured.access_matrix import Houses
+from tests.conformance.secured.access_matrix import SecuredBrokers
 from tests.conformance.secured.cves import LISTED, RULES
-from tests.conformance.secured.secured_listeners import ADMIN, CLEAR, FRONT, PASSWORD, House, authenticate
+from tests.conformance.secured.secured_listeners import ADMIN, CLEAR, FRONT, PASSWORD, SecuredBroker, authenticate
 from tests.support.node import ROOT
 from tests.support.sasl import Exchange, plain, scram
 
@@ -25,17 +25,17 @@ BROKER, TOPIC = 4, 2
 
 
 @pytest.fixture(params=["kafka", "ours"])
-def house(request: pytest.FixtureRequest, houses: Houses) -> House:
-    found = getattr(houses, request.param)
-    assert isinstance(found, House)
+def secured_broker(request: pytest.FixtureRequest, secured_brokers: SecuredBrokers) -> SecuredBroker:
+    found = getattr(secured_brokers, request.param)
+    assert isinstance(found, SecuredBroker)
     return found
 
 
-def refusal(house: House, mechanism: str, exchange: Exchange) -> Any:
+def refusal(secured_broker: SecuredBroker, mechanism: str, exchange: Exchange) -> Any:
     """Returns the response to a client that must fail authentication."""
-    connection = house.dial(CLEAR, None)(house.ports[CLEAR])
+    connection = secured_broker.dial(CLEAR, None)(secured_broker.ports[CLEAR])
     try:
-        with pytest.raises(Closed) as refused:
+        with pytest.raises(ConnectionClosedError) as refused:
             authenticate(connection, mechanism, exchange)
     finally:
         connection.close()
@@ -43,36 +43,36 @@ def refusal(house: House, mechanism: str, exchange: Exchange) -> Any:
 
 
 @pytest.mark.parametrize("mechanism", ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"])
-def test_nobody_is_somebody_else(house: House, mechanism: str) -> None:
+def test_nobody_is_somebody_else(secured_broker: SecuredBroker, mechanism: str) -> None:
     """CVE-2017-12610: an authorization id other than the user's own is rejected with every mechanism."""
     if mechanism == "PLAIN":
         exchange = plain("mallory", PASSWORD, authorization_id=ADMIN)
     else:
         exchange = scram(mechanism, "mallory", PASSWORD, authorization_id=ADMIN)
-    assert refusal(house, mechanism, exchange) == ErrorCode.SASL_AUTHENTICATION_FAILED
+    assert refusal(secured_broker, mechanism, exchange) == ErrorCode.SASL_AUTHENTICATION_FAILED
 
 
-def test_a_proof_of_another_exchange_is_none(house: House) -> None:
+def test_a_proof_of_another_exchange_is_none(secured_broker: SecuredBroker) -> None:
     """CVE-2024-56128: a proof over the nonce of another exchange is refused, though the password is right."""
     exchange = scram("SCRAM-SHA-256", "mallory", PASSWORD, replayed_nonce="of-another-day")
-    assert refusal(house, "SCRAM-SHA-256", exchange) == ErrorCode.SASL_AUTHENTICATION_FAILED
+    assert refusal(secured_broker, "SCRAM-SHA-256", exchange) == ErrorCode.SASL_AUTHENTICATION_FAILED
 
 
-def a_topic(house: House, name: str) -> tuple[str, bytes]:
-    admin = house.admin(name)
+def a_topic(secured_broker: SecuredBroker, name: str) -> tuple[str, bytes]:
+    admin = secured_broker.admin(name)
     made = admin.create()
     admin.close()
     return made
 
 
-def guest(house: House, user: str) -> Client:
-    return house.client(FRONT, user, "cves")
+def guest(secured_broker: SecuredBroker, user: str) -> Client:
+    return secured_broker.client(FRONT, user, "cves")
 
 
-def test_transactional_records_need_rights_to_the_transaction(house: House) -> None:
+def test_transactional_records_need_rights_to_the_transaction(secured_broker: SecuredBroker) -> None:
     """CVE-2018-17196: even if the request does not declare the records as transactional."""
-    name, topic_id = a_topic(house, "transactional-records")
-    client = guest(house, "Produce")
+    name, topic_id = a_topic(secured_broker, "transactional-records")
+    client = guest(secured_broker, "Produce")
     records = batch(b"a", producer_id=1, producer_epoch=0, base_sequence=0, is_transactional=True)
     for transactional_id in (None, "x"):
         topics = [{"name": name, "topic_id": topic_id, "partition_data": [{"index": 0, "records": records}]}]
@@ -84,10 +84,10 @@ def test_transactional_records_need_rights_to_the_transaction(house: House) -> N
     client.close()
 
 
-def test_clients_are_no_replicas(house: House) -> None:
+def test_clients_are_no_replicas(secured_broker: SecuredBroker) -> None:
     """CVE-2018-1288: read access to a topic does not allow fetching it as a follower."""
-    name, topic_id = a_topic(house, "replicas")
-    client = guest(house, "Fetch")
+    name, topic_id = a_topic(secured_broker, "replicas")
+    client = guest(secured_broker, "Fetch")
     partition = {"partition": 0, "fetch_offset": 0, "partition_max_bytes": 1000}
     topics = [{"topic": name, "topic_id": topic_id, "partitions": [partition]}]
     for version in (4, 12, 15):
@@ -98,9 +98,9 @@ def test_clients_are_no_replicas(house: House) -> None:
     client.close()
 
 
-def test_secrets_are_not_told(house: House) -> None:
+def test_secrets_are_not_told(secured_broker: SecuredBroker) -> None:
     """CVE-2019-12399: DescribeConfigs names settings that hold secrets, and leaves their values out."""
-    client = house.admin("secrets")
+    client = secured_broker.admin("secrets")
     (result,) = client.quietly("DescribeConfigs", resources=[{"resource_type": BROKER, "resource_name": "1"}])[
         "results"
     ]
@@ -111,8 +111,8 @@ def test_secrets_are_not_told(house: House) -> None:
     client.close()
 
 
-def altered(house: House, resource_type: int, resource: str, name: str, value: str) -> int:
-    client = house.admin("altered")
+def altered(secured_broker: SecuredBroker, resource_type: int, resource: str, name: str, value: str) -> int:
+    client = secured_broker.admin("altered")
     configs = [{"name": name, "config_operation": 0, "value": value}]
     resources = [{"resource_type": resource_type, "resource_name": resource, "configs": configs}]
     (answer,) = client.quietly("IncrementalAlterConfigs", resources=resources)["responses"]
@@ -127,30 +127,30 @@ def altered(house: House, resource_type: int, resource: str, name: str, value: s
         "com.sun.security.auth.module.LdapLoginModule",
     ],
 )
-def test_no_login_module_is_loaded_for_a_client(houses: Houses, module: str) -> None:
+def test_no_login_module_is_loaded_for_a_client(secured_brokers: SecuredBrokers, module: str) -> None:
     """CVE-2023-25194, CVE-2025-27818, CVE-2025-27819: a setting that names another module than Kafka's is refused.
     Apache Kafka stores it, and refuses it once it is used."""
     value = f"{module} required debug=false;"
-    assert altered(houses.ours, BROKER, "1", "listener.name.clear.scram-sha-256.sasl.jaas.config", value)
+    assert altered(secured_brokers.ours, BROKER, "1", "listener.name.clear.scram-sha-256.sasl.jaas.config", value)
 
 
-def test_references_in_altered_configs_are_not_looked_up(house: House) -> None:
+def test_references_in_altered_configs_are_not_looked_up(secured_broker: SecuredBroker) -> None:
     """CVE-2024-31141: `${env:...}` in a value from a client is plain text, and not a valid value."""
-    topic, _ = a_topic(house, "references")
-    assert altered(house, TOPIC, topic, "compression.type", "${env:HOME}") == ErrorCode.INVALID_CONFIG
+    topic, _ = a_topic(secured_broker, "references")
+    assert altered(secured_broker, TOPIC, topic, "compression.type", "${env:HOME}") == ErrorCode.INVALID_CONFIG
 
 
-def test_requests_that_break_off_leave_nothing_in_others(house: House) -> None:
+def test_requests_that_break_off_leave_nothing_in_others(secured_broker: SecuredBroker) -> None:
     """CVE-2026-35554: a buffer that was released too early put records of one topic into another."""
-    admin = house.admin("canary")
+    admin = secured_broker.admin("canary")
     topics = [admin.create(f"canary{number}") for number in range(8)]
     values = {name: name.encode() * 500 for name, _ in topics}
-    clients = [house.client(FRONT, ADMIN, "canary") for _ in topics]
+    clients = [secured_broker.client(FRONT, ADMIN, "canary") for _ in topics]
     for _ in range(5):
         for client, (name, _) in zip(clients, topics, strict=True):
             data = [{"index": 0, "records": batch(values[name])}]
             asked = {"acks": -1, "timeout_ms": 10000, "topic_data": [{"name": name, "partition_data": data}]}
-            broken = house.dial(FRONT, ADMIN)(house.ports[FRONT])
+            broken = secured_broker.dial(FRONT, ADMIN)(secured_broker.ports[FRONT])
             broken.send_raw(framed(bytes(10_000))[:5000])
             sent = client.main.send("Produce", 9, asked)
             broken.close()

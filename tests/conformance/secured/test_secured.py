@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.conformance.secured.access_matrix import Houses, Visit, Words, compare, visits, words
+from tests.conformance.secured.access_matrix import SecuredBrokers, Visit, Words, compare, visits, words
 from tests.conformance.secured.table import DOCUMENT, document, let_in
 
 VISITS = list(visits())
@@ -13,8 +13,8 @@ gathered: dict[Visit, Words] = {}
 
 
 @pytest.mark.parametrize("visit", VISITS, ids=[f"{each.api}-{each.at}-v{each.version}" for each in VISITS])
-def test_nobody_is_served_whom_apache_kafka_refuses(visit: Visit, houses: Houses) -> None:
-    theirs, mine = houses.visit(visit)
+def test_nobody_is_served_whom_apache_kafka_refuses(visit: Visit, secured_brokers: SecuredBrokers) -> None:
+    theirs, mine = secured_brokers.visit(visit)
     gathered[visit] = words(theirs)
     assert list(let_in(visit, gathered[visit], words(mine))) == []
     compare(visit, theirs, mine)

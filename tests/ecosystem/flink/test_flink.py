@@ -28,7 +28,7 @@ def test_a_checkpoint_is_complete_and_its_transaction_not_committed(tmp_path: Pa
     with guarded_cluster(Cluster(tmp_path, [COMBINED], ONE_NODE)) as guarded:
         pipeline = Pipeline(guarded.bootstrap, 1)
         job = pipeline.job(FLINK_1_18, tmp_path / "job", {}, interval_ms=300)
-        trap = guarded.doors.trap(frames(Side.REQUEST, EndTxnRequest))
+        trap = guarded.proxies.trap(frames(Side.REQUEST, EndTxnRequest))
         try:
             pipeline.write()
             job.start()

@@ -303,7 +303,7 @@ def test_we_follow_a_broker_of_kafka_and_it_follows_us(tmp_path: Path) -> None:
 
 
 @pytest.mark.long
-def test_what_comes_behind_a_batch_that_waits_for_replicas(tmp_path: Path) -> None:
+def test_a_batch_behind_one_that_waits_for_replicas_is_not_rejected(tmp_path: Path) -> None:
     """Neither leader checks the next batch while the ISR is too small, so the producer never gets a rejection followed
     by a sequence gap."""
     lag = {"replica.lag.time.max.ms": "1500"}

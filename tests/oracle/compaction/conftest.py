@@ -10,12 +10,12 @@ USUAL_LOGS = 6
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--drawn-logs", type=int, default=USUAL_LOGS, help="how many random logs both compact")
+    parser.addoption("--random-logs", type=int, default=USUAL_LOGS, help="how many random logs both compact")
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     if "seed" in metafunc.fixturenames:
-        metafunc.parametrize("seed", range(metafunc.config.getoption("--drawn-logs", default=USUAL_LOGS)))
+        metafunc.parametrize("seed", range(metafunc.config.getoption("--random-logs", default=USUAL_LOGS)))
 
 
 @pytest.fixture(scope="package")

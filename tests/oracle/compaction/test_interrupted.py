@@ -30,7 +30,7 @@ class Witness(DiskFiles):
         shutil.copytree(directory, self.copies[-1])
 
 
-def test_kafka_finds_what_we_find(kafka: KafkaLog, tmp_path: Path) -> None:
+def test_kafka_recovers_the_same_log_after_an_interrupted_compaction(kafka: KafkaLog, tmp_path: Path) -> None:
     log = Both(kafka, tmp_path, Limits(segment_bytes=1000), goes_on=lambda: OURS)
     for number, is_commit in enumerate((False, True, False)):
         log.write([(b"a", b"%d" % number)], producer_id=7, is_transactional=True)

@@ -14,7 +14,7 @@ PASSES: Final = 5
 IDEMPOTENT, TRANSACTIONAL = (1, 2), (3, 4, 5)
 
 
-class Drawn:
+class RandomLog:
     def __init__(self, kafka: KafkaLog, root: Path, seed: int) -> None:
         self.rng = rng = random.Random(seed)
         slots = rng.choice((10, 30, 10_000))
@@ -48,9 +48,9 @@ class Drawn:
 
     def write_old_format(self) -> None:
         offset, magic = self.log.log.log_end_offset + self.rng.choice((0, 0, 3)), self.rng.choice((0, 1))
-        drawn = message(offset, self._key(), self._value(), magic=magic)
+        legacy_message = message(offset, self._key(), self._value(), magic=magic)
         # Kafka's cleaner fails if the last batch of a pass has an old format and loses all its records.
-        self.log.copy(drawn + message(offset + 1, b"%d" % offset, b"stays", magic=magic))
+        self.log.copy(legacy_message + message(offset + 1, b"%d" % offset, b"stays", magic=magic))
 
     def end_transaction(self) -> None:
         producers = self.log.log.producer_state.producers.items()
@@ -79,5 +79,5 @@ class Drawn:
         return len(found)
 
 
-def test_both_keep_the_same(kafka: KafkaLog, tmp_path: Path, seed: int) -> None:
-    assert Drawn(kafka, tmp_path, seed).run()
+def test_both_cleaners_keep_the_same_batches(kafka: KafkaLog, tmp_path: Path, seed: int) -> None:
+    assert RandomLog(kafka, tmp_path, seed).run()

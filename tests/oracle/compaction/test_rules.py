@@ -18,7 +18,7 @@ from protocol.records.compression import CompressionType
 from protocol.records.record import Record
 from storage.segment import SUFFIXES
 from tests.oracle.compaction.comparison import DAY, KAFKAS, LIMITS, OURS, Both, Kept, Limits
-from tests.oracle.storage.oracle import KafkaLog, KafkaRefused
+from tests.oracle.storage.oracle import KafkaLog, KafkaLogError
 from tests.support.java_tools import run
 from tests.unit.protocol.records.test_legacy import compress_old, message
 from tests.unit.storage.logs import NOW
@@ -104,7 +104,7 @@ def test_tombstones_stay_until_their_horizon(begin: Begin) -> None:
     assert text(log.clean(after_ms=1)) == "[b=2] [c=1] [d=1]"
 
 
-def test_records_without_a_key_go(begin: Begin) -> None:
+def test_records_without_a_key_are_removed(begin: Begin) -> None:
     log = begin()
     log.write(pairs("=1 a=1 =2"))
     log.write(pairs("=3"))
@@ -212,7 +212,7 @@ def test_nothing_from_an_open_transaction_on_is_touched(begin: Begin) -> None:
 
 
 @pytest.mark.parametrize("codec", ["none", "gzip", "snappy", "lz4", "zstd"])
-def test_what_stays_of_a_batch_keeps_its_codec(begin: Begin, codec: str) -> None:
+def test_a_compacted_batch_keeps_its_codec(begin: Begin, codec: str) -> None:
     number = ("none", "gzip", "snappy", "lz4", "zstd").index(codec)
     log = begin()
     log.write(pairs("a=1 b=1 c c=2 d"), compression=number, headers=[("h", None), ("h", b"\xff")])
@@ -284,7 +284,7 @@ def test_segments_become_one_within_the_limits_of_their_indexes(begin: Begin) ->
     assert segments(log.clean()) == [0, 6, 12, 18]
 
 
-def test_the_largest_timestamp_is_that_of_what_stays(begin: Begin) -> None:
+def test_the_largest_timestamp_is_that_of_the_retained_records(begin: Begin) -> None:
     log = begin()
     log.write(pairs("a=1 b=1 c=1"), timestamps=(50, 90, 10))
     log.write(pairs("d=1 e=1 f"), timestamps=(10, -5, 0))
@@ -347,7 +347,7 @@ def test_a_producer_of_which_only_a_marker_is_left(begin: Begin) -> None:
     assert text(log.clean()) == "[] [commit] [a=2]"
 
 
-def test_what_kafka_forgets_when_its_map_was_full(begin: Begin) -> None:
+def test_a_pass_from_the_middle_of_a_segment_keeps_committed_transactions(begin: Begin) -> None:
     """A pass that begins in the middle of a segment misses the marker of a transaction that was aborted earlier.
     Kafka's cleaner then treats the producer's next transaction as aborted too, and a key that it deletes reappears. Our
     cleaner knows where the aborted transaction ended."""
@@ -401,7 +401,7 @@ def test_logs_with_which_kafkas_cleaner_fails(
 ) -> None:
     log = write(begin)
     log.roll()
-    with pytest.raises(KafkaRefused, match=cause):
+    with pytest.raises(KafkaLogError, match=cause):
         log.clean_alone(KAFKAS)
     kafka.tell("close")
     log = write(begin)
@@ -409,7 +409,7 @@ def test_logs_with_which_kafkas_cleaner_fails(
     assert [len(each.records) for each in log.clean_alone(OURS)] == left
 
 
-def test_kafka_dump_log_reads_what_is_left(begin: Begin) -> None:
+def test_kafka_dump_log_reads_a_compacted_log(begin: Begin) -> None:
     log = begin(Limits(segment_bytes=1000, index_interval_bytes=1), start=ABOVE_INT32)
     log.write(pairs("a=1 b c=1"), compression=3)
     log.write(pairs("a=2 c=2"), compression=4, producer_id=7, is_transactional=True)

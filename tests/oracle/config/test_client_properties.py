@@ -15,7 +15,7 @@ BASE = {
 }
 
 
-def test_properties_of_java_clients_are_taken() -> None:
+def test_properties_of_java_clients_are_accepted() -> None:
     lines = run_java("ClientFacts").splitlines()
     refusals = {line: why for line in lines if (why := refusal(*line.split("\t")))}
     assert len(lines) > 500 and not refusals

@@ -268,7 +268,7 @@ def facts_of(key: ConfigKey, their_validator: str) -> list[str]:
     return [key.type.name, default, allows, key.importance, key.update_mode.value]
 
 
-def test_files_are_judged_as_apache_kafka_judges_them() -> None:
+def test_files_are_validated_as_in_apache_kafka() -> None:
     stdin = "\n".join(base64.b64encode(text.encode("latin-1")).decode() for text in TEXTS)
     theirs = run_java("ConfigFacts", ["judge"], stdin.encode()).splitlines()
     assert len(theirs) == len(TEXTS)
@@ -302,7 +302,7 @@ TAKEN = {*DIFFERENT, "group.streams.rack.aware.assignment.tags=a,a"}
 """A duplicate value in a file does no harm."""
 
 
-def test_every_key_takes_the_spellings_that_apache_kafka_takes() -> None:
+def test_every_key_accepts_the_same_spellings_as_apache_kafka() -> None:
     asked = [
         (name, spelling, f"{COMBINED}{name}={spelling}\n")
         for name, key in BROKER_KEYS.items()
@@ -334,7 +334,7 @@ def shown(answer: str) -> str:
     return f"{kind} {base64.b64decode(text).decode('utf-16-be')!r}" if kind == "ok" else answer[:200]
 
 
-def test_what_apache_kafka_takes_a_file_for_is_known(tmp_path: Path) -> None:
+def test_we_know_how_apache_kafka_decodes_a_properties_file(tmp_path: Path) -> None:
     """Needed to find Kafka's directories: it reads ISO-8859-1, regardless of the file's encoding."""
     file = tmp_path / "server.properties"
     for name in ("Málaga", "Öffentlich", "データ", "\u00a0/x", "😀"):

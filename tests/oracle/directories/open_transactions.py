@@ -27,7 +27,7 @@ class Broker(Protocol):
     def bootstrap(self) -> str: ...
 
 
-class Asked:
+class TransactionClient:
     """Writes and inspects a test's transactions through the broker that currently serves the directory."""
 
     def __init__(self, broker: Broker) -> None:
@@ -115,7 +115,7 @@ def _codes(answer: Any) -> Iterator[int]:
         yield from (code for each in answer for code in _codes(each))
 
 
-def begun(asked: Asked) -> tuple[Topic, Producer, Producer]:
+def begun(asked: TransactionClient) -> tuple[Topic, Producer, Producer]:
     """A topic with a committed, an aborted and two open transactions, one of which has an offset of a group."""
     asked.client.quietly("FindCoordinator", key_type=1, coordinator_keys=["any"])
     asked.client.quietly("FindCoordinator", key_type=0, coordinator_keys=["any"])
@@ -152,7 +152,7 @@ class OpenTransactions:
         self._next: Producer = {}
 
     def begin(self, broker: Broker) -> None:
-        asked = Asked(broker)
+        asked = TransactionClient(broker)
         self._topic, self._left, self._held = begun(asked)
         self._before = asked.seen(self._topic)
         assert values(self._before["committed"]) == DONE
@@ -161,7 +161,7 @@ class OpenTransactions:
         asked.client.close()
 
     def go_on(self, broker: Broker) -> None:
-        asked, topic, left, held = Asked(broker), self._topic, self._left, self._held
+        asked, topic, left, held = TransactionClient(broker), self._topic, self._left, self._held
         asked.client.await_topic(topic[0])
         assert asked.seen(topic) == self._before
         assert asked.write(left, topic, 1, b"left 2") == 0
@@ -176,7 +176,7 @@ class OpenTransactions:
         asked.client.close()
 
     def end(self, broker: Broker) -> None:
-        asked, topic = Asked(broker), self._topic
+        asked, topic = TransactionClient(broker), self._topic
         asked.client.await_topic(topic[0])
         assert values(asked.read(topic, "read_committed")) == self._between
         asked.end(self._next, committed=True)

@@ -137,7 +137,7 @@ def files_of(broker: Broker, topic: str) -> list[tuple[str, int]]:
     return [(path.name, path.stat().st_ino) for path in segments_of(broker.data, topic)[:-1]]
 
 
-def test_each_goes_on_with_what_the_other_has_left(tmp_path: Path, handover: Handover) -> None:
+def test_each_broker_continues_with_the_directory_of_the_other(tmp_path: Path, handover: Handover) -> None:
     node = BarnabasNode(tmp_path / "ours", CLEANER)
     kafka = ApacheKafka(tmp_path / "kafka", data=node.data, properties=CLEANER)
     turns: list[BarnabasNode | ApacheKafka] = [node, kafka, node]

@@ -35,7 +35,7 @@ from tests.unit.storage.logs import NOW
 Offsets = dict[str, list[int]]
 
 
-def mended_logs() -> tuple[MemoryFiles, dict[str, Uuid], Offsets]:
+def repaired_logs() -> tuple[MemoryFiles, dict[str, Uuid], Offsets]:
     """Returns a directory with all repaired logs, their topics, and the offsets of the records in them."""
     gathered = MemoryFiles()
     gathered.make_dirs(DATA)
@@ -79,8 +79,8 @@ def damage_node(files: MemoryFiles) -> None:
         files.write_bytes(f"{OTHER}/{name}", files.read_bytes(f"{DATA}/{name}"))
 
 
-def test_apache_kafka_serves_what_was_mended(tmp_path: Path) -> None:
-    files, topics, expected = mended_logs()
+def test_apache_kafka_serves_repaired_logs(tmp_path: Path) -> None:
+    files, topics, expected = repaired_logs()
     write_metadata(files, DATA, topics, lambda: NOW)
     damage_node(files)
     plan = planned(files, DATA, OTHER)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 from collections.abc import Sequence
 
-from tests.support.assignments import RECORDED, drawn_group, line_of
+from tests.support.assignments import RECORDED, line_of, random_group
 from tests.support.kafka_tools import run_java
 
 
@@ -13,14 +13,14 @@ def kafkas_answers(lines: Sequence[str]) -> list[str]:
     return run_java("AssignorOracle", stdin="\n".join(lines).encode() + b"\n").splitlines()
 
 
-def drawn_lines(assignor: str, count: int, members_max: Sequence[int]) -> list[str]:
+def random_lines(assignor: str, count: int, members_max: Sequence[int]) -> list[str]:
     chance = random.Random(assignor)
-    return [line_of(drawn_group(assignor, chance, chance.choice(members_max))) for _ in range(count)]
+    return [line_of(random_group(assignor, chance, chance.choice(members_max))) for _ in range(count)]
 
 
 if __name__ == "__main__":
     questions = [
-        line for assignor, count in (("uniform", 80), ("range", 20)) for line in drawn_lines(assignor, count, (8,))
+        line for assignor, count in (("uniform", 80), ("range", 20)) for line in random_lines(assignor, count, (8,))
     ]
     pairs = zip(questions, kafkas_answers(questions), strict=True)
     RECORDED.write_text("".join(f"{question}\n{answer}\n" for question, answer in pairs))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.oracle.groups.kafka_assignors import drawn_lines, kafkas_answers
+from tests.oracle.groups.kafka_assignors import kafkas_answers, random_lines
 from tests.support.assignments import answer_of, group_of
 
 GROUPS = 3_000
@@ -12,6 +12,6 @@ GROUPS = 3_000
 
 @pytest.mark.parametrize("assignor", ["uniform", "range"])
 def test_assignments_are_kafkas(assignor: str) -> None:
-    lines = drawn_lines(assignor, GROUPS, (3, 8, 30))
+    lines = random_lines(assignor, GROUPS, (3, 8, 30))
     for line, answer in zip(lines, kafkas_answers(lines), strict=True):
         assert answer_of(group_of(line).assigned()) == answer, line

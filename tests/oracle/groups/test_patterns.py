@@ -20,7 +20,7 @@ a b K s Z 0 7 - _ . é ſ , : {b } ] a b A B ( ) ( ) [ ] [^ [ ] | | * + ? ^ $ * 
 _NAMES = "a b ab ba aa aaa k K s S A B Z 0 7 - _ . a.b a-b a_b ab0"
 
 
-def test_drawn_patterns() -> None:
+def test_random_patterns_match_as_in_re2j() -> None:
     chance = random.Random(2)
     pieces = _PIECES.split()
     patterns = ["".join(chance.choices(pieces, k=chance.randint(1, 7))) for _ in range(PATTERNS)]

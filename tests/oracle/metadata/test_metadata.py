@@ -46,7 +46,7 @@ def from_text(text: str) -> VersionedRecord:
     return decode_record(base64.b64decode(text))
 
 
-def drawn(strategy: st.SearchStrategy[Any], count: int) -> list[Any]:
+def random_examples(strategy: st.SearchStrategy[Any], count: int) -> list[Any]:
     examples: list[Any] = []
 
     @settings(
@@ -79,11 +79,11 @@ def content(image: MetadataImage) -> tuple[object, ...]:
     )
 
 
-def test_kafka_makes_the_same_image_of_a_log() -> None:
+def test_kafka_builds_the_same_image_from_a_log() -> None:
     # Kafka 4.3 may lose a SCRAM user that is added in the delta that removes the last one of its mechanism: left out.
     histories = [
         [record for record in history if not isinstance(record[0], RemoveUserScramCredentialRecord)]
-        for history in drawn(record_sequences(), HISTORIES)
+        for history in random_examples(record_sequences(), HISTORIES)
     ]
     questions = [" ".join(to_text(record) for record in history) for history in histories]
     for history, answer in zip(histories, ask("image", questions), strict=True):

@@ -174,7 +174,7 @@ def test_names_and_labels_are_those_that_the_exporter_shows(
 
 
 @pytest.mark.long
-def test_further_names_are_those_of_other_rules_and_say_the_same(all_pages: Pages) -> None:
+def test_additional_names_match_other_exporter_rules(all_pages: Pages) -> None:
     """They have Apache Kafka's labels under some rule set, and its values if nothing happened in between."""
     theirs, ours = all_pages
     labels: dict[str, set[tuple[str, ...]]] = {}

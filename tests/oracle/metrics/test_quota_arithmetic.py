@@ -14,7 +14,7 @@ BEGIN_MS = 1_700_000_000_000
 
 
 @pytest.mark.parametrize("kind", ["rate", "tokens"])
-def test_pauses_are_kafkas(kind: str) -> None:
+def test_throttle_times_match_kafka(kind: str) -> None:
     numbers = random.Random(kind)
     questions, expected = [], []
     for _ in range(HISTORIES):

@@ -173,7 +173,7 @@ STRICTER = ("is not UTF-8", "does not end where", "tagged field")
 REFUSED_LATER = ("raw tag field list", "as an undefined tag")
 
 
-def test_damaged_bytes_are_judged_alike(oracle: MessageOracle) -> None:
+def test_damaged_bytes_are_accepted_or_rejected_as_in_kafka(oracle: MessageOracle) -> None:
     random = Random(41)
     questions, ours = [], []
     for cls, version in message_versions():

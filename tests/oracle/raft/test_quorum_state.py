@@ -29,7 +29,7 @@ def oracle(*arguments: str) -> str:
 
 
 @pytest.mark.parametrize(("state", "version"), STATES)
-def test_same_bytes_and_same_meaning(tmp_path: Path, state: ElectionState, version: int) -> None:
+def test_quorum_state_files_match_kafka(tmp_path: Path, state: ElectionState, version: int) -> None:
     voted = state.voted_key or ReplicaKey(-1)
     theirs, ours = tmp_path / "theirs", tmp_path / "ours"
     leader_id = -1 if state.leader_id is None else state.leader_id

@@ -57,7 +57,7 @@ def some_records(source: random.Random, count: int, *, base_offset: int = 0, gap
     return result
 
 
-def test_kafka_reads_what_we_write() -> None:
+def test_kafka_reads_our_batches() -> None:
     source = random.Random(1)
     written = []
     for codec in CODECS:
@@ -86,7 +86,7 @@ def test_kafka_reads_what_we_write() -> None:
         assert text == ";".join(describe_batch(batch) for batch in iter_batches(data))
 
 
-def test_we_read_what_kafka_writes() -> None:
+def test_we_read_kafkas_batches() -> None:
     source = random.Random(2)
     questions, expected = [], []
     for codec in CODECS:
@@ -310,7 +310,7 @@ def assert_same_result(ours: ValidatedAppend, kafka: Answer) -> None:
     assert mine.is_valid_crc() and describe_batch(mine) == describe_batch(theirs)
 
 
-def test_good_batches_are_judged_as_by_kafka(verdicts: dict[str, list[tuple[Case, Answer]]]) -> None:
+def test_valid_batches_are_validated_as_in_kafka(verdicts: dict[str, list[tuple[Case, Answer]]]) -> None:
     accepted = 0
     for case, kafka in verdicts["good"]:
         ours = case.ours()
@@ -325,7 +325,7 @@ def test_good_batches_are_judged_as_by_kafka(verdicts: dict[str, list[tuple[Case
     assert 80 < accepted < 300
 
 
-def test_what_kafka_refuses_we_refuse(verdicts: dict[str, list[tuple[Case, Answer]]]) -> None:
+def test_we_reject_the_batches_that_kafka_rejects(verdicts: dict[str, list[tuple[Case, Answer]]]) -> None:
     accepted = stricter = 0
     for case, kafka in verdicts["broken"]:
         ours = case.ours()
@@ -415,7 +415,7 @@ def is_of_an_ended_transaction(entry: ProducerStateEntry, data: bytes) -> bool:
     return is_known and batch.producer_epoch == entry.producer_epoch and entry.find_duplicate(batch) is None
 
 
-def test_producers_as_kafka_follows_them(tmp_path: Path) -> None:
+def test_producer_state_matches_kafka(tmp_path: Path) -> None:
     ours, theirs = tmp_path / "ours", tmp_path / "theirs"
     ours.mkdir()
     theirs.mkdir()

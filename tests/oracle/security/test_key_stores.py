@@ -69,14 +69,14 @@ def test_a_key_store_trusts_its_own_certificate_and_those_that_were_imported(dir
 
 
 @pytest.mark.parametrize("name", ["keystore.jks", "old-keystore"])
-def test_a_wrong_password_is_told(directory: Path, name: str) -> None:
+def test_a_wrong_password_is_reported(directory: Path, name: str) -> None:
     properties = {**properties_of(directory, name, None), "ssl.keystore.password": "hunter2"}
     with pytest.raises(CredentialsError, match=rf"ssl\.keystore\.location = .*{name}: the password is wrong") as raised:
         stores_of(properties)
     assert "hunter2" not in str(raised.value)
 
 
-def test_a_store_of_a_format_that_only_java_has_earns_the_command_that_converts_it(directory: Path) -> None:
+def test_the_error_for_a_java_only_store_format_shows_how_to_convert_it(directory: Path) -> None:
     (directory / "jceks").write_bytes(b"\xce\xce\xce\xce and so on")
     with pytest.raises(CredentialsError, match=r"keytool -importkeystore .* -deststoretype pkcs12"):
         stores_of(properties_of(directory, "jceks", None))

@@ -55,7 +55,7 @@ ISSUER = "https://issuer.example"
 DEADLINE_S = 60.0
 
 
-class Way(NamedTuple):
+class Credentials(NamedTuple):
     mechanism: str
     name: str
     """For OAUTHBEARER, the name of a token."""
@@ -70,18 +70,24 @@ TOKENS: dict[str, dict[str, Any]] = {
     "for no service": {},
     "of another issuer": {"aud": "kafka", "iss": "https://elsewhere.example"},
 }
-PLAIN_UMLAUT = Way("PLAIN", "j\u00f6rg", "p\u00e4ssword")
-SCRAM_UMLAUT = Way("SCRAM-SHA-512", "j\u00f6rg", "p\u00e4ssword")
-WAYS = (
-    Way("PLAIN", "alice", "secret"),
-    Way("PLAIN", "alice", "wrong"),
+PLAIN_UMLAUT = Credentials("PLAIN", "j\u00f6rg", "p\u00e4ssword")
+SCRAM_UMLAUT = Credentials("SCRAM-SHA-512", "j\u00f6rg", "p\u00e4ssword")
+CREDENTIALS = (
+    Credentials("PLAIN", "alice", "secret"),
+    Credentials("PLAIN", "alice", "wrong"),
     PLAIN_UMLAUT,
-    Way("SCRAM-SHA-256", "alice", "p\u00e4ssword"),
-    Way("SCRAM-SHA-256", "alice", "password"),
+    Credentials("SCRAM-SHA-256", "alice", "p\u00e4ssword"),
+    Credentials("SCRAM-SHA-256", "alice", "password"),
     SCRAM_UMLAUT,
-    *(Way("OAUTHBEARER", token) for token in TOKENS),
+    *(Credentials("OAUTHBEARER", token) for token in TOKENS),
 )
-IN = {WAYS[0], PLAIN_UMLAUT, WAYS[3], SCRAM_UMLAUT, *(Way("OAUTHBEARER", token) for token in list(TOKENS)[:3])}
+IN = {
+    CREDENTIALS[0],
+    PLAIN_UMLAUT,
+    CREDENTIALS[3],
+    SCRAM_UMLAUT,
+    *(Credentials("OAUTHBEARER", token) for token in list(TOKENS)[:3]),
+}
 """The credentials that Barnabas accepts from every client."""
 NOT_AT_KAFKA = {
     "Java": {SCRAM_UMLAUT},
@@ -117,7 +123,7 @@ class Issuer:
         }
         tokens = self.tokens
 
-        class Asked(BaseHTTPRequestHandler):
+        class TokenHandler(BaseHTTPRequestHandler):
             def do_GET(self) -> None:
                 self.answer({"keys": keys})
 
@@ -137,7 +143,7 @@ class Issuer:
             def log_message(self, format: str, *arguments: object) -> None:
                 """Disables logging."""
 
-        self.server = ThreadingHTTPServer(("127.0.0.1", 0), Asked)
+        self.server = ThreadingHTTPServer(("127.0.0.1", 0), TokenHandler)
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         authority.issue().configure_cert(context)
         self.server.socket = context.wrap_socket(self.server.socket, server_side=True)
@@ -161,7 +167,7 @@ def issuer(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Issuer]:
     issuer.server.server_close()
 
 
-class House(NamedTuple):
+class LoginBroker(NamedTuple):
     """A broker that requires authentication, and the files that its clients need."""
 
     port: int
@@ -172,7 +178,7 @@ class House(NamedTuple):
     def bootstrap(self) -> str:
         return f"127.0.0.1:{self.port}"
 
-    def file(self, way: Way) -> str:
+    def file(self, way: Credentials) -> str:
         """The client's property file, in UTF-8. For SCRAM it uses escapes, because Kafka has the real password."""
         options = f'username="{way.name}" password="{way.password}"'
         if way.mechanism == "OAUTHBEARER":
@@ -192,36 +198,36 @@ class House(NamedTuple):
         text = "".join(f"{key}={value}\n" for key, value in settings.items())
         if way.mechanism.startswith("SCRAM"):
             text = "".join(each if each.isascii() else f"\\u{ord(each):04x}" for each in text)
-        path = self.directory / f"{WAYS.index(way)}.properties"
+        path = self.directory / f"{CREDENTIALS.index(way)}.properties"
         path.write_text(text, encoding="utf-8")
         return str(path)
 
 
-def by_java(house: House) -> set[Way]:
-    files = [house.file(way) for way in WAYS]
-    line = java_command("Logins", files, version=VERSION, options=(f"-D{ALLOWED}={house.issuer.allowed}",))
+def by_java(login_broker: LoginBroker) -> set[Credentials]:
+    files = [login_broker.file(way) for way in CREDENTIALS]
+    line = java_command("Logins", files, version=VERSION, options=(f"-D{ALLOWED}={login_broker.issuer.allowed}",))
     done = subprocess.run(line, capture_output=True, text=True, timeout=300, check=False)
     assert done.returncode == 0, done.stderr
     answers = done.stdout.split()
-    assert len(answers) == len(WAYS)
-    return {way for way, answer in zip(WAYS, answers, strict=True) if answer == "in"}
+    assert len(answers) == len(CREDENTIALS)
+    return {way for way, answer in zip(CREDENTIALS, answers, strict=True) if answer == "in"}
 
 
-def by_librdkafka(house: House) -> set[Way]:
-    return {way for way in WAYS if is_let_in_by_librdkafka(house, way)}
+def by_librdkafka(login_broker: LoginBroker) -> set[Credentials]:
+    return {way for way in CREDENTIALS if is_let_in_by_librdkafka(login_broker, way)}
 
 
-def is_let_in_by_librdkafka(house: House, way: Way) -> bool:
+def is_let_in_by_librdkafka(login_broker: LoginBroker, way: Credentials) -> bool:
     refusals: list[KafkaError] = []
     settings: dict[str, Any] = {
-        "bootstrap.servers": house.bootstrap,
+        "bootstrap.servers": login_broker.bootstrap,
         "security.protocol": "sasl_plaintext",
         "sasl.mechanism": way.mechanism,
         "log_level": 0,
         "error_cb": lambda error: refusals.append(error) if error.code() == KafkaError._AUTHENTICATION else None,
     }
     if way.mechanism == "OAUTHBEARER":
-        token = house.issuer.tokens[way.name], time.time() + 3000, "alice", {"traceId": "1 2"}
+        token = login_broker.issuer.tokens[way.name], time.time() + 3000, "alice", {"traceId": "1 2"}
         settings["oauth_cb"] = lambda _: token
     else:
         settings |= {"sasl.username": way.name, "sasl.password": way.password}
@@ -248,11 +254,11 @@ class Tokens(AbstractTokenProvider):  # type: ignore[misc]
         return {"traceId": "1 2"}
 
 
-def by_aiokafka(house: House) -> set[Way]:
-    async def is_let_in(way: Way) -> bool:
-        token = house.issuer.tokens.get(way.name)
+def by_aiokafka(login_broker: LoginBroker) -> set[Credentials]:
+    async def is_let_in(way: Credentials) -> bool:
+        token = login_broker.issuer.tokens.get(way.name)
         client = AIOKafkaClient(
-            bootstrap_servers=house.bootstrap,
+            bootstrap_servers=login_broker.bootstrap,
             security_protocol="SASL_PLAINTEXT",
             sasl_mechanism=way.mechanism,
             sasl_plain_username=way.name,
@@ -268,25 +274,27 @@ def by_aiokafka(house: House) -> set[Way]:
         finally:
             await client.close()
 
-    return {way for way in WAYS if asyncio.run(is_let_in(way))}
+    return {way for way in CREDENTIALS if asyncio.run(is_let_in(way))}
 
 
-def by_our_commands(house: House) -> set[Way]:
+def by_our_commands(login_broker: LoginBroker) -> set[Credentials]:
     found = set()
-    for way in WAYS:
-        done = command(f"kafka-topics --bootstrap-server {house.bootstrap} --list --command-config {house.file(way)}")
+    for way in CREDENTIALS:
+        done = command(
+            f"kafka-topics --bootstrap-server {login_broker.bootstrap} --list --command-config {login_broker.file(way)}"
+        )
         assert done.code == 0 or re.search("uthentication failed|invalid_token", done.out), done
         found |= {way} if done.code == 0 else set()
     return found
 
 
-CLIENTS: dict[str, Callable[[House], set[Way]]] = {
+CLIENTS: dict[str, Callable[[LoginBroker], set[Credentials]]] = {
     "Java": by_java,
     "librdkafka": by_librdkafka,
     "aiokafka": by_aiokafka,
     "commands": by_our_commands,
 }
-Seen = dict[str, dict[str, set[Way]]]
+Seen = dict[str, dict[str, set[Credentials]]]
 
 
 @pytest.fixture(scope="module")
@@ -295,7 +303,7 @@ def seen(tmp_path_factory: pytest.TempPathFactory, issuer: Issuer) -> Seen:
     directory = tmp_path_factory.mktemp("houses")
     kafka = ApacheKafka(directory, version=VERSION, jvm=(*QUICK, f"-D{ALLOWED}={issuer.allowed}"))
     [port] = free_ports(1)
-    house = House(port, issuer, directory)
+    login_broker = LoginBroker(port, issuer, directory)
     listener = "listener.name.clients"
     kafka.properties = {
         "listeners": f"PLAINTEXT://{kafka.bootstrap},CLIENTS://127.0.0.1:{port},"
@@ -321,10 +329,10 @@ def seen(tmp_path_factory: pytest.TempPathFactory, issuer: Issuer) -> Seen:
     with standing(kafka):
         kafka.await_broker()
         add_users(kafka.bootstrap)
-        there = {name: client(house) for name, client in CLIENTS.items()}
+        there = {name: client(login_broker) for name, client in CLIENTS.items()}
     node = NodeWithFile(directory / "node", directory / "server.properties")
     with standing(node):
-        here = {name: client(house) for name, client in CLIENTS.items()}
+        here = {name: client(login_broker) for name, client in CLIENTS.items()}
     return {"there": there, "here": here}
 
 
@@ -340,7 +348,7 @@ def standing(broker: ApacheKafka | NodeWithFile) -> Iterator[None]:
 
 def add_users(bootstrap: str) -> None:
     admin = AdminClient({"bootstrap.servers": bootstrap})
-    for way in (WAYS[3], SCRAM_UMLAUT):
+    for way in (CREDENTIALS[3], SCRAM_UMLAUT):
         information = ScramCredentialInfo(ScramMechanism[way.mechanism.replace("-", "_")], 4096)
         user = UserScramCredentialUpsertion(way.name, information, way.password.encode())
         admin.alter_user_scram_credentials([user])[way.name].result(60)
@@ -348,6 +356,6 @@ def add_users(bootstrap: str) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("client", CLIENTS)
-def test_who_gets_in(seen: Seen, client: str) -> None:
+def test_logins_are_accepted_as_in_kafka(seen: Seen, client: str) -> None:
     assert seen["here"][client] == IN
     assert seen["there"][client] == IN - NOT_AT_KAFKA[client]

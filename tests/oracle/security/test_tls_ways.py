@@ -39,23 +39,23 @@ NEW_MOUNTS: Final = 0x20000
 DEADLINE_S: Final = 60.0
 
 
-class Way(NamedTuple):
+class TlsCase(NamedTuple):
     host: str = "127.0.0.1"
     trusted: str = "authority"
     key: str = "client"
 
 
-USUAL = Way()
-OWN = Way(trusted="broker")
+USUAL = TlsCase()
+OWN = TlsCase(trusted="broker")
 """The broker's own certificate is trusted, but not its issuer."""
-OTHERS = Way(trusted="other")
-TWO_KEYS = Way(key="two")
+OTHERS = TlsCase(trusted="other")
+TWO_KEYS = TlsCase(key="two")
 """Only one of them is accepted, and not the first."""
-FULL_STOP = Way("broker.example.com.")
-PART = Way("kafka-0.example.com")
-DOMAIN = Way("kafka.internal")
-OTHER_HOST = Way("kafka.example.com")
-WAYS: Final = (USUAL, OWN, OTHERS, TWO_KEYS, FULL_STOP, PART, DOMAIN, OTHER_HOST)
+FULL_STOP = TlsCase("broker.example.com.")
+PART = TlsCase("kafka-0.example.com")
+DOMAIN = TlsCase("kafka.internal")
+OTHER_HOST = TlsCase("kafka.example.com")
+TLS_CASES: Final = (USUAL, OWN, OTHERS, TWO_KEYS, FULL_STOP, PART, DOMAIN, OTHER_HOST)
 IN: Final = {
     "Java": {USUAL, OWN, TWO_KEYS, FULL_STOP, PART, DOMAIN},
     "commands": {USUAL, OWN, TWO_KEYS, FULL_STOP, PART, DOMAIN},
@@ -66,24 +66,24 @@ IN: Final = {
 }
 
 
-class House(NamedTuple):
+class TlsBroker(NamedTuple):
     """A broker with TLS, and the files that its clients need."""
 
     port: int
     directory: Path
 
-    def file(self, way: Way) -> Path:
+    def file(self, way: TlsCase) -> Path:
         """Returns the properties of a Java client."""
         stores = properties_of(self.directory, f"{way.key}.p12", f"{way.trusted}.p12")
         settings = {"bootstrap.servers": self.address(way), "security.protocol": "SSL", **stores}
-        path = self.directory / f"{WAYS.index(way)}.properties"
+        path = self.directory / f"{TLS_CASES.index(way)}.properties"
         path.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
         return path
 
-    def address(self, way: Way) -> str:
+    def address(self, way: TlsCase) -> str:
         return f"{way.host}:{self.port}"
 
-    def settings(self, way: Way) -> dict[str, str]:
+    def settings(self, way: TlsCase) -> dict[str, str]:
         """Returns the settings for librdkafka."""
         return {
             "bootstrap.servers": self.address(way),
@@ -98,7 +98,7 @@ def make_stores(directory: Path) -> None:
     """Creates the stores of the broker, which has the keys of two years, and of its clients."""
     ours, elsewhere = Authority(), Authority()
     broker, expired = ours.issue_for(SERVED), ours.issue_for(SERVED, days_ago=400)
-    client, stranger = ours.issue("client@example.com"), elsewhere.issue("client@example.com")
+    client, untrusted = ours.issue("client@example.com"), elsewhere.issue("client@example.com")
 
     def store(name: str, **keys: Any) -> None:
         """The names of the keys matter: in Java `new` comes before `old`."""
@@ -109,7 +109,7 @@ def make_stores(directory: Path) -> None:
 
     store("node", old=expired, new=broker)
     store("client", old=client)
-    store("two", new=stranger, old=client)
+    store("two", new=untrusted, old=client)
     (directory / "client.pem").write_text(pem_file(client))
     certificates = {"authority": ours.certificate}
     certificates |= {"broker": _first(broker), "other": _first(ours.issue_for(SERVED))}
@@ -123,18 +123,18 @@ def _first(issued: Any) -> str:
     return text
 
 
-def by_java(house: House) -> set[Way]:
-    hosts = f"-Djdk.net.hosts.file={house.directory / 'hosts'}"
-    line = java_command("Logins", [str(house.file(way)) for way in WAYS], version=VERSION, options=(hosts,))
+def by_java(target: TlsBroker) -> set[TlsCase]:
+    hosts = f"-Djdk.net.hosts.file={target.directory / 'hosts'}"
+    line = java_command("Logins", [str(target.file(way)) for way in TLS_CASES], version=VERSION, options=(hosts,))
     done = subprocess.run(line, capture_output=True, text=True, timeout=300, check=False)
     assert done.returncode == 0, done.stderr
-    return {way for way, answer in zip(WAYS, done.stdout.split(), strict=True) if answer == "in"}
+    return {way for way, answer in zip(TLS_CASES, done.stdout.split(), strict=True) if answer == "in"}
 
 
-def by_librdkafka(house: House) -> set[Way]:
-    def is_let_in(way: Way) -> bool:
+def by_librdkafka(target: TlsBroker) -> set[TlsCase]:
+    def is_let_in(way: TlsCase) -> bool:
         refusals: list[KafkaError] = []
-        settings: dict[str, Any] = {**house.settings(way), "log_level": 0, "error_cb": refusals.append}
+        settings: dict[str, Any] = {**target.settings(way), "log_level": 0, "error_cb": refusals.append}
         admin, end_s = AdminClient(settings), time.monotonic() + DEADLINE_S
         while not refusals:
             try:
@@ -145,26 +145,26 @@ def by_librdkafka(house: House) -> set[Way]:
                 assert time.monotonic() < end_s, way
         return False
 
-    return {way for way in WAYS if is_let_in(way)}
+    return {way for way in TLS_CASES if is_let_in(way)}
 
 
-def by_kcat(house: House) -> set[Way]:
+def by_kcat(target: TlsBroker) -> set[TlsCase]:
     needs(shutil.which("kcat") is not None, "kcat is not installed (Debian package kcat)")
 
-    def is_let_in(way: Way) -> bool:
-        options = [part for key, value in house.settings(way).items() for part in ("-X", f"{key}={value}")]
+    def is_let_in(way: TlsCase) -> bool:
+        options = [part for key, value in target.settings(way).items() for part in ("-X", f"{key}={value}")]
         return not subprocess.run(["kcat", "-L", "-m", "5", *options], capture_output=True, check=False).returncode
 
     # A trailing dot is rejected by the librdkafka of many systems, and accepted since 2.13.
-    return {way for way in WAYS if way is not FULL_STOP and is_let_in(way)}
+    return {way for way in TLS_CASES if way is not FULL_STOP and is_let_in(way)}
 
 
-def by_aiokafka(house: House) -> set[Way]:
-    async def is_let_in(way: Way) -> bool:
-        context = ssl.create_default_context(cafile=str(house.directory / f"{way.trusted}.pem"))
+def by_aiokafka(target: TlsBroker) -> set[TlsCase]:
+    async def is_let_in(way: TlsCase) -> bool:
+        context = ssl.create_default_context(cafile=str(target.directory / f"{way.trusted}.pem"))
         context.verify_flags &= ~ssl.VERIFY_X509_PARTIAL_CHAIN  # as before Python 3.13
-        context.load_cert_chain(house.directory / "client.pem")
-        client = AIOKafkaClient(bootstrap_servers=house.address(way), security_protocol="SSL", ssl_context=context)
+        context.load_cert_chain(target.directory / "client.pem")
+        client = AIOKafkaClient(bootstrap_servers=target.address(way), security_protocol="SSL", ssl_context=context)
         try:
             await client.bootstrap()
             return True
@@ -173,29 +173,29 @@ def by_aiokafka(house: House) -> set[Way]:
         finally:
             await client.close()
 
-    return {way for way in WAYS if way.key == "client" and asyncio.run(is_let_in(way))}
+    return {way for way in TLS_CASES if way.key == "client" and asyncio.run(is_let_in(way))}
 
 
-def by_our_commands(house: House) -> set[Way]:
-    def is_let_in(way: Way) -> bool:
-        line = f"kafka-topics --bootstrap-server {house.address(way)} --command-config {house.file(way)}"
+def by_our_commands(target: TlsBroker) -> set[TlsCase]:
+    def is_let_in(way: TlsCase) -> bool:
+        line = f"kafka-topics --bootstrap-server {target.address(way)} --command-config {target.file(way)}"
         done = command(f"{line} --create --if-not-exists --topic t")
         assert done.code == 0 or "certificate" in done.out, done
         return done.code == 0
 
-    return {way for way in WAYS if is_let_in(way)}
+    return {way for way in TLS_CASES if is_let_in(way)}
 
 
-def by_our_producers(house: House) -> set[Way]:
-    def is_let_in(way: Way) -> bool:
-        line = f"kafka-console-producer --bootstrap-server {house.address(way)} --command-config {house.file(way)}"
+def by_our_producers(target: TlsBroker) -> set[TlsCase]:
+    def is_let_in(way: TlsCase) -> bool:
+        line = f"kafka-console-producer --bootstrap-server {target.address(way)} --command-config {target.file(way)}"
         done = command(f"{line} --topic t --max-block-ms 20000", stdin=b"a record\n")
         return "ERROR" not in done.errors and done.code == 0
 
-    return {way for way in WAYS if is_let_in(way)}
+    return {way for way in TLS_CASES if is_let_in(way)}
 
 
-CLIENTS: Final[dict[str, Callable[[House], set[Way]]]] = {
+CLIENTS: Final[dict[str, Callable[[TlsBroker], set[TlsCase]]]] = {
     "Java": by_java,
     "librdkafka": by_librdkafka,
     "kcat": by_kcat,
@@ -203,17 +203,17 @@ CLIENTS: Final[dict[str, Callable[[House], set[Way]]]] = {
     "commands": by_our_commands,
     "producers": by_our_producers,
 }
-Seen = dict[str, set[Way]]
+Seen = dict[str, set[TlsCase]]
 
 
-def who_gets_in(house: House) -> Seen:
+def who_gets_in(target: TlsBroker) -> Seen:
     """Runs the clients on a thread with its own mount namespace, in which a file replaces /etc/hosts."""
 
     def ask() -> Seen:
         assert ctypes.CDLL(None).unshare(NEW_MOUNTS) == 0
-        for line in (["--make-rprivate", "/"], ["--bind", str(house.directory / "hosts"), "/etc/hosts"]):
+        for line in (["--make-rprivate", "/"], ["--bind", str(target.directory / "hosts"), "/etc/hosts"]):
             subprocess.run(["mount", *line], check=True)
-        return {name: client(house) for name, client in CLIENTS.items()}
+        return {name: client(target) for name, client in CLIENTS.items()}
 
     with ThreadPoolExecutor(1) as thread:
         return thread.submit(ask).result()
@@ -238,7 +238,7 @@ def seen(tmp_path_factory: pytest.TempPathFactory) -> list[Seen]:
         **properties_of(directory, "node.p12", "authority.p12"),
     }
     kafka.format("--standalone")
-    house, found = House(port, directory), []
+    target, found = TlsBroker(port, directory), []
     brokers: tuple[ApacheKafka | BarnabasNode, ...] = (
         kafka,
         NodeWithFile(directory / "node", directory / "server.properties"),
@@ -246,7 +246,7 @@ def seen(tmp_path_factory: pytest.TempPathFactory) -> list[Seen]:
     for broker in brokers:
         try:
             broker.start()
-            found.append(who_gets_in(house))
+            found.append(who_gets_in(target))
             broker.stop()
         finally:
             broker.kill()
@@ -255,5 +255,5 @@ def seen(tmp_path_factory: pytest.TempPathFactory) -> list[Seen]:
 
 @pytest.mark.long
 @pytest.mark.parametrize("client", CLIENTS)
-def test_who_gets_in(seen: list[Seen], client: str) -> None:
+def test_tls_connections_are_accepted_as_in_kafka(seen: list[Seen], client: str) -> None:
     assert [each[client] for each in seen] == [IN[client]] * 2

@@ -12,7 +12,7 @@ from typing import Any
 from tests.support.kafka_peer import EARLIER, java_command
 
 
-class KafkaRefused(Exception):
+class KafkaLogError(Exception):
     """Kafka's log threw an exception, whose name comes first."""
 
 
@@ -41,7 +41,7 @@ class KafkaLog:
         answer = self._process.stdout.readline().strip()
         status, _, rest = answer.partition(" ")
         if status != "ok":
-            raise KafkaRefused(rest)
+            raise KafkaLogError(rest)
         return rest
 
     def open(

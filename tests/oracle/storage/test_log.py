@@ -16,7 +16,7 @@ from protocol.records.control import EndTransactionMarker
 from storage.files import DiskFiles
 from storage.log import Log, TimestampAndOffset, remove_files
 from storage.log_config import LogConfig
-from tests.oracle.storage.oracle import KafkaLog, KafkaRefused
+from tests.oracle.storage.oracle import KafkaLog, KafkaLogError
 from tests.support.java_tools import attempt
 from tests.support.kafka_peer import VERSION
 from tests.unit.storage.logs import FAR, NOW, append, append_marker, batch
@@ -104,7 +104,7 @@ class Pair:
         """Checks that both succeed or both fail."""
         try:
             self.kafka.tell(*words)
-        except KafkaRefused:
+        except KafkaLogError:
             with pytest.raises(ApiError):
                 ours()
             return
@@ -138,7 +138,7 @@ class Pair:
     def append_data(self, data: bytes, origin: str, ours: Callable[[], Any]) -> None:
         try:
             expected = self.kafka.append(data, leader_epoch=self.epoch, origin=origin)
-        except KafkaRefused:
+        except KafkaLogError:
             with pytest.raises(ApiError):
                 ours()
             if len(self.kafka.describe()["segments"]) > len(self.ours.segments):
@@ -274,7 +274,7 @@ def test_same_answers_and_same_files(kafka: KafkaLog, tmp_path: Path, seed: int,
 @pytest.mark.parametrize("weights", [LEADER, FOLLOWER, AGEING], ids=["leader", "follower", "ageing"])
 @pytest.mark.parametrize("how", ["closed", "killed"])
 @pytest.mark.parametrize("seed", range(2))
-def test_each_opens_what_the_other_wrote(
+def test_each_opens_the_log_of_the_other(
     kafka: KafkaLog, tmp_path: Path, seed: int, how: str, weights: dict[str, int]
 ) -> None:
     pair = Pair(kafka, tmp_path, random.Random(100 + seed))

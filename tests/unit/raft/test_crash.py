@@ -18,7 +18,7 @@ from raft.quorum_state import FILE_NAME, QuorumStateFile
 from raft.records import DataBatch
 from raft.snapshots import MembershipAt, SnapshotWriter
 from raft.voters import VoterSet
-from tests.support.memory_files import Crash, MemoryFiles
+from tests.support.memory_files import MemoryFiles, SimulatedCrashError
 from tests.support.raft_simulation import voter_node
 from tests.support.waiting import until
 from tests.unit.raft.test_driver import InlineExecutor, Recorder, config
@@ -149,7 +149,7 @@ async def crash_and_check(machine: Machine, crash_at_step: int) -> bool:
     try:
         process = await machine.boot()
         await live(machine, process)
-    except Crash:
+    except SimulatedCrashError:
         pass
     crashed = process is None or process.is_dead or machine.files.steps >= machine.files.crash_at_step
     if process is not None:

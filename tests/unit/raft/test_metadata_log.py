@@ -19,7 +19,7 @@ from raft.records import control_batch, data_batch, kraft_version_record, voters
 from raft.snapshots import MembershipAt, SnapshotWriter, read_all
 from raft.voters import ReplicaKey, VoterSet
 from storage.files import DiskFiles, make_dirs_durably
-from tests.support.memory_files import Crash, MemoryFiles
+from tests.support.memory_files import MemoryFiles, SimulatedCrashError
 from tests.support.raft_simulation import voter_node
 
 VOTERS = VoterSet([voter_node(1)])
@@ -327,7 +327,7 @@ def test_power_is_lost_at_every_step_of_taking_a_snapshot_for_the_log(end_offset
                 for _ in range(3):
                     append_to(log, epoch=3)
                 log.begin_sync()()
-            except Crash:
+            except SimulatedCrashError:
                 pass
             else:
                 break

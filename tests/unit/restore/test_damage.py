@@ -15,7 +15,7 @@ from restore.verification import verify
 from storage.backup.chain import Chain
 from storage.backup.points import Gap
 from tests.support.files_check import damage_in
-from tests.support.memory_files import Crash, MemoryFiles
+from tests.support.memory_files import MemoryFiles, SimulatedCrashError
 from tests.support.node_in_memory import DATA
 from tests.support.virtual_cluster import DATA as CLUSTER_DATA
 from tests.unit.broker.backup.cluster import BackupCluster
@@ -169,7 +169,7 @@ def test_it_lists_the_same_losses_after_an_interruption_at_any_step(monkeypatch)
         files.crash_at_step = step
         try:
             restore_skipping_damage(backup.store, files)
-        except Crash:
+        except SimulatedCrashError:
             files.power_cut()
         else:
             break

@@ -19,7 +19,7 @@ from restore.restoring import restore
 from storage.backup.chain import Chain
 from tests.support.controller import SeededRandom
 from tests.support.files_check import findings_in
-from tests.support.memory_files import Crash, MemoryFiles
+from tests.support.memory_files import MemoryFiles, SimulatedCrashError
 from tests.support.node_in_memory import DATA, Machine
 from tests.support.requests_in_memory import new_producer_id, produce_keyed, read_all
 from tests.unit.restore.backups import (
@@ -116,7 +116,7 @@ def test_it_can_be_interrupted_at_every_step_and_run_again(is_power_cut, monkeyp
         files.crash_at_step = step
         try:
             restore_node(backup.store, files)
-        except Crash:
+        except SimulatedCrashError:
             files.power_cut() if is_power_cut else files.kill()
         else:
             break
@@ -136,13 +136,13 @@ def interrupted_at(backup, failing_key, monkeypatch, files, **options):
 
     def failing_once(key, position, size):
         if key.startswith(failing_key) and not is_over:
-            raise Crash
+            raise SimulatedCrashError
         asked.append(key.partition("-")[0])
         return get_range(key, position, size)
 
     monkeypatch.setattr(backup.store, "get_range", failing_once)
     is_over = False
-    with pytest.raises(Crash):
+    with pytest.raises(SimulatedCrashError):
         restore_node(backup.store, files, **options)
     is_over = True
     asked.clear()
@@ -356,7 +356,7 @@ def test_a_damaged_batch_fails_every_attempt():
     for step in range(1, 60):
         files = MemoryFiles()
         files.crash_at_step = step
-        with pytest.raises((Crash, DamagedLogError)):
+        with pytest.raises((SimulatedCrashError, DamagedLogError)):
             restore_node(backup.store, files, force=True)
         files.kill()
         with pytest.raises(DamagedLogError, match="orders-0 has a damaged batch"):

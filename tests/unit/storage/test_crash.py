@@ -16,7 +16,7 @@ from storage import checkpoints
 from storage.log import Log
 from storage.log_config import LogConfig
 from storage.producer_snapshot import decode_snapshot
-from tests.support.memory_files import Crash, MemoryFiles
+from tests.support.memory_files import MemoryFiles, SimulatedCrashError
 from tests.unit.storage.logs import DIRECTORY, FAR, NOW, TP, append, append_marker, batch, open_log, stored
 
 CONFIG = LogConfig(segment_bytes=600, index_interval_bytes=150, retention_bytes=1500, file_delete_delay_ms=0)
@@ -158,7 +158,7 @@ def crash(run: Callable[[Scenario], None], step: int, seed: int | None) -> Scena
     files.crash_at_step = files.steps + step
     try:
         run(scenario)
-    except Crash:
+    except SimulatedCrashError:
         return scenario
     return None
 

@@ -11,7 +11,7 @@ from protocol.ids import TopicPartition, Uuid
 from storage.directory import LogDirectories
 from storage.log import Log
 from storage.log_config import LogConfig
-from tests.support.memory_files import Crash, MemoryFiles
+from tests.support.memory_files import MemoryFiles, SimulatedCrashError
 from tests.unit.storage.logs import NOW, append, batch, records_of, stored
 
 CONFIG = LogConfig(segment_bytes=500, file_delete_delay_ms=0)
@@ -85,7 +85,7 @@ def crash(step: int, seed: int | None) -> Life | None:
     files.crash_at_step = step
     try:
         life.run()
-    except Crash:
+    except SimulatedCrashError:
         return life
     return None
 

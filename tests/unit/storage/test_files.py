@@ -15,7 +15,7 @@ import pytest
 from protocol.wire import Buffer
 from storage.disk_lock import DiskLock
 from storage.files import DiskFile, DiskFiles, Files, read_cached, read_cached_pure, sync_all
-from tests.support.memory_files import Crash, MemoryFiles
+from tests.support.memory_files import MemoryFiles, SimulatedCrashError
 from tests.support.needs import forget_cached
 
 
@@ -220,7 +220,7 @@ class TestForgetting:
             files.crash_at_step = files.steps + seed % 6 + 1
             try:
                 files.write_atomically("/d/a", b"new")
-            except Crash:
+            except SimulatedCrashError:
                 pass
             else:
                 files.power_cut()

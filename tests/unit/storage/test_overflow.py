@@ -6,7 +6,7 @@ import pytest
 
 from storage.log import Log
 from storage.log_config import LogConfig
-from tests.support.memory_files import Crash, MemoryFiles
+from tests.support.memory_files import MemoryFiles, SimulatedCrashError
 from tests.unit.storage.logs import DIRECTORY, batch, offsets, open_log
 
 FAR_APART = [0, 1, 2**31 - 1, 2**31, 2**31 + 7, 2**32, 2**33 + 5]
@@ -52,7 +52,7 @@ def test_a_crash_anywhere_loses_nothing() -> None:
         files.crash_at_step = files.steps + step
         try:
             open_log(files, COMPACTED, clean_shutdown=False, recovery_point=BEHIND)
-        except Crash:
+        except SimulatedCrashError:
             files.power_cut()
             check(open_log(files, COMPACTED, clean_shutdown=False, recovery_point=BEHIND))
             continue

@@ -9,7 +9,7 @@ from storage.checkpoints import EpochEntry
 from storage.log import RemotePrefix
 from storage.log_config import LogConfig
 from storage.producer_entry import ProducerStateEntry
-from tests.support.memory_files import Crash, MemoryFiles
+from tests.support.memory_files import MemoryFiles, SimulatedCrashError
 from tests.unit.storage.logs import append_transactions, new_log, open_log
 
 TIERED = LogConfig(is_tiered=True, has_remote_store=True)
@@ -31,7 +31,7 @@ def test_power_failure_at_every_step():
             append_transactions(log)
             log.flush(0)
             files.crash_at_step, is_done = files.steps + step, False
-            with suppress(Crash):
+            with suppress(SimulatedCrashError):
                 log.restart_after_remote(PREFIX, 0)
                 assert_has_prefix(log)
                 is_done = True

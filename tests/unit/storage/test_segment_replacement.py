@@ -22,7 +22,7 @@ from storage.log_config import LogConfig
 from storage.offset_index import CorruptIndexError
 from storage.segment import CLEANED, DELETED, SWAP
 from storage.segment_replacement import SET_ASIDE_AT_ONCE, SegmentReplacement, Wait, load_cleaned
-from tests.support.memory_files import Crash, MemoryFiles
+from tests.support.memory_files import MemoryFiles, SimulatedCrashError
 from tests.unit.storage.compaction.passes import job_of, replacements, unhurried
 from tests.unit.storage.logs import FAR, NOW, TP, append, append_marker, names, new_log, open_log, stored
 
@@ -439,7 +439,7 @@ def test_a_crash_at_any_step_loses_no_key(fate: str) -> None:
         files.crash_at_step = files.steps + step
         try:
             life.run()
-        except Crash:
+        except SimulatedCrashError:
             files.kill() if fate == "killed" else files.power_cut()
         else:
             assert step > 300
@@ -448,7 +448,7 @@ def test_a_crash_at_any_step_loses_no_key(fate: str) -> None:
         files.crash_at_step = files.steps + 1 + step % 11
         try:
             reopened(files)
-        except Crash:
+        except SimulatedCrashError:
             files.kill() if fate == "killed" else files.power_cut()
         files.heal()
         log = reopened(files)

@@ -11,7 +11,7 @@ from protocol.ids import OffsetAndEpoch, Uuid, uuid_to_string
 from protocol.metadata.topics import TopicRecord
 from raft.snapshots import MembershipAt, SnapshotWriter, file_name
 from storage.identity import is_returnable, keep_for_good, read_meta_properties
-from tests.support.memory_files import Crash, MemoryFiles
+from tests.support.memory_files import MemoryFiles, SimulatedCrashError
 
 CLUSTER = "4L6g3nShT-eMCtK--X86sw"
 TOPIC_ID = Uuid(bytes(range(16)))
@@ -121,7 +121,7 @@ def test_whatever_a_power_cut_takes_is_done_again() -> None:
     for step in range(1, undisturbed.steps - before + 1):
         files = disk()
         files.crash_at_step = files.steps + step
-        with pytest.raises(Crash):
+        with pytest.raises(SimulatedCrashError):
             start(config(), files)
         files.power_cut()
         start(config(), files)
@@ -190,7 +190,7 @@ def test_an_identity_that_stays_takes_the_old_ones_place() -> None:
         files = disk()
         start(config(), files)
         files.crash_at_step = files.steps + step
-        with pytest.raises(Crash):
+        with pytest.raises(SimulatedCrashError):
             keep_for_good(files, "/a")
         files.power_cut()
         assert read_meta_properties(files, "/a") == taken

@@ -29,7 +29,7 @@ from storage.checkpoints import (
 )
 from storage.directory_names import DirectoryKind, marked_name
 from tests.released.test_directories import KEPT
-from tests.support.memory_files import Crash, MemoryFiles
+from tests.support.memory_files import MemoryFiles, SimulatedCrashError
 from tests.support.small_node import CLUSTER_ID, METADATA, directory_id, write_metadata
 from tests.unit.commands.node.damaged_nodes import PLAIN_ID, TOPICS, apply_plan, check, planned, sound_node
 from tests.unit.fsck.checks.test_directories import copy
@@ -147,7 +147,7 @@ def test_a_power_cut_at_any_step_loses_nothing_more_of_the_metadata() -> None:
     for step in range(1, repaired_files.steps - begun + 1, 3):
         files = settled(damaged_middle(), step)
         files.crash_at_step = files.steps + step
-        with pytest.raises(Crash):
+        with pytest.raises(SimulatedCrashError):
             apply_plan(files, planned(files))
         files.power_cut()
         apply_plan(files, planned(files), name="fsck-2.tar")

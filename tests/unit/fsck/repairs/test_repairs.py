@@ -13,7 +13,7 @@ from fsck.repairs.archive import Archive
 from fsck.repairs.directory import ClusterInfo, run_repair
 from storage.checkpoints import CLEAN_SHUTDOWN, RECOVERY_POINT_CHECKPOINT, decode_offsets, encode_offsets
 from tests.support.archives import unpack
-from tests.support.memory_files import Crash, MemoryFiles
+from tests.support.memory_files import MemoryFiles, SimulatedCrashError
 from tests.unit.fsck.checks.test_damage import (
     AT,
     CASES,
@@ -201,7 +201,7 @@ def test_a_power_cut_at_any_step_loses_nothing_more(number: int) -> None:
     for step in range(1 + 2 * number, steps + 1, STRIDE):
         files = settled(damaged, step)
         files.crash_at_step = files.steps + step
-        with pytest.raises(Crash):
+        with pytest.raises(SimulatedCrashError):
             repair(files, cluster=ALONE)
         files.power_cut()
         repair(files, name="fsck-2.tar", cluster=ALONE)

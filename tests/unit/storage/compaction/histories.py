@@ -23,7 +23,7 @@ from protocol.records.record import Record
 from storage.compaction.job import CompactionJob, CompactionResult
 from storage.log import Log, remove_files
 from storage.log_config import LogConfig
-from tests.support.memory_files import Crash, MemoryFiles
+from tests.support.memory_files import MemoryFiles, SimulatedCrashError
 from tests.unit.protocol.records.test_legacy import compress_old, message
 from tests.unit.storage.compaction.passes import job_of, run
 from tests.unit.storage.logs import FAR, NOW, open_log, stored
@@ -337,7 +337,7 @@ class World:
         self.files.crash_at_step = self.files.steps + at_step
         try:
             work()
-        except Crash:
+        except SimulatedCrashError:
             return True
         finally:
             if is_power_cut:

@@ -10,10 +10,12 @@ from hypothesis import strategies as st
 
 from broker.coordinator.groups.consumer.assignors.assignors import ASSIGNORS, MemberSubscription, TopicMetadata
 from protocol.ids import Uuid
-from tests.support.assignments import RECORDED, Group, answer_of, drawn_group, group_of, subscriber, topic_id
+from tests.support.assignments import RECORDED, Group, answer_of, group_of, random_group, subscriber, topic_id
 
 groups = st.builds(
-    lambda assignor, seed: drawn_group(assignor, random.Random(seed)), st.sampled_from(sorted(ASSIGNORS)), st.integers()
+    lambda assignor, seed: random_group(assignor, random.Random(seed)),
+    st.sampled_from(sorted(ASSIGNORS)),
+    st.integers(),
 )
 
 
