@@ -86,12 +86,12 @@ RULES = (
     Rule(
         "CVE-2026-111108",
         "No array of a request is longer than anybody needs.",
-        ("unit/protocol/test_schema.py::test_an_array_is_no_longer_than_anybody_needs",),
+        ("unit/protocol/test_schema.py::test_the_length_of_an_array_is_limited",),
     ),
     Rule(
         "CVE-2026-111115",
         "No struct of a request has more tagged fields than anybody needs.",
-        ("unit/protocol/test_schema.py::test_tagged_fields_are_no_more_than_anybody_needs",),
+        ("unit/protocol/test_schema.py::test_the_number_of_tagged_fields_is_limited",),
     ),
     Rule(
         "CVE-2024-27309",

@@ -35,7 +35,7 @@ def check(
 
 
 @pytest.mark.parametrize("host", ["*", "10.0.0.7", "0:0:0:0:0:0:0:1", "fe80:0:0:0:0:0:0:a"])
-def test_addresses_hold(monkeypatch: pytest.MonkeyPatch, host: str) -> None:
+def test_ip_addresses_are_accepted(monkeypatch: pytest.MonkeyPatch, host: str) -> None:
     check(monkeypatch, host=host)
 
 
@@ -51,14 +51,12 @@ def test_addresses_hold(monkeypatch: pytest.MonkeyPatch, host: str) -> None:
         ("10.0.0.0/8", "an ACL for each address"),
     ],
 )
-def test_other_hosts_are_refused_with_the_form_that_holds(
-    monkeypatch: pytest.MonkeyPatch, host: str, form: str
-) -> None:
+def test_other_hosts_are_refused_with_the_valid_form(monkeypatch: pytest.MonkeyPatch, host: str, form: str) -> None:
     with pytest.raises(ClientError, match=form.replace("*", r"\*")):
         check(monkeypatch, host=host)
 
 
-def test_networks_hold_where_the_cluster_knows_them(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_networks_are_accepted_if_the_cluster_supports_them(monkeypatch: pytest.MonkeyPatch) -> None:
     check(monkeypatch, host="10.0.0.0/8", level=CIDR_METADATA_VERSION)
 
 
@@ -69,7 +67,7 @@ def test_networks_hold_where_the_cluster_knows_them(monkeypatch: pytest.MonkeyPa
         "User:CN=Smith\\, John,O=Example",
     ],
 )
-def test_users_hold(monkeypatch: pytest.MonkeyPatch, principal: str) -> None:
+def test_user_principals_are_accepted(monkeypatch: pytest.MonkeyPatch, principal: str) -> None:
     check(monkeypatch, principal=principal)
 
 
@@ -85,7 +83,7 @@ def test_users_hold(monkeypatch: pytest.MonkeyPatch, principal: str) -> None:
         ("User:CN = eve, O = Example Inc.", "compared with User:CN=eve,O=Example Inc."),
     ],
 )
-def test_other_users_are_refused_with_the_form_that_holds(
+def test_other_users_are_refused_with_the_valid_form(
     monkeypatch: pytest.MonkeyPatch, principal: str, form: str
 ) -> None:
     with pytest.raises(ClientError, match=form):
@@ -102,7 +100,7 @@ def test_other_users_are_refused_with_the_form_that_holds(
         Pattern(ResourceType.CLUSTER, CLUSTER_NAME, PatternType.LITERAL),
     ],
 )
-def test_names_hold(monkeypatch: pytest.MonkeyPatch, pattern: Pattern) -> None:
+def test_valid_resource_names_are_accepted(monkeypatch: pytest.MonkeyPatch, pattern: Pattern) -> None:
     check(monkeypatch, pattern=pattern)
 
 
@@ -115,7 +113,7 @@ def test_names_hold(monkeypatch: pytest.MonkeyPatch, pattern: Pattern) -> None:
         (Pattern(ResourceType.TOPIC, "*", PatternType.PREFIXED), "give \\* and the pattern type literal"),
     ],
 )
-def test_other_names_are_refused_with_the_form_that_holds(
+def test_other_names_are_refused_with_the_valid_form(
     monkeypatch: pytest.MonkeyPatch, pattern: Pattern, form: str
 ) -> None:
     with pytest.raises(ClientError, match=form):

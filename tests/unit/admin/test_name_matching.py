@@ -19,7 +19,7 @@ TOPICS = ("orders", "orders-eu", "payments", "__consumer_offsets")
         (["*", "__*"], ["__consumer_offsets", "orders", "orders-eu", "payments"]),
     ],
 )
-def test_names_and_patterns_choose(wanted: list[str], found: list[str]) -> None:
+def test_names_and_patterns_select_matches(wanted: list[str], found: list[str]) -> None:
     assert match_names(wanted, TOPICS, "topic") == found
 
 
@@ -27,7 +27,7 @@ def test_kafkas_own_topics_can_be_meant_by_every_pattern() -> None:
     assert match_names(["*s"], TOPICS, "topic", with_internal=True) == ["__consumer_offsets", "orders", "payments"]
 
 
-def test_a_name_with_the_signs_of_a_pattern_is_first_of_all_a_name() -> None:
+def test_an_exact_name_takes_precedence_over_a_pattern() -> None:
     assert match_names(["a*"], ["a*", "ab"], "group") == ["a*"]
 
 
@@ -39,13 +39,13 @@ def test_a_name_with_the_signs_of_a_pattern_is_first_of_all_a_name() -> None:
         ("zzz*", "No topic matches zzz*"),
     ],
 )
-def test_a_name_that_nothing_has_is_told_with_the_one_that_may_have_been_meant(wanted: str, said: str) -> None:
+def test_an_unknown_name_is_reported_with_a_suggestion(wanted: str, said: str) -> None:
     with pytest.raises(UnknownNameError) as caught:
         match_names([wanted], TOPICS, "topic")
     assert str(caught.value) == said
 
 
-def test_who_sees_nothing_is_told_that_rights_may_be_missing() -> None:
+def test_an_empty_result_points_to_missing_permissions() -> None:
     with pytest.raises(
         UnknownNameError, match="There is no topic orders: there are none, or none that this user may see"
     ):

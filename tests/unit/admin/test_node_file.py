@@ -45,7 +45,7 @@ def test_a_client_logs_in_as_the_node_where_brokers_talk_to_each_other(file: Pat
     assert (module.options["username"], module.options["password"]) == ("broker", 'a "b" c')
 
 
-def test_the_address_tells_the_listener(file: Path) -> None:
+def test_the_address_selects_the_listener(file: Path) -> None:
     assert client_properties(str(file), servers="10.0.0.2:9095")["security.protocol"] == "PLAINTEXT"
     properties = client_properties(str(file), servers="10.0.0.2:9093", of_controllers=True)
     assert properties["security.protocol"] == "SSL"
@@ -58,7 +58,7 @@ def test_a_node_without_a_password_for_the_listener_names_the_one_that_it_can_us
         client_properties(str(file), servers=server)
 
 
-def test_the_login_may_stand_in_a_file_of_java(file: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_credentials_may_come_from_a_jaas_file(file: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     file.write_text("\n".join(line for line in NODE.splitlines() if "plain.sasl.jaas" not in line))
     jaas = tmp_path / "jaas.conf"
     jaas.write_text(f'KafkaServer {{ {PLAIN} required username="node" password="p"; }};')
@@ -66,20 +66,20 @@ def test_the_login_may_stand_in_a_file_of_java(file: Path, tmp_path: Path, monke
     assert parse_property(client_properties(str(file))["sasl.jaas.config"]).options["username"] == "node"
 
 
-def test_it_tells_where_the_cluster_is(file: Path) -> None:
+def test_the_node_file_gives_the_cluster_address(file: Path) -> None:
     node = node_file(str(file))
     assert node is not None
     assert node.brokers() == "10.0.0.1:9094"
     assert node.controllers() == "10.0.0.1:9093,10.0.0.2:9093"
 
 
-def test_a_file_that_says_how_clients_connect_is_a_clients(file: Path) -> None:
+def test_a_file_with_client_settings_is_treated_as_a_client_file(file: Path) -> None:
     file.write_text(f"{NODE}security.protocol=SSL\n")
     assert node_file(str(file)) is None
     assert client_properties(str(file))["ssl.truststore.location"] == "/etc/all.pem"
 
 
-def test_what_is_wrong_with_the_file_is_told(file: Path) -> None:
+def test_errors_in_the_node_file_are_reported(file: Path) -> None:
     file.write_text("process.roles=broker\nnode.id=x\n")
     with pytest.raises(ClientError, match=r"node\.id = x"):
         client_properties(str(file))

@@ -60,11 +60,11 @@ def test_quantities_are_read_as_people_write_them(read: Callable[[str], float], 
     assert read(text) == (value if isinstance(value, int) else pytest.approx(value))
 
 
-def test_one_thing_is_no_plural() -> None:
+def test_a_count_of_one_is_singular() -> None:
     assert [pluralize(count, "record") for count in (0, 1, 2000)] == ["0 records", "1 record", "2,000 records"]
 
 
-def test_a_duration_alone_is_so_long_ago() -> None:
+def test_a_bare_duration_means_that_long_ago() -> None:
     assert parse_timestamp("2h") == pytest.approx(time.time() * 1000 - 7_200_000, abs=60_000)
 
 
@@ -76,6 +76,6 @@ def test_a_duration_alone_is_so_long_ago() -> None:
         *((parse_timestamp, text) for text in ("", "yesterday", "2026-13-01", "@", "@x", "1700000000123")),
     ],
 )
-def test_what_cannot_be_read_is_told_with_what_can(read: Callable[[str], float], text: str) -> None:
+def test_an_invalid_quantity_is_reported_with_the_valid_forms(read: Callable[[str], float], text: str) -> None:
     with pytest.raises(ArgumentTypeError, match=r"write it as|is more than"):
         read(text)

@@ -29,13 +29,13 @@ def test_a_duration_is_as_in_java(text: str, seconds: float) -> None:
 
 
 @pytest.mark.parametrize("text", ["2020", "2020-13-01T00:00:00.000", "yesterday"])
-def test_what_is_no_time_is_told(text: str) -> None:
+def test_an_invalid_time_is_reported(text: str) -> None:
     with pytest.raises(ClientError, match="is not a time"):
         timestamp_ms(text)
 
 
 @pytest.mark.parametrize("text", ["1D", "P", "PT", "P1W", ""])
-def test_what_is_no_duration_is_told(text: str) -> None:
+def test_an_invalid_duration_is_reported(text: str) -> None:
     with pytest.raises(ClientError, match="is not a duration"):
         duration_s(text)
 

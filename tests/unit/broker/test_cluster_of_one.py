@@ -162,7 +162,7 @@ async def test_a_broker_is_up_without_waiting_for_any_interval() -> None:
         await until(lambda: 1 in node.cache.image.cluster.controllers)
 
 
-async def test_what_was_answered_can_be_seen_and_survives_a_crash() -> None:
+async def test_an_answered_change_is_visible_and_survives_a_crash() -> None:
     disk = formatted_disk()
     async with running(disk, 1) as node:
         assert await node.create("t") == 0

@@ -86,7 +86,7 @@ async def serve(life: Life) -> None:
 
 
 @pytest.mark.parametrize(("value", "known"), [(-1, "connections.max.idle.ms"), (0, "log.retention.bytes"), (None, "")])
-def test_a_node_serves_with_all_of_them_at_once(value: int | None, known: str) -> None:
+def test_a_node_works_with_all_special_values_at_once(value: int | None, known: str) -> None:
     settings = settings_of(value)
     assert len(settings) > 10
     assert not known or known in settings

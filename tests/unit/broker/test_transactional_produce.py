@@ -151,7 +151,7 @@ async def test_all_partitions_of_a_request_are_asked_about_at_once(
     assert [partitions for _, partitions, _ in coordinator.asked] == [[T0, TopicPartition("t", 1)]]
 
 
-async def test_records_without_a_transaction_are_nobody_elses_business(
+async def test_non_transactional_records_need_no_coordinator(
     node: MiniNode, client: WireClient, coordinator: Coordinator
 ) -> None:
     idempotent = batch(b"a", producer_id=PRODUCER, producer_epoch=0, base_sequence=0)
@@ -208,7 +208,7 @@ async def test_a_request_is_of_one_producer(node: MiniNode, client: WireClient, 
         ("INVALID_PRODUCER_ID_MAPPING",) + 3 * ("INVALID_PRODUCER_ID_MAPPING",),
     ],
 )
-async def test_producers_are_told_in_words_of_their_version(
+async def test_producers_get_the_error_codes_of_their_version(
     node: MiniNode,
     client: WireClient,
     coordinator: Coordinator,
@@ -229,7 +229,7 @@ async def test_producers_are_told_in_words_of_their_version(
     assert (written, len(coordinator.asked)) == ((2, 6) if error == "CONCURRENT_TRANSACTIONS" else (0, 4))
 
 
-async def test_asking_again_has_an_end(tmp_path: Path) -> None:
+async def test_retries_are_limited(tmp_path: Path) -> None:
     async with mini_node(tmp_path, {"add.partitions.to.txn.retry.backoff.max.ms": "0"}) as node:
         await node.create_topic("t")
         await node.create_topic("__transaction_state")
@@ -241,7 +241,7 @@ async def test_asking_again_has_an_end(tmp_path: Path) -> None:
             assert len(coordinator.asked) == 1
 
 
-async def test_the_first_pauses_before_asking_again_are_short(
+async def test_the_first_retry_pauses_are_short(
     node: MiniNode, client: WireClient, coordinator: Coordinator, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     pauses: list[float] = []
@@ -356,7 +356,7 @@ async def test_read_committed_ends_at_the_first_open_transaction(
     assert [await end_offset(client, level) for level in (0, 1)] == [5, 5]
 
 
-async def test_read_committed_is_told_what_was_aborted(
+async def test_read_committed_gets_the_aborted_transactions(
     node: MiniNode, client: WireClient, coordinator: Coordinator
 ) -> None:
     await send(node, client, transactional(b"a"))

@@ -23,7 +23,7 @@ def test_addresses_are_read(text: str, addresses: list[tuple[str, int]]) -> None
 
 
 @pytest.mark.parametrize("text", ["", " , ", "localhost", "localhost:", ":9092", "host:port", "host:65536", "a b:1"])
-def test_what_is_no_address_is_told(text: str) -> None:
+def test_an_invalid_address_is_reported(text: str) -> None:
     with pytest.raises(ClientError, match=r"bootstrap"):
         parse_addresses(text)
 

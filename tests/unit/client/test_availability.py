@@ -50,7 +50,7 @@ def kinds(stopping, state, down=(), **options):
         pytest.param([2], partition([1, 2], [1], 1, adding=[2], removing=[1]), [2], [], id="it cannot complete"),
     ],
 )
-def test_partitions(stopping, state, down, expected):
+def test_the_effect_of_a_stop_on_partitions(stopping, state, down, expected):
     assert kinds(stopping, state, down) == expected
 
 

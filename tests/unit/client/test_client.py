@@ -80,7 +80,7 @@ def test_the_first_address_that_answers_is_taken() -> None:
         assert topic_names(client) == ["there"]
 
 
-def test_what_may_pass_is_tried_again_by_way_of_new_metadata() -> None:
+def test_transient_errors_are_retried_with_fresh_metadata() -> None:
     cluster = Cluster(ErrorCode.NOT_CONTROLLER, ErrorCode.NOT_CONTROLLER, ErrorCode.NONE)
     warnings: list[str] = []
     with cluster.broker.running(), cluster.client(warnings=warnings) as client:
@@ -89,7 +89,7 @@ def test_what_may_pass_is_tried_again_by_way_of_new_metadata() -> None:
     assert len(warnings) == 1 and "NOT_CONTROLLER" in warnings[0]
 
 
-def test_a_refusal_is_told_at_once() -> None:
+def test_a_refusal_is_reported_at_once() -> None:
     cluster = Cluster(ErrorCode.INVALID_REPLICATION_FACTOR)
     with cluster.broker.running(), cluster.client() as client, pytest.raises(RefusedError) as refusal:
         create_topic(client, NewTopic("new"))
@@ -97,7 +97,7 @@ def test_a_refusal_is_told_at_once() -> None:
     assert "INVALID_REPLICATION_FACTOR" in str(refusal.value)
 
 
-def test_who_is_not_there_is_waited_for_until_time_is_up() -> None:
+def test_an_absent_broker_is_waited_for_until_the_timeout() -> None:
     time = Time()
     client = Client([NOBODY], Settings(), clock=lambda: time.now, sleep=time.sleep)
     with pytest.raises(UnreachableError, match=r"within 60 s: 127\.0\.0\.1:1: Connection refused"):
@@ -144,7 +144,7 @@ class Misled:
 
 
 @pytest.mark.parametrize("is_silent", [False, True])
-def test_an_advertised_address_that_does_not_work_is_told_at_once_and_soon_given_up(is_silent: bool) -> None:
+def test_a_broken_advertised_address_is_reported_at_once_and_soon_given_up(is_silent: bool) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         advertised = Address("127.0.0.1", silent.getsockname()[1]) if is_silent else NOBODY
         cluster, time, warnings = Misled(advertised), Time(), list[str]()
@@ -184,7 +184,7 @@ def test_a_broker_that_was_reached_before_is_waited_for() -> None:
     assert 58 < time.now <= 60
 
 
-def test_an_api_that_the_cluster_has_not_is_told() -> None:
+def test_an_unsupported_api_is_reported() -> None:
     cluster = Cluster()
     with cluster.broker.running(), cluster.client() as client:
         assert reassignments_if_available(client) == {}
@@ -204,7 +204,7 @@ def test_an_api_that_the_cluster_has_not_is_told() -> None:
         (None, r"without an answer: it probably wants a login \(security.protocol=SASL_PLAINTEXT\)"),
     ],
 )
-def test_who_is_no_broker_is_told(answer: bytes | None, problem: str) -> None:
+def test_a_server_that_is_not_a_broker_is_reported(answer: bytes | None, problem: str) -> None:
     other_server = ScriptedBroker(APIS, lambda request: answer)
     address = Address("127.0.0.1", other_server.port)
     with (
@@ -224,7 +224,7 @@ def test_who_is_no_broker_is_told(answer: bytes | None, problem: str) -> None:
         (Authority().trust, "its certificate is not trusted: ssl.truststore lacks its issuer"),
     ],
 )
-async def test_who_is_not_let_in_is_told_why_and_does_not_try_again(client: dict[str, str], cause: str) -> None:
+async def test_an_authentication_failure_is_explained_and_not_retried(client: dict[str, str], cause: str) -> None:
     demanding = ListenerSecurity("SSL", {**AUTHORITY.identity(), **AUTHORITY.trust, "ssl.client.auth": "required"})
     # Only transient errors are retried until the timeout.
     patience = Settings(api_timeout_s=60 if client else 1)

@@ -39,7 +39,7 @@ def test_markers_are_no_records_and_the_next_request_goes_on_behind_them() -> No
     assert next_offset(Fetched(HERE, 4, data[:30])) == 4
 
 
-def test_what_was_aborted_is_left_out_until_its_marker_and_no_longer() -> None:
+def test_aborted_records_are_skipped_only_up_to_their_marker() -> None:
     data = (
         batch(0, producer_id=7)
         + batch(1, producer_id=8)

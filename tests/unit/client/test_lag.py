@@ -141,7 +141,7 @@ def left() -> Iterator[Cluster]:
         yield cluster
 
 
-def test_partitions_without_an_offset_are_told_and_their_lag_is_not_known(left: Cluster) -> None:
+def test_partitions_without_an_offset_are_listed_with_unknown_lag(left: Cluster) -> None:
     with Client([Address("127.0.0.1", left.broker.port)]) as client:
         group = describe_group(client, "g")
         reach = describe_full_lag(client, group)
@@ -171,7 +171,7 @@ def test_a_sum_that_lacks_something_says_so(left: Cluster, capsys: pytest.Captur
     assert "lag          3\n" in capsys.readouterr().out
 
 
-def test_who_asks_for_a_group_where_none_ever_was_makes_no_topic_for_groups() -> None:
+def test_looking_up_a_group_does_not_create_the_offsets_topic() -> None:
     cluster = Cluster({"t": [(0, 1)]}, {})
     del cluster.topics["__consumer_offsets"]
     with cluster.broker.running(), Client([Address("127.0.0.1", cluster.broker.port)]) as client:

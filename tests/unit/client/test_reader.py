@@ -232,7 +232,7 @@ def test_a_client_and_its_successor_in_a_pool_outlive_the_bootstrap_server(clust
     pool.close()
 
 
-def test_errors_that_do_not_pass_are_told_once(cluster: Cluster) -> None:
+def test_permanent_errors_are_reported_once(cluster: Cluster) -> None:
     cluster.starts[A] = 100
     secret = TopicPartition("secret", 0)
     with Client([cluster.address]) as client:
@@ -259,7 +259,7 @@ def test_a_reader_in_the_rack_of_a_follower_reads_there(cluster: Cluster) -> Non
         reader.close()
 
 
-def test_a_broker_that_goes_away_is_told_and_tried_again(cluster: Cluster) -> None:
+def test_a_lost_broker_is_reported_and_retried(cluster: Cluster) -> None:
     told: list[str] = []
     with Client([cluster.address]) as client:
         reader = Reader(client, on_error=told.append)
@@ -292,7 +292,7 @@ def signals() -> Iterator[None]:
         "kafka-console-consumer --topic t --partition 0 --offset earliest --max-messages 2 --bootstrap-server",
     ],
 )
-def test_who_reads_without_a_group_asks_for_no_coordinator(
+def test_reading_without_a_group_requests_no_coordinator(
     cluster: Cluster, command: str, capfdbinary: pytest.CaptureFixture[bytes]
 ) -> None:
     """A cluster makes `__consumer_offsets` when it is asked for one."""

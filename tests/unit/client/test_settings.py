@@ -27,7 +27,7 @@ def test_times_and_names_are_taken() -> None:
         ("request.timeout.ms", "-1"),
     ],
 )
-def test_what_cannot_be_served_is_refused_by_its_key(key: str, value: str) -> None:
+def test_an_unsupported_setting_is_refused_with_its_key(key: str, value: str) -> None:
     with pytest.raises(ClientError, match=key):
         settings_of({key: value})
 

@@ -108,7 +108,7 @@ def test_version_says_when_the_c_extension_is_missing(capsys, monkeypatch):
     assert "the C extension is missing" in err
 
 
-def test_version(capsys: pytest.CaptureFixture[str]) -> None:
+def test_version_is_printed(capsys: pytest.CaptureFixture[str]) -> None:
     assert run("version") == OK
     assert capsys.readouterr().out.startswith(f"barnabas {__version__} (Apache Kafka 4.4.0; Python ")
     assert run("version", "--json") == OK
@@ -122,7 +122,7 @@ def test_version_is_an_option_too(capsys: pytest.CaptureFixture[str]) -> None:
     assert capsys.readouterr().out.startswith(f"barnabas {__version__} ")
 
 
-def test_who_does_not_know_the_commands_is_shown_them(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_missing_or_unknown_command_shows_the_valid_ones(capsys: pytest.CaptureFixture[str]) -> None:
     for words, told in (
         ([], "start a node"),
         (["topic"], "describe"),
@@ -142,13 +142,13 @@ def test_unknown_options_show_the_usage_of_their_command(capsys: pytest.CaptureF
     assert "--datta" in told
 
 
-def test_data_must_lie_somewhere(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_data_directory_is_required(capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit):
         run("serve", "--data", "")
     assert "--data: must name a directory" in capsys.readouterr().err
 
 
-def test_what_a_file_says_cannot_steer_the_terminal(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_file_content_cannot_control_the_terminal(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = write_properties(tmp_path, "node.id=7\x1b[31m\x9b2J\nprocess.roles=a\\u0007b\n")
     assert run("serve", file) == UNUSABLE
     told = capsys.readouterr().err
@@ -169,7 +169,7 @@ def test_a_wrong_command_line_is_exit_code_2(arguments: list[str]) -> None:
 
 
 @pytest.mark.parametrize("command", ["serve", "format", "dump-log"])
-def test_help_helps(command: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_help_is_printed(command: str, capsys: pytest.CaptureFixture[str]) -> None:
     with pytest.raises(SystemExit) as caught:
         main([command, "--help"])
     assert caught.value.code == OK
@@ -271,7 +271,7 @@ BROKER_ALONE = "process.roles=broker\nlisteners=PLAINTEXT://localhost:9092\n"
 
 
 @pytest.mark.parametrize("extra", [STATIC_QUORUM, BROKER_ALONE], ids=["fixed voters", "broker"])
-def test_who_names_the_cluster_of_a_larger_quorum_need_not_format(
+def test_a_larger_quorum_with_a_cluster_id_needs_no_formatting(
     node: type[FakeNode], tmp_path: Path, monkeypatch: pytest.MonkeyPatch, extra: str
 ) -> None:
     file = write_properties(tmp_path, extra)
@@ -287,7 +287,7 @@ def test_who_names_the_cluster_of_a_larger_quorum_need_not_format(
     assert (tmp_path / "a" / "meta.properties").exists()
 
 
-def test_a_controller_that_has_to_be_told_who_votes_is_not_formatted(
+def test_a_controller_that_needs_initial_voters_is_not_formatted(
     node: type[FakeNode], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("CLUSTER_ID", CLUSTER_ID)
@@ -373,7 +373,7 @@ def test_a_failure_while_running_is_exit_code_1(node: type[FakeNode]) -> None:
     assert node.started[0].has_stopped
 
 
-def test_a_failure_while_stopping_is_not_told_as_one_of_the_start(
+def test_a_failure_while_stopping_is_not_reported_as_a_start_failure(
     node: type[FakeNode],
     monkeypatch: pytest.MonkeyPatch,
     caplog: pytest.LogCaptureFixture,
@@ -397,7 +397,7 @@ def test_a_failure_while_stopping_is_not_told_as_one_of_the_start(
         (OSError(98, "Address already in use"), "Address already in use"),
     ],
 )
-def test_why_a_start_fails_is_told_in_a_line(
+def test_a_start_failure_is_explained_in_one_line(
     node: type[FakeNode], error: Exception, said: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     node.on_start = error

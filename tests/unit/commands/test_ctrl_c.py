@@ -47,14 +47,14 @@ def run(code: str, *arguments: str) -> tuple[int, str, str]:
 
 @pytest.mark.parametrize("module", ["commands", "argparse", "msgspec", "client.client", "protocol.messages.metadata"])
 @pytest.mark.parametrize("command", ["topic list", "consume orders", "kafka-topics --list --bootstrap-server"])
-def test_it_ends_a_command_while_it_is_imported(command: str, module: str) -> None:
+def test_ctrl_c_ends_a_command_while_it_is_imported(command: str, module: str) -> None:
     assert run(AT_IMPORT, module, *command.split(), "127.0.0.1:1") == (130, "", "")
 
 
 @pytest.mark.parametrize("module", ["broker", "argparse", "config.properties", "broker.process.serve"])
-def test_it_ends_a_node_that_has_not_begun(module: str) -> None:
+def test_ctrl_c_ends_a_node_that_has_not_started(module: str) -> None:
     assert run(AT_IMPORT, module, "serve", "--data", "/dev/null/none") == (0, "", "")
 
 
-def test_what_was_begun_is_tidied_up_first() -> None:
+def test_work_in_progress_is_cleaned_up_first() -> None:
     assert run(AT_WORK) == (130, "a line\nstopped\nremoved\n", "")

@@ -57,7 +57,7 @@ def test_offsets_are_read_in_the_forms_that_tools_write(
         (b"\x1f\x8b", "this is compressed with gzip, and not a file of offsets"),
     ],
 )
-def test_what_holds_no_offsets_is_told(data: bytes, why: str, tmp_path: Path) -> None:
+def test_a_file_without_offsets_is_reported(data: bytes, why: str, tmp_path: Path) -> None:
     file = tmp_path / "offsets"
     file.write_bytes(data)
     with pytest.raises(ClientError, match=why):

@@ -31,7 +31,7 @@ def test_the_interval_of_the_scheduler_is_a_default_and_has_none() -> None:
     assert alternatives("log.flush.scheduler.interval.ms") == ("log.flush.scheduler.interval.ms",)
 
 
-def test_what_is_usable_of_what_is_stored() -> None:
+def test_the_usable_subset_of_stored_settings() -> None:
     stored = {
         "max.connections": "5",
         "log.retention.ms": "soon",
@@ -65,7 +65,7 @@ def test_of_a_listeners_keys_few_may_be_set_for_all_brokers() -> None:
         {"listeners": "PLAINTEXT://localhost:9092,CONTROLLER://127.0.0.1:9093,EXTRA://127.0.0.1:9094"},
     ],
 )
-def test_what_a_running_broker_bears(settings: dict[str, str]) -> None:
+def test_changes_that_a_running_broker_accepts(settings: dict[str, str]) -> None:
     assert problems_of_change(*changed(settings)) == []
 
 
@@ -84,11 +84,11 @@ def test_what_a_running_broker_bears(settings: dict[str, str]) -> None:
         ({"listener.security.protocol.map": "PLAINTEXT:SSL,CONTROLLER:PLAINTEXT"}, "cannot change while it is open"),
     ],
 )
-def test_what_it_does_not(settings: dict[str, str], said: str) -> None:
+def test_changes_that_a_running_broker_refuses(settings: dict[str, str], said: str) -> None:
     assert said in "\n".join(problems_of_change(*changed(settings)))
 
 
-def test_what_the_file_says_already_is_no_change() -> None:
+def test_a_value_equal_to_the_file_is_no_change() -> None:
     assert problems_of_change(*changed({"max.connections": "0"}, "max.connections=0")) == []
     file = ["log.local.retention.ms=11", "log.retention.ms=10"]
     assert problems_of_change(*changed({"log.segment.bytes": "2000000"}, *file)) == []

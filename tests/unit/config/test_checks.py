@@ -30,7 +30,7 @@ def config_of(*overrides: str) -> NodeConfig:
     return load_node_config(overrides=overrides).config
 
 
-def test_roles_apart() -> None:
+def test_separate_roles() -> None:
     assert not config_of(*CONTROLLER_ONLY).is_broker
     assert not config_of(*BROKER_ONLY).is_controller
 
@@ -102,7 +102,7 @@ def test_contradictions_are_errors(overrides: list[str], said: str) -> None:
     assert said in str(caught.value)
 
 
-def test_all_contradictions_are_told_at_once() -> None:
+def test_all_contradictions_are_reported_at_once() -> None:
     with pytest.raises(ConfigError) as caught:
         config_of("log.retention.ms=0", "queued.max.request.bytes=100")
     assert len(str(caught.value).splitlines()) == 2
@@ -154,7 +154,7 @@ def test_late_heartbeats_are_warned_about() -> None:
         ("config.providers=file", "config-providers"),
     ],
 )
-def test_what_would_weaken_security_or_durability_refuses_the_start(override: str, reason: str) -> None:
+def test_settings_that_would_weaken_security_or_durability_refuse_the_start(override: str, reason: str) -> None:
     key = override.partition("=")[0]
     with pytest.raises(ConfigError) as caught:
         config_of(override)
@@ -219,12 +219,12 @@ def test_a_file_with_zookeeper_is_for_serve_alone(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("key", "similar"), [("num.partition", "num.partitions"), ("log.retention_ms", "log.retention.ms"), ("x", None)]
 )
-def test_a_misspelt_key_is_told_with_the_one_meant(key: str, similar: str | None) -> None:
+def test_a_misspelt_key_is_reported_with_a_suggestion(key: str, similar: str | None) -> None:
     warning = load_node_config(overrides=[f"{key}=1"]).warnings[0]
     assert warning == f"unknown key {key} (--override)" + (f"; did you mean {similar}?" if similar else "")
 
 
-def test_a_cleaner_that_is_switched_off_is_told() -> None:
+def test_a_disabled_cleaner_is_reported() -> None:
     warnings = load_node_config(overrides=["log.cleaner.enable=false"]).warnings
     assert warnings == ["log.cleaner.enable is false: compacted topics, __consumer_offsets among them, only grow"]
     assert not load_node_config(overrides=["log.cleanup.policy=compact"]).warnings
@@ -236,14 +236,14 @@ def test_a_listener_of_tls_needs_no_word_of_others() -> None:
     assert config.inter_broker_listener_name == "SSL"
 
 
-def test_who_ignored_the_protocols_before_tls_was_served_goes_on_in_plain_text() -> None:
+def test_protocols_ignored_before_tls_was_supported_stay_plain_text() -> None:
     map_ = "listener.security.protocol.map=PLAINTEXT:SSL,CONTROLLER:PLAINTEXT"
     config, warnings = load_node_config(overrides=[map_], insecure_ignore=["listener.security.protocol.map"])
     assert "listener PLAINTEXT is configured for SSL, but serves plaintext" in warnings[0]
     assert config.advertised_listeners[0].security_protocol == "PLAINTEXT"
 
 
-def test_controllers_do_not_log_in_by_what_only_their_leader_knows() -> None:
+def test_controllers_cannot_authenticate_with_credentials_that_only_their_leader_knows() -> None:
     of_controllers = (
         *("controller.listener.names=CONTROLLER", "sasl.mechanism.controller.protocol=SCRAM-SHA-512"),
         "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
@@ -261,12 +261,12 @@ def test_controllers_do_not_log_in_by_what_only_their_leader_knows() -> None:
         )
 
 
-def test_a_login_module_for_no_listener_is_told() -> None:
+def test_a_login_module_for_an_unknown_listener_is_reported() -> None:
     warnings = load_node_config(overrides=["sasl.jaas.config=secret"]).warnings
     assert warnings == ["sasl.jaas.config applies to no listener: write listener.name.NAME.MECHANISM.sasl.jaas.config"]
 
 
-def test_ignoring_what_is_not_there_is_warned_about() -> None:
+def test_ignoring_an_absent_setting_gets_a_warning() -> None:
     assert load_node_config(insecure_ignore=["ssl.client.auth"]).warnings == [
         "--insecure-ignore ssl.client.auth: there is nothing to ignore"
     ]
@@ -280,19 +280,19 @@ def test_ignoring_what_is_not_there_is_warned_about() -> None:
         ("listener.name.internal.ssl.client.auth", None),
     ],
 )
-def test_what_is_set_for_no_listener_is_told(key: str, said: str | None) -> None:
+def test_a_setting_for_an_unknown_listener_is_reported(key: str, said: str | None) -> None:
     """Otherwise a user who requires certificates there would believe that the listener requires them."""
     names = ("listeners=INTERNAL://:1", "listener.security.protocol.map=INTERNAL:SSL,CONTROLLER:PLAINTEXT")
     warnings = load_node_config(overrides=[*names, f"{key}=required"]).warnings
     assert warnings == ([] if said is None else [f"{key} applies to no listener: {said}"])
 
 
-def test_super_users_with_a_comma_between_them_are_told() -> None:
+def test_comma_separated_super_users_are_reported() -> None:
     warnings = load_node_config(overrides=[STANDARD, "super.users=User:CN=a,O=b;User:bob, User:admin"]).warnings
     assert warnings == ["super.users: User:bob, User:admin counts as one user; separate several with semicolons"]
 
 
-def test_an_authorizer_that_is_not_served_is_told_alone() -> None:
+def test_an_unsupported_authorizer_is_the_only_reported_error() -> None:
     """The settings that depend on it are not reported as errors."""
     with pytest.raises(ConfigError) as refusal:
         config_of("authorizer.class.name=kafka.security.authorizer.AclAuthorizer", "super.users=User:admin")

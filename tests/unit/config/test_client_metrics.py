@@ -4,7 +4,7 @@ from config.client_metrics import IntervalError, check_client_metrics
 from config.definition import ConfigError, UnknownKeyError
 
 
-def test_what_a_subscription_may_be_set_to() -> None:
+def test_valid_subscription_settings_are_accepted() -> None:
     check_client_metrics({})
     check_client_metrics({"metrics": "org.apache.kafka.producer.,org.apache.kafka.consumer.", "interval.ms": "100"})
     check_client_metrics({"metrics": "*", "match": " client_id = a.* , client_software_version=1[.]2"})
@@ -26,6 +26,6 @@ def test_what_a_subscription_may_be_set_to() -> None:
         ("match", "version=1", ConfigError),
     ],
 )
-def test_what_it_may_not(key: str, value: str, error: type[ConfigError]) -> None:
+def test_invalid_subscription_settings_are_refused(key: str, value: str, error: type[ConfigError]) -> None:
     with pytest.raises(error, match=key.split(".")[0]):
         check_client_metrics({key: value})

@@ -59,7 +59,7 @@ def test_parses_as_java_does(kind: Type, text: str, value: object) -> None:
         (Type.LIST, "a,,b"),
     ],
 )
-def test_refuses_what_java_refuses(kind: Type, text: str) -> None:
+def test_refuses_the_values_that_java_refuses(kind: Type, text: str) -> None:
     with pytest.raises(ConfigError, match=r"a\.key = "):
         make_key(kind).parse(text)
 
@@ -78,7 +78,7 @@ def test_refuses_what_java_refuses(kind: Type, text: str) -> None:
         (Type.STRING, "non-empty string", "x", " ", "must not be empty"),
     ],
 )
-def test_says_what_is_allowed(kind: Type, allows: str, good: str, bad: str, said: str) -> None:
+def test_errors_name_the_allowed_values(kind: Type, allows: str, good: str, bad: str, said: str) -> None:
     key = make_key(kind, allows)
     key.parse(good)
     with pytest.raises(ConfigError, match=said):

@@ -51,7 +51,7 @@ def test_the_folder_with_more_in_it_is_used(
     assert ("also holds node data" in warnings[0]) == (written == by_kafka == "meta.properties" or "/" in str(written))
 
 
-def test_what_the_log_says_to_write_names_the_same_folder_without_a_word(tmp_path: Path) -> None:
+def test_the_value_suggested_in_the_log_names_the_same_folder_without_a_warning(tmp_path: Path) -> None:
     (tmp_path / BY_KAFKA).mkdir()
     _, [warning] = load(tmp_path, f"log.dirs={tmp_path}/{WRITTEN}")
     config, warnings = load(tmp_path, f"log.dirs={warning.rpartition(' write ')[2]}")
@@ -78,12 +78,12 @@ def test_each_of_several_folders_is_looked_for(tmp_path: Path) -> None:
     assert config.cordoned_log_dirs == [f"{tmp_path}/Ã¶1"]
 
 
-def test_a_value_that_cannot_be_read_is_told_with_its_place(tmp_path: Path) -> None:
+def test_an_unreadable_value_is_reported_with_its_location(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match=r"log\.dirs = .*empty entry.*server\.properties:7"):
         load(tmp_path, "log.dirs=/ä,,/b")
 
 
-def test_what_others_say_is_left_as_it_is(tmp_path: Path) -> None:
+def test_a_data_directory_from_the_command_line_is_not_reinterpreted(tmp_path: Path) -> None:
     (tmp_path / BY_KAFKA).mkdir()
     file = tmp_path / "server.properties"
     file.write_text(f"{COMBINED}log.dir={tmp_path}/{WRITTEN}\n", encoding="utf-8")

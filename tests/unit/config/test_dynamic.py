@@ -50,7 +50,7 @@ def test_hours_and_minutes_become_milliseconds() -> None:
     assert (values["segment.ms"], values["segment.jitter.ms"], values["flush.ms"]) == (7_200_000, 3_600_000, 9)
 
 
-def test_what_a_topic_may_not_set() -> None:
+def test_invalid_topic_settings_are_refused() -> None:
     checked = layers()
     checked.check_topic({"cleanup.policy": "compact,delete", "min.compaction.lag.ms": "5"})
     with pytest.raises(UnknownKeyError, match=r"retention\.mss"):
@@ -77,30 +77,30 @@ def test_a_topic_keeps_its_default_where_a_stored_value_cannot_be_read() -> None
         ("cordoned.log.dirs", "*", "one broker only"),
     ],
 )
-def test_what_all_brokers_may_not_set(name: str, text: str, said: str) -> None:
+def test_invalid_cluster_wide_settings_are_refused(name: str, text: str, said: str) -> None:
     with pytest.raises(ConfigError, match=said):
         layers().check_broker({name: text}, {}, is_cluster_default=True)
 
 
-def test_what_brokers_may_set() -> None:
+def test_valid_broker_settings_are_accepted() -> None:
     layers().check_broker({"log.retention.ms": "5", "max.connections": "9"}, {}, is_cluster_default=True)
     layers().check_broker({"leader.replication.throttled.rate": "1000"}, {}, is_cluster_default=False)
     layers().check_broker({"cordoned.log.dirs": "*"}, {}, is_cluster_default=False)
 
 
-def test_what_was_stored_before_stands_in_nobodys_way() -> None:
+def test_previously_stored_values_block_no_change() -> None:
     stored = {"plugin.setting": "x", "log.retention.ms": "5"}
     layers().check_broker({**stored, "max.connections": "9"}, stored, is_cluster_default=False)
 
 
-def test_a_key_that_nobody_knows_is_taken_unless_it_asks_for_security() -> None:
+def test_an_unknown_key_is_accepted_unless_it_asks_for_security() -> None:
     layers().check_broker({"plugin.setting": "y"}, {}, is_cluster_default=False)
     layers().check_broker({"plugin.setting": "y"}, {}, is_cluster_default=True)
     with pytest.raises(UnknownKeyError, match=r"super\.users"):
         layers().check_broker({"super.users": "User:x"}, {}, is_cluster_default=True)
 
 
-def test_a_change_is_judged_beside_what_is_set_elsewhere() -> None:
+def test_a_change_is_validated_together_with_the_other_layers() -> None:
     set_for_all = layers(cluster={"log.local.retention.ms": "1000"})
     set_for_all.check_broker({"log.retention.ms": "1000"}, {}, is_cluster_default=False)
     with pytest.raises(ConfigError, match="must not be above"):
@@ -111,7 +111,7 @@ def test_a_change_is_judged_beside_what_is_set_elsewhere() -> None:
         )
 
 
-def test_what_cannot_be_used_of_stored_values_is_left_out() -> None:
+def test_unusable_stored_values_are_omitted() -> None:
     made = layers(
         cluster={"log.retention.ms": "soon", "cordoned.log.dirs": "*", "max.connections": "9"},
         broker={"num.partitions": "4", "log.segment.bytes": "2000000", "plugin.setting": "secret"},
@@ -122,7 +122,7 @@ def test_what_cannot_be_used_of_stored_values_is_left_out() -> None:
     assert made.effective.log_retention_ms == 7 * 24 * 3_600_000
 
 
-def test_what_was_stored_under_wider_bounds_is_brought_between_them() -> None:
+def test_values_stored_under_wider_bounds_are_clamped() -> None:
     key, bounds = "group.consumer.assignment.interval.ms", ["group.consumer.min.assignment.interval.ms=500"]
     made = layers(*bounds, broker={key: "20"}, cluster={"group.share.assignment.interval.ms": "20000"})
     assert made.effective.group_consumer_assignment_interval_ms == 500
@@ -203,7 +203,7 @@ def test_keys_of_a_listener_are_shown_with_the_key_they_override() -> None:
     assert broker_synonyms(name) == [name, "ssl.client.auth"]
 
 
-def test_the_default_of_all_brokers_shows_only_what_is_set_there() -> None:
+def test_the_cluster_default_shows_only_its_own_settings() -> None:
     entries = layers(cluster={"log.retention.ms": "7"}).describe_cluster_default()
     assert [(entry.key.name, entry.value, entry.source) for entry in entries] == [
         ("log.retention.ms", "7", ConfigSource.DYNAMIC_DEFAULT_BROKER)
@@ -223,7 +223,7 @@ def test_a_groups_entries() -> None:
     assert (reset.value, reset.source) == ("latest", ConfigSource.DEFAULT)
 
 
-def test_keys_that_nobody_knows_may_be_secrets() -> None:
+def test_unknown_keys_may_be_secrets() -> None:
     static = load_node_config(overrides=["plugin.setting=secret"]).config
     made = ConfigLayers(static, {"other.setting": "secret"}, {})
     entry = described(made.describe_broker(), "plugin.setting")

@@ -32,7 +32,7 @@ def ports_of(config: NodeConfig) -> dict[str, Sequence[int]]:
     return {offer.name: tuple(offer.ports) for offer in service_bindings(config)}
 
 
-def test_a_plain_node_has_all_three_and_leaves_the_ports_of_others_alone() -> None:
+def test_a_plain_node_has_all_three_services_and_avoids_the_ports_of_others() -> None:
     assert ports_of(load_node_config().config) == {"console": CONSOLE_PORTS, "registry": (8081, 0), "rest": (8082, 0)}
     beside = load_node_config(at_port=settings_at(9192)).config
     assert ports_of(beside) == {"console": CONSOLE_PORTS, "registry": (0,), "rest": (0,)}
@@ -49,7 +49,7 @@ def test_a_setting_decides(name: str, key: str) -> None:
         assert name not in ports_of(load_node_config(overrides=[off]).config)
 
 
-def test_a_file_has_to_ask_for_them(tmp_path: Path) -> None:
+def test_a_properties_file_has_to_enable_the_services(tmp_path: Path) -> None:
     file = tmp_path / "server.properties"
     file.write_text(
         "process.roles=broker,controller\nnode.id=1\nlisteners=PLAINTEXT://:9092,CONTROLLER://:9093\n"
@@ -68,7 +68,7 @@ def clients_of(config: NodeConfig) -> dict[str, dict[str, str]]:
     return {name: client_properties(config, listener) for name, listener in found.items() if listener}
 
 
-def test_visitors_log_in_where_clients_do() -> None:
+def test_users_log_in_on_the_client_listener() -> None:
     with_logins = {"bootstrap.servers": "127.0.0.1:9094", "security.protocol": "SASL_PLAINTEXT"}
     assert clients_of(load_node_config(overrides=SECURED).config) == {
         "console": with_logins,

@@ -22,7 +22,7 @@ from config.first_topics import FirstTopic, first_topics
         ("a", None, [FirstTopic("a", -1, -1, None)]),
     ],
 )
-def test_reads(text: str, separator: str | None, topics: list[FirstTopic]) -> None:
+def test_initial_topics_are_parsed(text: str, separator: str | None, topics: list[FirstTopic]) -> None:
     environ = {"KAFKA_CREATE_TOPICS": text}
     if separator is not None:
         environ["KAFKA_CREATE_TOPICS_SEPARATOR"] = separator
@@ -30,6 +30,6 @@ def test_reads(text: str, separator: str | None, topics: list[FirstTopic]) -> No
 
 
 @pytest.mark.parametrize("text", ["a:x:1", "a:0:1", "a:1:99999", ":1:1", "a:1:1:compact:more"])
-def test_what_cannot_be_meant_is_told(text: str) -> None:
+def test_invalid_initial_topics_are_reported(text: str) -> None:
     with pytest.raises(ConfigError, match=f"KAFKA_CREATE_TOPICS: {text}"):
         first_topics({"KAFKA_CREATE_TOPICS": text})

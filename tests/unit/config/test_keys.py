@@ -68,7 +68,7 @@ HARMLESS = {
 }
 
 
-def test_what_secures_is_never_silently_without_effect() -> None:
+def test_security_keys_are_never_silently_ignored() -> None:
     for key in BROKER_KEYS.values():
         if key.name.startswith(("ssl.", "sasl.", "authorizer.", "principal.")):
             assert (key.effect is Effect.NONE) is (key.name in HARMLESS), key.name

@@ -28,7 +28,7 @@ def load(directory: Path, text: str) -> list[str]:
         ("broker.rack=Köln", "broker.rack (server.properties:7): Köln here is KÃ¶ln for Apache Kafka, which reads"),
     ],
 )
-def test_a_line_that_may_mean_another_is_told(tmp_path: Path, line: str, said: str) -> None:
+def test_a_line_with_a_likely_mistake_is_reported(tmp_path: Path, line: str, said: str) -> None:
     [warning] = load(tmp_path, COMBINED + line)
     assert warning.startswith(said)
 
@@ -42,7 +42,7 @@ def test_a_line_that_may_mean_another_is_told(tmp_path: Path, line: str, said: s
         (COMBINED + 'num.partitions="3"', "num.partitions (server.properties:7): the quotes are part of the value"),
     ],
 )
-def test_why_a_configuration_cannot_be_used_has_the_likely_cause(tmp_path: Path, text: str, said: str) -> None:
+def test_an_unusable_configuration_names_the_likely_cause(tmp_path: Path, text: str, said: str) -> None:
     with pytest.raises(ConfigError) as caught:
         load(tmp_path, text)
     assert str(caught.value).splitlines()[-1].startswith(said)
@@ -65,7 +65,7 @@ def test_a_file_of_zookeepers_time_is_answered_in_one_sentence(tmp_path: Path, l
 
 
 @pytest.mark.parametrize("line", ["log.dris=/data", "export KAFKA_LOG_DIRS=/data", "metadata.log.dirs=/data"])
-def test_an_empty_cluster_is_not_begun_for_a_slip_of_the_pen(tmp_path: Path, line: str) -> None:
+def test_a_typo_does_not_start_an_empty_cluster(tmp_path: Path, line: str) -> None:
     with pytest.raises(
         ConfigError, match=r"unknown key .* \(server.properties:7\); did you mean (metadata\.)?log\.dir"
     ):

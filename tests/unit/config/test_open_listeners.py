@@ -21,7 +21,7 @@ def test_a_listener_that_others_reach_is_named(address: str) -> None:
 
 
 @pytest.mark.parametrize("address", ["127.0.0.1", "127.1.2.3", "[::1]", "localhost"])
-def test_a_listener_for_this_machine_is_not(address: str) -> None:
+def test_a_local_listener_is_not_named(address: str) -> None:
     assert warned(f"listeners=PLAINTEXT://{address}:9092", *ALL) == ""
 
 
@@ -44,14 +44,14 @@ def test_one_warning_names_all() -> None:
 SECURED = ("listeners=PLAINTEXT://:9092", *ALL, f"authorizer.class.name={STANDARD}", "super.users=User:admin")
 
 
-def test_where_strangers_have_no_rights_nothing_is_open() -> None:
+def test_no_listener_is_open_if_anonymous_clients_have_no_permissions() -> None:
     assert warned(*SECURED) == ""
     assert warned(*SECURED, "allow.everyone.if.no.acl.found=true")
     assert warned(*SECURED, "super.users=User:admin; User:ANONYMOUS")
 
 
 @pytest.mark.parametrize(("client_auth", "is_open"), [("none", True), ("requested", True), ("required", False)])
-def test_tls_alone_asks_nobody_who_he_is(client_auth: str, is_open: bool) -> None:
+def test_tls_alone_does_not_authenticate_clients(client_auth: str, is_open: bool) -> None:
     listener = ("listeners=SSL://:9092", "advertised.listeners=SSL://here.example:9092")
     inner = ("inter.broker.listener.name=SSL",)
     assert bool(warned(*listener, *inner, f"listener.name.ssl.ssl.client.auth={client_auth}")) is is_open

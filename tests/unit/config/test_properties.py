@@ -51,7 +51,7 @@ def parsed(text: str) -> dict[str, str]:
         ("", {}),
     ],
 )
-def test_reads_what_java_reads(text: str, entries: Mapping[str, str]) -> None:
+def test_parses_files_as_java_does(text: str, entries: Mapping[str, str]) -> None:
     assert parsed(text) == entries
 
 
@@ -65,7 +65,7 @@ def test_refuses_a_broken_unicode_escape() -> None:
 
 
 @given(st.dictionaries(st.text(min_size=1), st.text()))
-def test_what_is_escaped_reads_back(entries: dict[str, str]) -> None:
+def test_escaped_text_reads_back(entries: dict[str, str]) -> None:
     text = "\n".join(f"{escaped(key)}={escaped(value)}" for key, value in entries.items())
     assert parsed(text) == entries
 
@@ -156,7 +156,7 @@ def test_later_sources_win(tmp_path: Path) -> None:
     assert (config.num_partitions, config.message_max_bytes, config.fetch_max_bytes) == (4, 5000, 2000)
 
 
-def test_an_error_names_key_value_place_and_what_is_allowed(tmp_path: Path) -> None:
+def test_an_error_names_key_value_location_and_allowed_values(tmp_path: Path) -> None:
     with pytest.raises(ConfigError) as caught:
         load_text(tmp_path, KAFKAS_OWN_FILE + "num.partitions=0\n", "log.roll.hours=soon")
     assert str(caught.value).splitlines() == [
@@ -165,7 +165,7 @@ def test_an_error_names_key_value_place_and_what_is_allowed(tmp_path: Path) -> N
     ]
 
 
-def test_what_is_required_is_asked_for(tmp_path: Path) -> None:
+def test_missing_required_keys_are_reported(tmp_path: Path) -> None:
     with pytest.raises(ConfigError) as caught:
         load_text(tmp_path, "log.dirs=/x")
     *missing, hint = str(caught.value).splitlines()
@@ -245,7 +245,7 @@ def test_the_environment_of_testcontainers_works() -> None:
     assert is_single_node(config)
 
 
-def test_who_describes_a_cluster_gets_no_settings_for_one_node() -> None:
+def test_a_cluster_configuration_gets_no_single_node_defaults() -> None:
     environ = TESTCONTAINERS | {"KAFKA_CONTROLLER_QUORUM_VOTERS": "1@a:9094,2@b:9094,3@c:9094"}
     del environ["KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR"]
     config, _ = load(environ=environ)

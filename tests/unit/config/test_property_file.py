@@ -64,18 +64,18 @@ def zipped(text: str) -> bytes:
         (TEXT.encode("utf-16")[:-1], "UTF-16-LE"),
     ],
 )
-def test_what_is_no_properties_file_is_refused_with_the_cause(tmp_path: Path, data: bytes, cause: str) -> None:
+def test_an_invalid_properties_file_is_refused_with_the_cause(tmp_path: Path, data: bytes, cause: str) -> None:
     file = tmp_path / "server.properties"
     with pytest.raises(ConfigError, match=f"server.properties: .*{cause}"):
         read(file, data)
 
 
-def test_what_cannot_be_opened_is_named(tmp_path: Path) -> None:
+def test_a_file_that_cannot_be_opened_is_named(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match="Is a directory"):
         read_properties(tmp_path)
 
 
-def test_knows_what_apache_kafka_takes_the_same_bytes_for(tmp_path: Path) -> None:
+def test_knows_how_apache_kafka_decodes_the_same_bytes(tmp_path: Path) -> None:
     file = tmp_path / "server.properties"
     file.write_bytes(TEXT.encode())
     assert [entry.as_latin_1 for entry in read_properties(file)] == [None, None, "MÃ¡laga"]

@@ -13,7 +13,7 @@ from config.property_writer import as_properties, settings_to_write
 
 
 @given(st.dictionaries(st.text(min_size=1), st.text()))
-def test_what_is_written_reads_back(settings: dict[str, str]) -> None:
+def test_written_properties_read_back(settings: dict[str, str]) -> None:
     assert {entry.key: entry.value for entry in parse_properties(as_properties(settings))} == settings
 
 

@@ -26,7 +26,7 @@ def is_single(**settings: str) -> bool:
 @pytest.mark.parametrize(
     ("voters", "alone"), [("1@elsewhere:9093", True), ("2@localhost:9093", False), ("1@a:9093,2@b:9093", False)]
 )
-def test_fixed_voters_tell(voters: str, alone: bool) -> None:
+def test_static_voters_decide(voters: str, alone: bool) -> None:
     assert is_single(controller_quorum_voters=voters) == alone
 
 
@@ -49,7 +49,7 @@ def test_fixed_voters_tell(voters: str, alone: bool) -> None:
         ("controllers.example:9093", False),
     ],
 )
-def test_bootstrap_servers_tell_as_far_as_they_are_this_machine(servers: str, alone: bool) -> None:
+def test_bootstrap_servers_decide_if_they_are_this_machine(servers: str, alone: bool) -> None:
     assert is_single(controller_quorum_bootstrap_servers=servers) == alone
 
 

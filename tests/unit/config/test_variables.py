@@ -98,7 +98,9 @@ def test_a_node_of_both_roles_that_names_no_quorum_is_the_quorum() -> None:
         ({"KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://a:1,"}, ["PLAINTEXT://0.0.0.0:1"], ["PLAINTEXT://a:1"]),
     ],
 )
-def test_addresses(environ: Mapping[str, str], opened: list[str], advertised: list[str] | None) -> None:
+def test_variables_set_the_bound_and_advertised_addresses(
+    environ: Mapping[str, str], opened: list[str], advertised: list[str] | None
+) -> None:
     config = config_of(environ)
     assert told(config) == (opened, advertised or opened)
     assert is_single_node(config)
@@ -135,7 +137,7 @@ def test_a_node_that_has_left_zookeeper_may_keep_the_variable() -> None:
     assert config.node_id == 2
 
 
-def test_what_is_meant_for_others_harms_nobody() -> None:
+def test_variables_for_other_programs_are_harmless() -> None:
     loaded = load_node_config(
         None,
         {
@@ -163,7 +165,7 @@ def test_what_is_meant_for_others_harms_nobody() -> None:
     assert cluster_id_for_new_directories({"KAFKA_CLUSTER_ID": "lkc-abc123"}) is None
 
 
-def test_what_clients_read_is_named_and_left_out() -> None:
+def test_client_variables_are_named_and_ignored() -> None:
     environ = {
         "KAFKA_BOOTSTRAP_SERVERS": "kafka:9092",
         "KAFKA_TOPIC": "orders",
@@ -174,7 +176,7 @@ def test_what_clients_read_is_named_and_left_out() -> None:
     ]
 
 
-def test_what_counts_of_javas_options() -> None:
+def test_the_java_options_that_are_applied() -> None:
     urls = "https://a/keys,file:///b"
     allowed = f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={urls}"
     options = f"-Xmx1g -Djava.security.auth.login.config=/etc/jaas.conf {allowed} -Dother=1"
@@ -184,7 +186,7 @@ def test_what_counts_of_javas_options() -> None:
     assert config.sources["java.security.auth.login.config"] == "environment variable KAFKA_OPTS"
 
 
-def test_what_was_taken_is_told_without_secrets() -> None:
+def test_applied_variables_are_logged_without_secrets() -> None:
     environ = {"KAFKA_NUM_PARTITIONS": "3", "KAFKA_DELEGATION_TOKEN_SECRET_KEY": "hush", "KAFKA_TOPIC": "t"}
     config = load_node_config(None, environ).config
     assert taken_from_environment(config) == "delegation.token.secret.key=[hidden], num.partitions=3"

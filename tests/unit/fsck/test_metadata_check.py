@@ -70,7 +70,7 @@ def check(files: MemoryFiles) -> tuple[MetadataReport, list[Finding]]:
     return check_metadata_log(files, DIRECTORY, Findings(found.append)), found
 
 
-def test_a_sound_log_tells_its_topics() -> None:
+def test_a_healthy_log_yields_its_topics() -> None:
     files = written()
     report, found = check(files)
     assert found == []
@@ -163,7 +163,9 @@ def without_last_batch(data: bytes) -> bytes:
         ),
     ],
 )
-def test_damage(damage: Callable[[MemoryFiles], None], kind: FindingKind, path: str, told: str) -> None:
+def test_damage_is_found_with_its_kind_and_path(
+    damage: Callable[[MemoryFiles], None], kind: FindingKind, path: str, told: str
+) -> None:
     files = written()
     damage(files)
     _, found = check(files)

@@ -30,7 +30,7 @@ def ends(monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
     os.close(theirs)
 
 
-def test_it_ends_with_the_node(ends: Any) -> None:
+def test_the_gateway_exits_with_the_node(ends: Any) -> None:
     os.close(ends.ours)
     seconds = itertools.count()
     for_node.wait_for_end([], 3600, lambda: next(seconds))
@@ -38,7 +38,7 @@ def test_it_ends_with_the_node(ends: Any) -> None:
 
 
 @pytest.mark.parametrize(("asked_until", "busy_until", "end"), [(1, 0, 10), (100, 0, 110), (1, 200, 210)])
-def test_it_ends_when_nobody_needs_it(ends: Any, asked_until: int, busy_until: int, end: int) -> None:
+def test_the_gateway_exits_when_it_is_unused(ends: Any, asked_until: int, busy_until: int, end: int) -> None:
     now = -1
     service = LazyService(lambda: Service(PlainTextResponse(""), is_busy=lambda: now < busy_until))
 
@@ -77,7 +77,7 @@ def test_a_service_that_cannot_start_names_the_cause() -> None:
     assert answer.status == 500 and "cannot start: the level must be NONE" in answer.text
 
 
-def test_it_ends_when_its_key_store_is_renewed(ends, tmp_path):
+def test_the_gateway_exits_when_its_key_store_is_renewed(ends, tmp_path):
     file, authority = tmp_path / "keystore.pem", trustme.CA()
     file.write_text(pem_file(authority.issue_cert("localhost")))
     monitor = RenewalMonitor({"ssl.keystore.type": "PEM", "ssl.keystore.location": str(file)})

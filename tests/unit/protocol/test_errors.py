@@ -12,7 +12,7 @@ def test_codes_are_contiguous_from_minus_one() -> None:
     assert [int(code) for code in ErrorCode] == list(range(-1, len(ErrorCode) - 1))
 
 
-def test_retriable() -> None:
+def test_errors_are_marked_as_retriable() -> None:
     assert ErrorCode.NOT_LEADER_OR_FOLLOWER.retriable
     assert not ErrorCode.NONE.retriable
     assert not ErrorCode.TOPIC_ALREADY_EXISTS.retriable

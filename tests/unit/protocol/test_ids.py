@@ -30,7 +30,7 @@ def test_uuid_text_round_trip(raw: bytes) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "AAAA", "A" * 21, "A" * 25, "A" * 23, "AAAAAAAAAAAAAAAAAAAAA☃", "=" * 22])
-def test_what_is_no_uuid(text: str) -> None:
+def test_invalid_uuids_are_refused(text: str) -> None:
     with pytest.raises(ValueError, match="id"):
         uuid_from_string(text)
 

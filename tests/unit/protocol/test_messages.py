@@ -41,7 +41,7 @@ def assert_round_trip(cls: type[Message], version: int, seed: int) -> None:
     assert same(run_to_completion(decode_in_steps(cls, version, data)), message)
 
 
-def test_every_version_comes_back() -> None:
+def test_every_version_round_trips() -> None:
     for cls, version in message_versions():
         assert_round_trip(cls, version, seed=version)
 

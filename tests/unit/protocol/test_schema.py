@@ -63,7 +63,7 @@ def test_any_kind_of_buffer(make: type) -> None:
     assert decode(HeartbeatRequest, 4, make(b"ab" + HEARTBEAT_V4), 2) == HEARTBEAT
 
 
-def test_decode_prefix_tells_where_the_message_ends() -> None:
+def test_decode_prefix_returns_the_end_of_the_message() -> None:
     assert decode_prefix(HeartbeatRequest, 3, b"x" + HEARTBEAT_V3 + b"yz", 1) == (HEARTBEAT, 1 + len(HEARTBEAT_V3))
 
 
@@ -126,7 +126,7 @@ def test_unknown_tagged_fields_need_a_flexible_version() -> None:
         (PartitionRecord(directories=[Uuid(b"")]), 1),
     ],
 )
-def test_what_its_type_cannot_carry(message: Message, version: int) -> None:
+def test_values_outside_the_range_of_their_type_are_refused(message: Message, version: int) -> None:
     with pytest.raises(EncodeError):
         encode(message, version)
 
@@ -179,7 +179,7 @@ def test_a_message_without_large_records_is_one_part() -> None:
 
 
 @pytest.mark.parametrize("size", [1, 4095, 4096])
-def test_a_stretch_of_a_file_stays_a_part_of_its_own(size: int) -> None:
+def test_a_file_range_stays_a_separate_part(size: int) -> None:
     """Its bytes are read when the socket takes them, as they may not be in memory."""
 
     class Stretch:
@@ -259,7 +259,7 @@ def test_bad_tagged_sections(section: str) -> None:
         (ApiVersionsResponse, 3, "0000 01 00000000 01 02 09 ff ffffffffffffff7f00"),
     ],
 )
-def test_malformed(cls: type[Message], version: int, encoded: str) -> None:
+def test_malformed_bytes_are_a_decode_error(cls: type[Message], version: int, encoded: str) -> None:
     with pytest.raises(DecodeError):
         decode(cls, version, bytes.fromhex(encoded), exact=True)
 
@@ -278,7 +278,7 @@ def test_malformed(cls: type[Message], version: int, encoded: str) -> None:
         ("f0 9f 98 80", "\U0001f600"),
     ],
 )
-def test_what_is_not_utf_8_is_replaced(encoded: str, decoded: str) -> None:
+def test_invalid_utf_8_is_replaced(encoded: str, decoded: str) -> None:
     text = bytes.fromhex(encoded)
     filler = "#" * len(text)
     data = encode(HeartbeatRequest(group_id=filler), 3).replace(filler.encode(), text)
@@ -302,7 +302,7 @@ def test_a_compact_string_is_no_longer_than_an_old_one() -> None:
     assert decode(HeartbeatRequest, 4, encode(longest, 4)) == longest
 
 
-def test_a_lying_count_costs_nothing() -> None:
+def test_a_false_count_costs_nothing() -> None:
     """A count is accepted only if that many of the smallest elements would fit in the data."""
     begin = time.perf_counter()
     for count in (2**31 - 1, 1_000_000):
@@ -312,14 +312,14 @@ def test_a_lying_count_costs_nothing() -> None:
     assert time.perf_counter() - begin < 1.0
 
 
-def test_an_array_is_no_longer_than_anybody_needs() -> None:
+def test_the_length_of_an_array_is_limited() -> None:
     """CVE-2026-111108: two bytes of a request become an object fifty times that size."""
     count = ARRAY_LENGTH_MAX + 1
     with pytest.raises(DecodeError, match="longer than any array may be"):
         decode(MetadataRequest, 1, count.to_bytes(4, "big") + bytes(2 * count))
 
 
-def test_arrays_within_arrays_are_no_way_around_that() -> None:
+def test_nested_arrays_do_not_bypass_the_length_limit() -> None:
     topic, partition = ProduceRequest.TopicProduceData, ProduceRequest.PartitionProduceData
     many = [topic(name="t", partition_data=[partition()] * 999)] * 101
     data = encode(ProduceRequest(topic_data=many), 9)
@@ -333,7 +333,7 @@ def test_arrays_within_arrays_are_no_way_around_that() -> None:
     assert decode(MetadataResponse, 1, encode(answer, 1)) == answer
 
 
-def test_tagged_fields_are_no_more_than_anybody_needs() -> None:
+def test_the_number_of_tagged_fields_is_limited() -> None:
     """CVE-2026-111115: tagged fields are parsed in every request, even from untrusted clients."""
     tags = b"".join(encode_unsigned_varint(100 + number) + b"\0" for number in range(TAGS_MAX + 1))
     section = encode_unsigned_varint(TAGS_MAX + 1) + tags

@@ -43,7 +43,7 @@ def test_layout_of_a_metadata_record() -> None:
     assert decode_record(value) == (FeatureLevelRecord(name="f", feature_level=3), 0)
 
 
-def test_every_metadata_record_comes_back() -> None:
+def test_every_metadata_record_round_trips() -> None:
     random = Random(1)
     for cls in RECORDS.values():
         for version in versions_of(cls):
@@ -96,7 +96,7 @@ def test_a_missing_value_is_a_tombstone() -> None:
 
 
 @pytest.mark.parametrize("records", COORDINATORS)
-def test_every_coordinator_record_comes_back(records: RecordTypes) -> None:
+def test_every_coordinator_record_round_trips(records: RecordTypes) -> None:
     random = Random(2)
     assert set(records.keys) == set(records.values)
     for record_type, value_class in records.values.items():
@@ -108,7 +108,7 @@ def test_every_coordinator_record_comes_back(records: RecordTypes) -> None:
             assert decoded == CoordinatorRecord(key, value, version)
 
 
-def test_unknown_types_and_versions_are_told_apart_from_damage() -> None:
+def test_unknown_types_and_versions_are_distinguished_from_damage() -> None:
     with pytest.raises(UnknownRecordTypeError) as unknown_type:
         GROUP_RECORDS.decode(bytes.fromhex("0063 0001 67"), None)
     assert unknown_type.value.record_type == 99

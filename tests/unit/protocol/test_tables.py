@@ -112,7 +112,7 @@ def test_large_records_and_file_ranges_are_not_copied():
     assert parts[1] is pieces[1] and parts[2] is pieces[2] and parts[4] is pieces[2]
 
 
-def test_limits():
+def test_the_native_codecs_enforce_limits():
     request = MetadataRequest(topics=[MetadataRequest.MetadataRequestTopic(name="t")] * 10)
     table, data = table_of(MetadataRequest, 9), encode(request, 9)
     assert native.encode_message(table, request, len(data)) == data

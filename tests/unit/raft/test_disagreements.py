@@ -62,7 +62,7 @@ def told(caplog: pytest.LogCaptureFixture, text: str) -> list[str]:
     return [line for line in caplog.messages if text in line]
 
 
-def test_a_quorum_of_other_directory_ids_is_quiet_and_says_what_to_do(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_quorum_with_other_directory_ids_is_quiet_and_logs_a_remedy(caplog: pytest.LogCaptureFixture) -> None:
     requests = refuse_all(Machine(), ErrorCode.INVALID_VOTER_KEY)
     assert requests < MINUTES * 60 * 20, "some in a second"
     lines = told(caplog, "does not have the directory.id that this node expects")
@@ -72,11 +72,11 @@ def test_a_quorum_of_other_directory_ids_is_quiet_and_says_what_to_do(caplog: py
 
 
 @pytest.mark.parametrize("error", [ErrorCode.UNKNOWN_LEADER_EPOCH, ErrorCode.INVALID_REQUEST])
-def test_no_refusal_is_answered_by_asking_at_once(error: ErrorCode) -> None:
+def test_a_refusal_is_never_retried_at_once(error: ErrorCode) -> None:
     assert refuse_all(Machine(), error) < MINUTES * 60 * 20
 
 
-def test_whoever_refuses_is_left_alone_for_longer_each_time_until_it_answers() -> None:
+def test_a_refusing_peer_gets_a_growing_backoff_until_it_answers() -> None:
     connections, node = RequestManager([], 20, 2000, SeededRandom()), Node(2, "node2", 9002)
 
     def wait_ms(*, is_refused: bool) -> float:
@@ -100,7 +100,7 @@ def ask_for_seconds(machine: Machine, request: VoteRequest) -> None:
         machine.ms += 1000
 
 
-def test_who_is_asked_for_another_replica_says_so(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_node_addressed_as_another_replica_reports_it(caplog: pytest.LogCaptureFixture) -> None:
     machine = Machine(directory="/data")
     wrong_disk = rpc.vote_request(CLUSTER_ID, 0, key(2), key(1, disk=1), machine.quorum.outline.end, True)
     ask_for_seconds(machine, wrong_disk)
@@ -110,7 +110,7 @@ def test_who_is_asked_for_another_replica_says_so(caplog: pytest.LogCaptureFixtu
     assert len(told(caplog, "controller 2 mistakes this node for controller 3, but it is node 1")) == 1
 
 
-def test_a_leader_that_means_another_replica_is_told_of(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_leader_that_addresses_another_replica_is_reported(caplog: pytest.LogCaptureFixture) -> None:
     machine = Machine(static=True)
     for _ in range(15):
         machine.ask(begin_request(2, 1, ReplicaKey(3)), BeginQuorumEpochResponse)
@@ -118,13 +118,13 @@ def test_a_leader_that_means_another_replica_is_told_of(caplog: pytest.LogCaptur
     assert len(told(caplog, "controller 2 mistakes this node for controller 3")) == 1
 
 
-def test_voters_that_differ_between_nodes_are_told_of(caplog: pytest.LogCaptureFixture) -> None:
+def test_voters_that_differ_between_nodes_are_reported(caplog: pytest.LogCaptureFixture) -> None:
     ask_for_seconds(Machine(static=True), vote_request(0, (0, 0), pre_vote=True, candidate=4))
     [line] = told(caplog, "controller 4 wants to lead the quorum, which consists of 1, 2, 3")
     assert "controller.quorum.voters has to be the same on all nodes" in line
 
 
-def test_a_voter_without_an_address_on_our_listener_is_told_of(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_voter_without_an_address_on_our_listener_is_reported(caplog: pytest.LogCaptureFixture) -> None:
     machine = Machine(start=False)
     address = endpoints(2).address("CONTROLLER")
     assert address is not None
@@ -138,7 +138,7 @@ def test_a_voter_without_an_address_on_our_listener_is_told_of(caplog: pytest.Lo
     assert "controller.listener.names" in line
 
 
-def test_two_processes_of_one_id_are_told_of_and_a_new_disk_is_not(caplog: pytest.LogCaptureFixture) -> None:
+def test_two_processes_with_one_id_are_reported_and_a_new_disk_is_not(caplog: pytest.LogCaptureFixture) -> None:
     machine = elected()
     end = machine.quorum.outline.end
 
@@ -157,7 +157,7 @@ def test_two_processes_of_one_id_are_told_of_and_a_new_disk_is_not(caplog: pytes
 
 
 @pytest.mark.parametrize(("voters", "is_told"), [([1, 2, 3], False), ([1, 2, 3, 4], True)])
-def test_voters_that_differ_from_the_leaders_are_told_of(
+def test_voters_that_differ_from_the_leaders_are_reported(
     caplog: pytest.LogCaptureFixture, voters: list[int], is_told: bool
 ) -> None:
     machine = following(leader_id=2, epoch=5, static=True)
@@ -169,7 +169,7 @@ def test_voters_that_differ_from_the_leaders_are_told_of(
 
 
 @pytest.mark.parametrize("ahead_s", [0, 300, -300])
-def test_clocks_that_differ_are_told_of(caplog: pytest.LogCaptureFixture, ahead_s: int) -> None:
+def test_clock_skew_is_reported(caplog: pytest.LogCaptureFixture, ahead_s: int) -> None:
     machine = following(leader_id=2, epoch=5)
     machine.answer(FetchRequest, fetch_answer(2, 5, noop(0, 0), high_watermark=1))
     machine.sync()
@@ -188,7 +188,7 @@ def noop(offset: int, written_ms: int) -> bytes:
     return data_batch([(NoOpRecord(), 0)], offset, 5, written_ms)
 
 
-def test_a_leader_without_an_address_on_our_listener_is_told_of(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_leader_without_an_address_on_our_listener_is_reported(caplog: pytest.LogCaptureFixture) -> None:
     machine = following(leader_id=2, epoch=5, listener_name="CTRL")
     for _ in range(40):
         machine.answer(FetchRequest, fetch_answer(2, 5))

@@ -177,7 +177,7 @@ async def test_append_commits_after_the_sync_and_not_before() -> None:
 NO_OP = (NoOpRecord(), 0)
 
 
-async def test_a_record_that_says_nothing_waits_for_the_sync_of_another() -> None:
+async def test_a_noop_record_waits_for_the_sync_of_another() -> None:
     async with running() as node:
         syncs, committed = node.disk.syncs, node.driver.high_watermark
         for _ in range(3):
@@ -189,7 +189,7 @@ async def test_a_record_that_says_nothing_waits_for_the_sync_of_another() -> Non
         assert node.disk.syncs == syncs + 1
 
 
-async def test_a_record_that_says_nothing_is_synced_in_the_end(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_noop_record_is_eventually_synced(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raft.syncing.IDLE_SYNC_S", 0.01)
     async with running() as node:
         syncs = node.disk.syncs
@@ -198,7 +198,7 @@ async def test_a_record_that_says_nothing_is_synced_in_the_end(monkeypatch: pyte
         assert node.disk.syncs == syncs + 1
 
 
-async def test_what_came_before_a_record_that_says_nothing_is_synced_at_once() -> None:
+async def test_records_before_a_noop_record_are_synced_at_once() -> None:
     async with running() as node:
         node.executor.gate.clear()
         node.driver.schedule_append(1, DataBatch([feature("a")]))
@@ -271,7 +271,7 @@ async def test_own_records_come_back_as_the_objects_they_were() -> None:
         assert batch.size_bytes > 61 and batch.append_timestamp > 0 and batch.epoch == 1
 
 
-async def test_late_listener_gets_the_snapshot_and_what_follows() -> None:
+async def test_late_listener_gets_the_snapshot_and_the_later_records() -> None:
     disk = formatted_disk()
     async with running(disk) as node:
         for name in "abc":
@@ -298,7 +298,7 @@ async def test_late_listener_gets_the_snapshot_and_what_follows() -> None:
         ]
 
 
-async def test_where_the_log_starts_is_no_high_watermark() -> None:
+async def test_the_log_start_is_not_a_high_watermark() -> None:
     """A state machine that took the state as of the snapshot for the present one would miss everything that came
     since."""
     disk = formatted_disk()
@@ -326,7 +326,7 @@ async def test_where_the_log_starts_is_no_high_watermark() -> None:
     await again.driver.close()
 
 
-async def test_snapshot_within_a_batch_is_our_mistake() -> None:
+async def test_snapshot_within_a_batch_is_an_internal_error() -> None:
     async with running() as node:
         node.driver.schedule_append(1, DataBatch([feature("a"), feature("b")]))
         await until(lambda: node.driver.high_watermark == 5)

@@ -30,7 +30,7 @@ def leader(size: int = 3, *, epoch_start_offset: int = 10) -> Leader:
     )
 
 
-def test_high_watermark_is_what_a_majority_has() -> None:
+def test_high_watermark_is_the_offset_that_a_majority_has() -> None:
     it = leader()
     assert not it.on_local_sync(20) and it.high_watermark is None
     assert it.on_fetch(key(2), 15, 20, at(1)) and it.high_watermark == 15
@@ -69,14 +69,14 @@ def test_leader_alone_is_its_own_majority() -> None:
     assert it.check_quorum_deadline_ms == float("inf")
 
 
-def test_sync_of_less_than_before_is_our_mistake() -> None:
+def test_sync_of_less_than_before_is_an_internal_error() -> None:
     it = leader()
     it.on_local_sync(20)
     with pytest.raises(AssertionError):
         it.on_local_sync(19)
 
 
-def test_namesake_on_another_disk_is_no_voter() -> None:
+def test_same_id_on_another_disk_is_no_voter() -> None:
     it = leader()
     it.on_local_sync(20)
     assert not it.on_fetch(key(2, disk=1), 20, 20, at(1)) and it.high_watermark is None
@@ -143,7 +143,7 @@ def test_caught_up_is_remembered_from_the_fetch_before() -> None:
     assert it.is_caught_up(key(7), at(400)) and not it.is_caught_up(key(7), at(3_700_000))
 
 
-def test_who_is_reminded_and_who_succeeds() -> None:
+def test_choice_of_voters_to_remind_and_of_successors() -> None:
     it = leader()
     it.on_fetch(key(3), 17, 20, at(500))
     assert it.voters_needing_begin_epoch(at(600)) == [key(2)]

@@ -292,7 +292,7 @@ def test_clean_close_and_reopen(on_disk: Fixture) -> None:
     assert on_disk.open().outline().end == (3, 1)
 
 
-def test_what_people_put_beside_the_segments_is_left_alone(tmp_path: Path) -> None:
+def test_foreign_files_beside_the_segments_are_left_alone(tmp_path: Path) -> None:
     log = KafkaMetadataLog.open(DiskFiles(), str(tmp_path), MetadataLogConfig(), now_ms=lambda: 1)
     install(log, OffsetAndEpoch(70, 3))
     log.close()

@@ -30,13 +30,15 @@ def bench(caplog: pytest.LogCaptureFixture) -> Bench:
     return Bench(caplog)
 
 
-def test_what_passes_soon_is_not_told(bench: Bench, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_brief_error_is_not_logged(bench: Bench, caplog: pytest.LogCaptureFixture) -> None:
     assert bench.lasts(int(LOG_AFTER_S) - 1) == []
     bench.peer_errors.resolve("key", "is back")
     assert caplog.messages == []
 
 
-def test_what_lasts_is_told_once_a_minute_and_when_it_is_over(bench: Bench, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_lasting_error_is_logged_once_a_minute_and_when_it_ends(
+    bench: Bench, caplog: pytest.LogCaptureFixture
+) -> None:
     told = bench.lasts(125, detail=": wake it")
     assert told == ["node 2 hangs (for 10 s now): wake it", "node 2 hangs (for 70 s now): wake it"]
     caplog.clear()
@@ -45,13 +47,13 @@ def test_what_lasts_is_told_once_a_minute_and_when_it_is_over(bench: Bench, capl
     assert caplog.messages == ["node 2 is back, after 125 s"]
 
 
-def test_another_cause_is_told_at_once_and_still_counts_from_the_beginning(bench: Bench) -> None:
+def test_another_cause_is_logged_at_once_and_keeps_the_start_time(bench: Bench) -> None:
     bench.lasts(20)
     assert bench.lasts(20, "refuses") == ["node 2 refuses (for 20 s now)"]
     assert bench.lasts(20) == [], "that was told within the minute"
 
 
-def test_what_nobody_meets_any_more_is_forgotten(bench: Bench) -> None:
+def test_an_error_that_no_longer_occurs_is_forgotten(bench: Bench) -> None:
     bench.lasts(20)
     assert bench.peer_errors.active_errors() == ["node 2 hangs (for 20 s now)"]
     bench.now_s += EXPIRE_AFTER_S + 1

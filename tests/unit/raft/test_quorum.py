@@ -246,7 +246,7 @@ def fetch_answer(
 # ---- the table
 
 
-def test_every_state_has_its_way_on() -> None:
+def test_every_state_has_a_transition() -> None:
     assert set(TRANSITIONS) == {Unattached, Prospective, Candidate, Leader, Follower, Resigned}
     for state, following_states in TRANSITIONS.items():
         assert (following_states <= set(TRANSITIONS) and Leader not in following_states) or state is Candidate
@@ -256,7 +256,7 @@ def test_every_state_has_its_way_on() -> None:
 # ---- starting
 
 
-def test_quorum_of_one_goes_the_whole_way_in_its_first_step() -> None:
+def test_quorum_of_one_becomes_leader_in_its_first_step() -> None:
     machine = Machine(voters=1)
     kinds = [type(effect) for effect in machine.effects]
     assert kinds == [ChangeLeader, PersistElection, ChangeLeader, AppendAsLeader, SyncLog]
@@ -304,7 +304,7 @@ def test_sole_voter_that_led_leads_in_a_new_epoch() -> None:
     assert machine.state.epoch_start_offset == 9
 
 
-def test_observer_never_stands() -> None:
+def test_observer_never_becomes_a_candidate() -> None:
     machine = Machine(voters=1, start=False)
     machine.quorum = Quorum(
         QuorumConfig(7, directory_id(7), CLUSTER_ID, bootstrap_servers=(Address("node2", 9002),)),
@@ -335,7 +335,7 @@ def test_a_node_whose_id_is_taken_ends_once_the_leader_itself_says_so(caplog: py
         machine.answer(FetchRequest, fetch_answer(1, 5, error=ErrorCode.UNKNOWN_SERVER_ERROR))
 
 
-def test_who_comes_in_place_of_a_lost_leader_follows_the_next() -> None:
+def test_the_replacement_of_a_lost_leader_follows_the_next_leader() -> None:
     machine = Machine(bootstrap_servers=(Address("node2", 9002),))
     machine.answer(FetchRequest, fetch_answer(1, 5, error=ErrorCode.NOT_LEADER_OR_FOLLOWER))
     machine.wait(20)
@@ -346,7 +346,7 @@ def test_who_comes_in_place_of_a_lost_leader_follows_the_next() -> None:
     assert isinstance(machine.state, Follower) and machine.state.leader_id == 2
 
 
-def test_a_refusal_that_stays_is_told_once_a_minute(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_persistent_refusal_is_logged_once_a_minute(caplog: pytest.LogCaptureFixture) -> None:
     machine = Machine(voters=1, start=False, directory="/data", bootstrap_servers=(Address("node2", 9002),))
     machine.quorum.membership = Membership(VoterSet())
     machine.note(machine.quorum.start(machine.now))
@@ -423,7 +423,7 @@ def test_vote_response_with_a_newer_epoch() -> None:
     assert isinstance(machine.state, Follower) and machine.state.leader_id == 3
 
 
-def test_votes_of_strangers_do_not_count() -> None:
+def test_votes_of_non_voters_do_not_count() -> None:
     machine = Machine(election=ElectionState(4, None, key(1)))
     machine.state.election.record(9, True)
     assert not machine.state.election.is_granted
@@ -493,7 +493,7 @@ def states_in_epoch_4() -> dict[str, Callable[[], Machine]]:
         ("resigned", True, False),
     ],
 )
-def test_who_is_voted_for_in_the_present_epoch(state: str, pre_vote: bool, vote: bool) -> None:
+def test_which_candidate_gets_the_vote_in_the_current_epoch(state: str, pre_vote: bool, vote: bool) -> None:
     make = states_in_epoch_4()[state]
     for asked_pre_vote, expected in ((True, pre_vote), (False, vote)):
         machine = make()
@@ -530,7 +530,7 @@ def test_no_vote_for_our_own_id() -> None:
         ({"voter_directory_id": directory_id(1, disk=1)}, ErrorCode.INVALID_VOTER_KEY),
     ],
 )
-def test_vote_requests_that_make_no_sense(change: dict[str, Any], error: ErrorCode) -> None:
+def test_invalid_vote_requests(change: dict[str, Any], error: ErrorCode) -> None:
     machine = Machine(election=ElectionState(4))
     request = vote_request(7, (0, 0))
     for name, value in change.items():
@@ -620,7 +620,7 @@ def test_resigned_leader_tells_the_voters_and_then_goes_on() -> None:
     assert machine.found(ChangeLeader)[0] == ChangeLeader(None, 2)
 
 
-def test_resignation_of_another_epoch_is_no_news() -> None:
+def test_resignation_of_another_epoch_is_ignored() -> None:
     machine = elected()
     machine.step(ResignRequested(0))
     assert isinstance(machine.state, Leader)
@@ -686,7 +686,7 @@ def test_two_followers_commit_what_the_leader_has_not_synced() -> None:
         (fetch_request(1, 0, 0), ErrorCode.UNKNOWN_SERVER_ERROR),
     ],
 )
-def test_fetches_that_make_no_sense(request_: FetchRequest, error: ErrorCode) -> None:
+def test_invalid_fetches(request_: FetchRequest, error: ErrorCode) -> None:
     machine = elected()
     machine.send(request_)
     partition = fetched(machine)
@@ -749,7 +749,7 @@ def test_losing_leadership_ends_the_wait() -> None:
     assert failed.responses[0].partitions[0].error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
-def test_diverging_follower_is_told_where() -> None:
+def test_diverging_follower_gets_the_point_of_divergence() -> None:
     machine = Machine(voters=1, election=ElectionState(4), outline=log_of((2, 0), (4, 6), end=9))
     machine.send(fetch_request(2, 8, 3, epoch=5))
     partition = fetched(machine)
@@ -768,7 +768,7 @@ def test_newcomer_is_sent_to_the_snapshot() -> None:
     assert (answer.snapshot_id, answer.position, answer.max_bytes) == (OffsetAndEpoch(end, 1), 0, 1000)
 
 
-def test_bootstrap_snapshot_is_nobodys_business() -> None:
+def test_a_fetch_gets_records_instead_of_the_bootstrap_snapshot() -> None:
     machine = elected(outline=LogOutline(0, 0, [], [OffsetAndEpoch(0, 0)]))
     machine.send(fetch_request(7, 0, 0))
     assert machine.found(SendRecords)
@@ -834,7 +834,7 @@ def test_high_watermark_is_followed_only_as_far_as_the_log_goes() -> None:
     assert machine.found(AdvanceHighWatermark) == [AdvanceHighWatermark(3)]
 
 
-def test_follower_cuts_what_parts_from_the_leader() -> None:
+def test_follower_truncates_records_that_diverge_from_the_leader() -> None:
     machine = Machine(election=ElectionState(5, 2), outline=log_of((2, 0), (4, 6), end=9))
     machine.sync()
     response = fetch_answer(2, 5)
@@ -845,7 +845,7 @@ def test_follower_cuts_what_parts_from_the_leader() -> None:
     assert request.topics[0].partitions[0].fetch_offset == 6
 
 
-def test_voters_before_a_snapshot_are_those_again_when_what_follows_it_is_cut() -> None:
+def test_truncation_after_a_snapshot_restores_the_snapshots_voters() -> None:
     """The snapshot ends where a change of voters begins that is never committed."""
     machine = following(leader_id=2, epoch=5)
     voters = machine.quorum.membership.voters
@@ -864,7 +864,7 @@ def test_voters_before_a_snapshot_are_those_again_when_what_follows_it_is_cut() 
     assert machine.quorum.membership.voters == voters and machine.quorum.membership.kraft_version == 1
 
 
-def test_sync_from_before_a_cut_says_nothing() -> None:
+def test_sync_from_before_a_truncation_is_ignored() -> None:
     machine = Machine(election=ElectionState(5, 2), outline=log_of((2, 0), (4, 6), end=9))
     old = LogSynced(9, machine.quorum.truncations)
     machine.quorum.truncate_to(6)
@@ -872,7 +872,7 @@ def test_sync_from_before_a_cut_says_nothing() -> None:
     assert machine.quorum.synced_offset == 0
 
 
-def test_committed_records_are_never_cut() -> None:
+def test_committed_records_are_never_truncated() -> None:
     machine = following(leader_id=2, epoch=5)
     machine.answer(FetchRequest, fetch_answer(2, 5, batch(0, 3, 5), high_watermark=3))
     machine.sync()
@@ -905,7 +905,7 @@ def test_only_the_leaders_answers_end_its_silence() -> None:
     assert machine.quorum.leader_heard_ms == heard_ms
 
 
-def test_who_led_heard_of_a_leader_while_a_majority_fetched() -> None:
+def test_a_former_leader_counts_majority_fetches_as_leader_contact() -> None:
     machine = elected()
     machine.wait(500)
     machine.send(fetch_request(2, machine.quorum.outline.end_offset, 1))
@@ -935,7 +935,7 @@ def test_follower_of_a_leader_whose_process_is_gone_stands_for_election_at_once(
 
 
 @pytest.mark.parametrize(("own_id", "leader_id", "turn"), [(1, 2, 0), (1, 3, 0), (2, 1, 0), (2, 3, 1), (3, 1, 1)])
-def test_those_who_outlive_their_leader_take_turns(own_id: int, leader_id: int, turn: int) -> None:
+def test_survivors_of_a_leader_stand_for_election_in_turn(own_id: int, leader_id: int, turn: int) -> None:
     """If two stand at once, each votes for itself, and nobody is elected for a whole timeout."""
     machine = following(leader_id=leader_id if leader_id != 1 else 2)
     machine.quorum.config = msgspec.structs.replace(machine.quorum.config, node_id=own_id)
@@ -983,7 +983,7 @@ def test_leader_that_fails_makes_the_follower_ask_others() -> None:
 
 
 @pytest.mark.parametrize("is_following", [False, True])
-def test_who_is_told_of_no_leader_does_not_ask_again_at_once(is_following: bool) -> None:
+def test_a_response_without_a_leader_is_not_retried_at_once(is_following: bool) -> None:
     machine = following(leader_id=2, epoch=5) if is_following else Machine(election=ElectionState(5))
     asked: dict[int, int] = {}
     for _ in range(3):
@@ -1020,7 +1020,7 @@ def test_answers_to_questions_of_another_state_are_ignored() -> None:
 
 
 @pytest.mark.parametrize("response", [FetchResponse(), FetchResponse(error_code=ErrorCode.UNKNOWN_SERVER_ERROR)])
-def test_senseless_answers_make_the_follower_back_off(response: FetchResponse) -> None:
+def test_invalid_responses_make_the_follower_back_off(response: FetchResponse) -> None:
     machine = following(leader_id=2, epoch=5)
     machine.answer(FetchRequest, response)
     assert all(node.id != 2 for node, _ in machine.sent(FetchRequest))
@@ -1350,7 +1350,7 @@ def test_voter_moves() -> None:
         (update_request(9), ErrorCode.VOTER_NOT_FOUND),
     ],
 )
-def test_updates_that_make_no_sense(request_: UpdateRaftVoterRequest, error: ErrorCode) -> None:
+def test_invalid_voter_updates(request_: UpdateRaftVoterRequest, error: ErrorCode) -> None:
     assert elected().ask(request_, UpdateRaftVoterResponse).error_code == error
 
 

@@ -35,7 +35,7 @@ VOTED = ReplicaKey(2, directory_id(2))
         ),
     ],
 )
-def test_as_kafka_writes_it(state: ElectionState, version: int, content: bytes) -> None:
+def test_the_file_is_written_as_kafka_writes_it(state: ElectionState, version: int, content: bytes) -> None:
     assert encode(state, version) == content
     assert decode(content) == state
     assert decode(content + b"\n") == state
@@ -57,12 +57,12 @@ def test_version_0_has_no_place_for_a_directory() -> None:
         b'{"leaderId":1,"leaderEpoch":"3","votedId":-1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAA","data_version":1}',
     ],
 )
-def test_what_cannot_be_trusted_is_refused(content: bytes) -> None:
+def test_an_untrustworthy_file_is_refused(content: bytes) -> None:
     with pytest.raises(QuorumStateError):
         decode(content)
 
 
-def test_file(tmp_path: Path) -> None:
+def test_the_store_reads_and_writes_the_file(tmp_path: Path) -> None:
     path = str(tmp_path / "quorum-state")
     store = QuorumStateFile(DiskFiles(), path)
     assert store.read() is None

@@ -82,7 +82,7 @@ def test_control_batch_reads_back() -> None:
         ),
     ],
 )
-def test_voters_are_written_when_they_are_news(
+def test_voters_are_written_when_they_change(
     version: int, offset: int | None, local: VoterNode, types: list[ControlRecordType]
 ) -> None:
     membership = Membership(VOTERS)
@@ -108,7 +108,7 @@ def test_data_batch_has_a_limit() -> None:
         data_batch([feature(1)] * 100, 0, 1, 0, max_size_bytes=500)
 
 
-def test_unknown_control_records_are_passed_over() -> None:
+def test_unknown_control_records_are_skipped() -> None:
     builder = RecordsBuilder(0, is_control=True)
     builder.append(0, b"\x00\x00\x00\x63", b"whatever")
     [batch] = iter_batches(builder.build())
@@ -133,19 +133,19 @@ def accepted(parts: list[bytes], next_offset: int = 10, epoch: int = 5, last_epo
     return [batch.base_offset for batch in valid_prefix(parts, next_offset, epoch, last_epoch)]
 
 
-def test_what_continues_the_log_is_taken() -> None:
+def test_batches_that_continue_the_log_are_accepted() -> None:
     assert accepted(batches((10, 2, 2), (12, 1, 5))) == [10, 12]
     assert accepted([]) == [] and valid_prefix(None, 0, 0, 0) == []
 
 
-def test_what_does_not_is_not() -> None:
+def test_batches_that_do_not_continue_the_log_are_not_accepted() -> None:
     assert accepted(batches((9, 2, 2))) == [] and accepted(batches((11, 2, 2))) == []
     assert accepted(batches((10, 2, 2), (13, 1, 2))) == [10]
     assert accepted(batches((10, 1, 2), (11, 1, 6), (12, 1, 5))) == [10], "of a later epoch than the leader's"
     assert accepted(batches((10, 1, 4), (11, 1, 3))) == [10], "epochs do not go back"
 
 
-def test_damage_ends_what_is_taken() -> None:
+def test_damage_ends_the_accepted_batches() -> None:
     good, bad = batches((10, 1, 2), (11, 1, 2))
     flipped = bad[:-1] + bytes([bad[-1] ^ 1])
     assert accepted([good, flipped]) == [10]

@@ -176,7 +176,7 @@ def test_leader_that_alone_knows_of_its_removal_leads_again_to_commit_it(restart
     assert is_leading(other) and other.quorum is not None and other.quorum.membership.voters.ids == [other.id]
 
 
-def test_a_node_that_lost_its_disk_is_a_stranger_and_catches_up() -> None:
+def test_a_node_that_lost_its_disk_is_a_new_replica_and_catches_up() -> None:
     simulation = Simulation(7)
     simulation.add_dynamic_quorum(3)
     simulation.start_all()

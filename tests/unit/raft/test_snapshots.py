@@ -45,7 +45,7 @@ def written(records: int, membership: MembershipAt | None = None) -> bytes:
 
 
 @pytest.mark.parametrize("suffix", [SUFFIX, PARTIAL_SUFFIX, DELETED_SUFFIX])
-def test_names(suffix: str) -> None:
+def test_snapshot_file_names(suffix: str) -> None:
     assert file_name(ID) == "00000000000000000127-0000000003.checkpoint"
     assert parse_file_name(file_name(ID, suffix)) == (ID, suffix)
 
@@ -111,7 +111,7 @@ def test_damage_is_noticed(position: int) -> None:
         LoadedSnapshot(ID, content)
 
 
-def test_what_is_no_snapshot() -> None:
+def test_a_file_that_is_not_a_snapshot() -> None:
     tail = written(10)
     tail = tail[next(iter_batches(tail)).size :]
     for content in (b"", tail, written(10)[:-1], b"\xff" * 200):

@@ -36,7 +36,7 @@ def test_set_is_in_id_order() -> None:
     assert VoterSet([ONE, TWO]) == VOTERS and hash(VOTERS) == hash(VoterSet([ONE, TWO]))
 
 
-def test_who_is_a_voter() -> None:
+def test_voter_membership() -> None:
     assert VOTERS.is_voter(ONE.key)
     assert not VOTERS.is_voter(ReplicaKey(1, directory_id(1, disk=1)))
     assert not VOTERS.is_voter(ReplicaKey(1))
@@ -44,7 +44,7 @@ def test_who_is_a_voter() -> None:
     assert VoterSet([ONE]).is_only_voter(ONE.key) and not VOTERS.is_only_voter(ONE.key)
 
 
-def test_where_a_voter_is() -> None:
+def test_voter_endpoints() -> None:
     assert VOTERS.node(1, "CONTROLLER") == Node(1, "node1", 9001)
     assert VOTERS.node(1, "OTHER") is None and VOTERS.node(9, "CONTROLLER") is None
     assert VOTERS.listeners(9) == NO_ENDPOINTS

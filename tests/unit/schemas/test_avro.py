@@ -102,7 +102,7 @@ def test_a_type_may_be_used_before_its_definition_and_be_defined_again_in_the_sa
         (record() | {"doc": "\ud800"}, "half of a surrogate pair"),
     ],
 )
-def test_refusals(node: Any, sentence: str) -> None:
+def test_invalid_schemas_are_refused(node: Any, sentence: str) -> None:
     with pytest.raises(InvalidSchemaError, match=re.escape(sentence)):
         avro(node)
 
@@ -166,7 +166,7 @@ def test_the_promotions_between_primitives() -> None:
         (record(next=["null", "R"], a="int"), record(next=["null", "R"], a="long"), ""),
     ],
 )
-def test_compatibility(old: Any, new: Any, expected: str) -> None:
+def test_compatibility_reports_the_expected_errors(old: Any, new: Any, expected: str) -> None:
     assert error_types(avro(new), avro(old)) == expected.split()
 
 

@@ -72,7 +72,7 @@ def verdict(old: Any, new: Any, lenient: bool = False) -> str:
         ),
     ],
 )
-def test_changes(old: Any, new: Any, expected: str) -> None:
+def test_each_change_has_the_expected_verdict(old: Any, new: Any, expected: str) -> None:
     assert verdict(old, new) == expected
 
 

@@ -16,7 +16,7 @@ DRAFT_4 = {"$schema": "http://json-schema.org/draft-04/schema#"}
 DRAFT_2020 = {"$schema": "https://json-schema.org/draft/2020-12/schema"}
 
 
-def test_blanks_do_not_count_and_the_order_of_keys_counts_until_it_is_normalized() -> None:
+def test_whitespace_does_not_count_and_key_order_counts_until_normalized() -> None:
     schema = parse("JSON", '{ "type": "number", "title": "\\u00e9",\n "enum": [1.50, 1e2, -0.0, {"b": 1, "a": 2}] }')
     assert schema.text == '{"type":"number","title":"é","enum":[1.50,1E+2,0.0,{"b":1,"a":2}]}'
     assert schema.normalized() == '{"enum":[1.50,1E+2,0.0,{"a":2,"b":1}],"title":"é","type":"number"}'
@@ -39,7 +39,7 @@ def test_blanks_do_not_count_and_the_order_of_keys_counts_until_it_is_normalized
         ({"$ref": "http://["}, "in the place of a URI"),
     ],
 )
-def test_refusals(node: Any, sentence: str) -> None:
+def test_invalid_schemas_are_refused(node: Any, sentence: str) -> None:
     with pytest.raises(InvalidSchemaError, match=re.escape(sentence)):
         json_schema(node)
 
@@ -102,7 +102,7 @@ def test_validation_in_each_draft(node: Any, fits: Any, does_not: Any) -> None:
         schema.encode(does_not)
 
 
-def test_a_refused_value_is_told_its_field() -> None:
+def test_a_refused_value_names_its_field() -> None:
     item = {"properties": {"n": {"minimum": 1}}, "required": ["n"], "additionalProperties": False}
     schema = json_schema({"properties": {"items": {"anyOf": [{"type": "null"}, {"items": item}]}}})
     for value, sentence in [

@@ -177,7 +177,7 @@ def test_ignore_extensions_leaves_out_custom_options_and_extensions() -> None:
         ("service S { rpc Get (A) returns (A); }", "The rpc 'Get' uses the type 'A'"),
     ],
 )
-def test_refusals(text: str, sentence: str) -> None:
+def test_invalid_schemas_are_refused(text: str, sentence: str) -> None:
     with pytest.raises(InvalidSchemaError, match=re.escape(sentence)):
         proto(text)
 

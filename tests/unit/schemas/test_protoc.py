@@ -63,7 +63,7 @@ def test_a_file_means_the_same_as_for_protoc(name, tmp_path):
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_drawn_files_with_any_layout_mean_the_same_as_for_protoc(seed, tmp_path):
+def test_random_files_with_any_layout_mean_the_same_as_for_protoc(seed, tmp_path):
     random = Random(seed)
     tokens, text = Tokens(random_schemas.draw_proto(random).text()), ""
     while tokens.kind != "end":

@@ -39,7 +39,7 @@ def any_schema(random: Random) -> tuple[Schema, Any]:
 
 @example_settings
 @given(randoms)
-def test_a_print_is_its_own_print_and_goes_with_its_schema(random: Random) -> None:
+def test_printing_is_idempotent_and_the_normalized_schema_is_compatible(random: Random) -> None:
     schema, _ = any_schema(random)
     again, normal = (parse(schema.schema_type, text) for text in (schema.text, schema.normalized()))
     assert again.text == schema.text

@@ -121,7 +121,7 @@ class TestMetaProperties:
         assert checkpoints.decode_meta_properties(text) == MetaProperties("a=b:c", 7, ID)
 
     @pytest.mark.parametrize("written", [b"x\\r", b"x  ", b"x\r\n", b"\\ x\t"])
-    def test_blanks_around_an_id_do_not_count(self, written: bytes) -> None:
+    def test_whitespace_around_an_id_does_not_count(self, written: bytes) -> None:
         text = b"cluster.id=" + written + b"\nnode.id=7 \nversion=1"
         assert checkpoints.decode_meta_properties(text) == MetaProperties("x", 7, None)
 

@@ -71,7 +71,7 @@ class TestNames:
             "t-1.old-delete",
         ],
     )
-    def test_others(self, name: str) -> None:
+    def test_other_names_are_not_parsed_as_logs(self, name: str) -> None:
         parsed = parse_name(name)
         assert parsed is None or parsed.kind is not DirectoryKind.LOG
 
@@ -82,7 +82,7 @@ class TestIdentity:
         properties = MetaProperties("cluster", 1, Uuid(path.encode().ljust(16, b"x")))
         write_meta_properties(files, path, properties._replace(**changes))
 
-    def test_right(self) -> None:
+    def test_matching_identities_are_accepted(self) -> None:
         files = MemoryFiles()
         self.format(files, A)
         self.format(files, B)
@@ -100,7 +100,7 @@ class TestIdentity:
             ({"directory_id": Uuid(A.encode().ljust(16, b"x"))}, "same directory.id"),
         ],
     )
-    def test_wrong(self, changes: dict[str, Any], reason: str) -> None:
+    def test_mismatched_identities_are_refused(self, changes: dict[str, Any], reason: str) -> None:
         files = MemoryFiles()
         self.format(files, A)
         self.format(files, B, **changes)
@@ -388,7 +388,7 @@ class TestFutureLogs:
         assert again is not None
         assert (again.log_dir, offsets(again)) == (other.path, [(0, 0), (1, 1)])
 
-    def test_what_it_has_set_aside_goes_when_it_has_moved(self) -> None:
+    def test_files_that_it_set_aside_are_removed_after_the_move(self) -> None:
         files = MemoryFiles()
         made = directories(files)
         create(made)
@@ -477,7 +477,7 @@ class TestCheckpoints:
         assert checkpoints.decode_offsets(files.read_bytes(f"{A}/recovery-point-offset-checkpoint")) == {T0: 5}
         log.truncate_to(5, NOW)
 
-    def test_what_is_to_be_truncated_is_in_no_checkpoint_that_is_made_meanwhile(self) -> None:
+    def test_a_pending_truncation_is_in_no_concurrent_checkpoint(self) -> None:
         files = MemoryFiles()
         made = directories(files)
         log, other = create(made, T0), create(made, T1)
@@ -532,7 +532,7 @@ class TestCheckpoints:
         assert self.dirty_offsets(files) == {}
 
     @pytest.mark.parametrize(("offset", "expected"), [(10, 6), (8, 6), (4, 3), (1, 0)])
-    def test_a_truncation_makes_what_follows_dirty(self, offset: int, expected: int) -> None:
+    def test_a_truncation_makes_later_records_dirty(self, offset: int, expected: int) -> None:
         files = MemoryFiles()
         made, log = self.compacted(files)
         job = made.checkpoint_before_truncation(log, offset)
@@ -593,7 +593,7 @@ class TestFailures:
         made.close(NOW)
         assert files.exists(f"{B}/.kafka_cleanshutdown") and not files.exists(f"{A}/.kafka_cleanshutdown")
 
-    def test_the_last_one(self) -> None:
+    def test_the_last_directory_fails(self) -> None:
         made = directories(MemoryFiles())
         create(made)
         with pytest.raises(DirectoryError, match="no log directory is usable"):

@@ -22,13 +22,13 @@ from storage.failures import explain, storage_error
         (errno.EIO, "dmesg"),
     ],
 )
-def test_an_error_comes_with_its_cure(code: int, cure: str) -> None:
+def test_an_error_includes_its_remedy(code: int, cure: str) -> None:
     error = OSError(code, os.strerror(code), "/my data/t-0/x.log")
     told = explain(error, "/my data")
     assert told.startswith(f"{error}; ") and cure in told
     assert told in str(storage_error("/my data", error, "appending to t-0"))
 
 
-def test_an_error_that_nobody_can_cure_is_told_as_it_is() -> None:
+def test_an_error_without_a_remedy_is_reported_unchanged() -> None:
     error = OSError(errno.ESTALE, "Stale file handle")
     assert explain(error, "/data") == str(error)

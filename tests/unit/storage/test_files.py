@@ -72,7 +72,7 @@ def test_open_file_outlives_its_name(place: tuple[Files, str]) -> None:
         files.open(f"{root}/b")
 
 
-def test_names(place: tuple[Files, str]) -> None:
+def test_directory_entries_and_file_names(place: tuple[Files, str]) -> None:
     files, root = place
     files.make_dirs(f"{root}/d/e")
     files.make_dirs(f"{root}/d/e")
@@ -99,7 +99,7 @@ def test_names(place: tuple[Files, str]) -> None:
     assert 0 <= free <= total
 
 
-def test_lock(place: tuple[Files, str]) -> None:
+def test_a_second_lock_is_refused(place: tuple[Files, str]) -> None:
     files, root = place
     lock = files.lock(f"{root}/.lock")
     with pytest.raises(BlockingIOError):
@@ -170,7 +170,7 @@ class TestForgetting:
         with pytest.raises(AssertionError):
             file.pread(1, 0)
 
-    def test_what_is_on_the_platter_can_be_looked_at(self) -> None:
+    def test_durable_content_can_be_inspected(self) -> None:
         files = self.files()
         file = files.open("/d/a", create=True)
         file.pwritev([b"synced"], 0)
@@ -279,7 +279,7 @@ def test_reading_from_the_page_cache_is_the_same_compiled_and_pure(tmp_path: Pat
 
 
 @needs_rwf_nowait
-def test_reading_from_a_descriptor_that_is_none() -> None:
+def test_reading_from_an_invalid_descriptor() -> None:
     assert [cached(read, 1_000_000, 5, 0) for read in (read_cached, read_cached_pure)] == ["EBADF", "EBADF"]
 
 

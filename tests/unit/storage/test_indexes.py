@@ -60,7 +60,7 @@ class TestOffsetIndex:
             b"\xff" * 16,
         ],
     )
-    def test_what_no_index_can_be(self, data: bytes) -> None:
+    def test_invalid_offset_index_is_refused(self, data: bytes) -> None:
         with pytest.raises(CorruptIndexError):
             OffsetIndex.decode(0, data, 1000)
 
@@ -100,7 +100,7 @@ class TestTimeIndex:
         "data",
         [b"1" * 13, bytes(24), pack(">qiqi", 5, 1, 4, 2), pack(">qiqi", 5, 2, 6, 1), pack(">qi", -5, 1)],
     )
-    def test_what_no_index_can_be(self, data: bytes) -> None:
+    def test_invalid_time_index_is_refused(self, data: bytes) -> None:
         with pytest.raises(CorruptIndexError):
             TimeIndex.decode(0, data)
 
@@ -122,7 +122,7 @@ class TestTransactionIndex:
             pack(">hqqqq", 0, 7, 100, 110, 111) * 2,
         ],
     )
-    def test_what_no_index_can_be(self, data: bytes) -> None:
+    def test_invalid_transaction_index_is_refused(self, data: bytes) -> None:
         with pytest.raises(CorruptIndexError):
             transaction_index.decode(100, data)
 

@@ -64,7 +64,7 @@ class TestAppend:
         with pytest.raises(UnexpectedAppendOffsetError):
             log.append_as_follower(batch(1, offset=20, leader_epoch=5), leader_epoch=5, now_ms=NOW)
 
-    def test_nothing_appended_of_nothing(self) -> None:
+    def test_empty_input_appends_nothing(self) -> None:
         log = new_log()
         assert log.append_as_follower(b"", leader_epoch=5, now_ms=NOW).last_offset == -1
         assert log.log_end_offset == 0
@@ -116,7 +116,7 @@ class TestFailedAppend:
         append(log, batch(1, producer_id=3, sequence=1))
         assert offsets(log) == [(0, 0), (1, 1)]
 
-    def test_failed_cut_back_is_the_end(self) -> None:
+    def test_failed_rollback_is_fatal(self) -> None:
         files, log = self.full()
         files.fail("truncate")
         with pytest.raises(StorageError) as raised:
@@ -125,7 +125,7 @@ class TestFailedAppend:
         with pytest.raises(StorageError):
             append(log)
 
-    def test_write_error_is_the_end(self) -> None:
+    def test_write_error_is_fatal(self) -> None:
         files = MemoryFiles()
         log = new_log(files=files)
         append(log)
@@ -244,7 +244,7 @@ class TestRead:
             assert log.read(offset, 1, max_offset=FAR).first_offset == expected
         assert log.read(30, 100, max_offset=45).size == 0
 
-    def test_damaged_batch_chain_is_told(self) -> None:
+    def test_damaged_batch_chain_is_reported(self) -> None:
         files = MemoryFiles()
         log = new_log(files=files)
         for _ in range(3):
@@ -322,7 +322,7 @@ class TestRoll:
         assert log.active.base_offset == 2**40
         assert log.read(0, 10, max_offset=FAR).first_offset == 2**40
 
-    def test_writes_what_the_segment_leaves_behind(self) -> None:
+    def test_writes_the_files_of_the_rolled_segment(self) -> None:
         log = new_log(SMALL)
         append(log, batch(producer_id=5))
         log.roll(NOW)
@@ -341,7 +341,7 @@ class TestRoll:
             "00000000000000000001.timeindex",
         ]
 
-    def test_what_is_in_the_way_is_removed(self) -> None:
+    def test_files_in_the_way_are_removed(self) -> None:
         files = MemoryFiles()
         log = new_log(files=files)
         append(log)
@@ -433,7 +433,7 @@ class TestTruncate:
         return log
 
     @pytest.mark.parametrize("offset", [0, 1, 3, 29, 30, 31, 60, 61, 117, 119])
-    def test_keeps_what_is_below(self, offset: int) -> None:
+    def test_keeps_the_records_below_the_offset(self, offset: int) -> None:
         log = self.filled()
         expected = [pair for pair in offsets(log) if pair[1] < offset]
         assert log.truncate_to(offset, NOW)
@@ -713,7 +713,7 @@ class TestFlush:
         assert again.leader_epochs.entries == [(0, 0), (1, 20), (2, 40)]
         assert again.producer_state.producers[3].last_sequence == 49
 
-    def test_failed_sync_is_the_end(self) -> None:
+    def test_failed_sync_is_fatal(self) -> None:
         files = MemoryFiles()
         log = new_log(files=files)
         append(log)
@@ -838,7 +838,7 @@ class TestOpen:
         append(again)
         assert offsets(again) == [(100, 100)]
 
-    def test_closed_is_closed(self) -> None:
+    def test_a_closed_log_refuses_use(self) -> None:
         log = new_log()
         log.close(NOW)
         with pytest.raises(StorageError):
@@ -904,7 +904,7 @@ def test_a_failed_append_is_cut_back_although_the_file_was_closed_meanwhile() ->
     assert offsets(log) == [(0, 0), (1, 1)]
 
 
-def test_who_finds_no_descriptor_left_takes_one_of_another_log(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_log_without_a_free_descriptor_takes_one_from_another_log(monkeypatch: pytest.MonkeyPatch) -> None:
     bound, files = OpenSegments(), MemoryFiles()
     first, second = (logs_at(files, number, bound) for number in range(2))
     append(first)

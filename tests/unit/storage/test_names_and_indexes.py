@@ -102,7 +102,7 @@ def index_files(files: MemoryFiles, segment: Segment) -> tuple[bytes, bytes]:
     return files.read_bytes(segment.path(".index")), files.read_bytes(segment.path(".timeindex"))
 
 
-def test_a_flush_seals_what_was_rolled() -> None:
+def test_a_flush_seals_rolled_segments() -> None:
     files = MemoryFiles()
     log, segment = rolled(files)
     assert index_files(files, segment) == (b"", b"")
@@ -119,7 +119,7 @@ def test_a_flush_seals_what_was_rolled() -> None:
 
 
 @pytest.mark.parametrize("is_killed", [False, True])
-def test_what_is_rolled_during_a_flush_is_sealed_before_the_recovery_point_passes_it(is_killed: bool) -> None:
+def test_a_segment_rolled_during_a_flush_is_sealed_before_the_recovery_point_passes_it(is_killed: bool) -> None:
     files = MemoryFiles()
     log = open_log(files, LogConfig(index_interval_bytes=50))
     for _ in range(5):
@@ -140,7 +140,7 @@ def test_what_is_rolled_during_a_flush_is_sealed_before_the_recovery_point_passe
 
 
 @pytest.mark.parametrize("how", ["truncated", "deleted"])
-def test_a_flush_writes_no_indexes_of_what_is_gone(how: str) -> None:
+def test_a_flush_writes_no_indexes_of_deleted_segments(how: str) -> None:
     files = MemoryFiles()
     log, segment = rolled(files)
     job = log.flush_begin()

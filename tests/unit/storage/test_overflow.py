@@ -39,7 +39,7 @@ def check(log: Log) -> None:
 
 
 @pytest.mark.parametrize("clean", [True, False])
-def test_it_is_split_and_everything_is_found(clean: bool) -> None:
+def test_an_overflowed_segment_is_split_and_all_records_are_found(clean: bool) -> None:
     files = overflowing()
     check(open_log(files, COMPACTED, clean_shutdown=clean, recovery_point=BEHIND if clean else 0))
 
@@ -69,7 +69,7 @@ def test_segments_that_are_merely_far_apart_stay_as_they_are() -> None:
     assert [segment.base_offset for segment in log.segments] == [0, 2**40]
 
 
-def test_what_lies_between_two_of_them_stays() -> None:
+def test_a_segment_between_two_overflowed_segments_stays() -> None:
     files = overflowing()
     last = BEHIND + 2**33
     for base_offset, content in ((BEHIND + 1, [BEHIND + 1, BEHIND + 1 + 2**32]), (last, [last])):
@@ -79,7 +79,7 @@ def test_what_lies_between_two_of_them_stays() -> None:
     assert [first for first, _ in offsets(log)] == [*FAR_APART, BEHIND, BEHIND + 1, BEHIND + 1 + 2**32, last]
 
 
-def test_a_damaged_one_is_left_to_recovery() -> None:
+def test_a_damaged_segment_is_left_to_recovery() -> None:
     files = overflowing()
     path = f"{DIRECTORY}/{0:020d}.log"
     files.write_bytes(path, files.read_bytes(path)[:-10], sync=True)

@@ -58,7 +58,7 @@ STEPS = st.one_of(
 
 
 @given(st.lists(STEPS, max_size=25))
-def test_the_short_way_ends_as_the_long_one(steps: list[Step]) -> None:
+def test_the_fast_path_equals_the_general_path(steps: list[Step]) -> None:
     ends = []
     for is_short in (True, False):
         files = MemoryFiles()
@@ -74,7 +74,7 @@ def test_the_short_way_ends_as_the_long_one(steps: list[Step]) -> None:
     assert ends[0] == ends[1]
 
 
-def test_what_follows_goes_the_short_way(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_subsequent_batches_take_the_fast_path(monkeypatch: pytest.MonkeyPatch) -> None:
     log = new_log()
     for sequence in range(2):
         append(log, batch(producer_id=1, sequence=sequence))

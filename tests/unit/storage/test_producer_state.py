@@ -108,13 +108,13 @@ class TestSequences:
         append(state, data_batch(0, 77))
         assert state.producers[PID].last_sequence == 77
 
-    def test_they_wrap_between_batches(self, state: ProducerState) -> None:
+    def test_sequences_wrap_between_batches(self, state: ProducerState) -> None:
         append(state, data_batch(0, SEQUENCE_MAX))
         assert refused(state, data_batch(1, 1)) == ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER
         append(state, data_batch(1, 0))
         assert state.producers[PID].last_sequence == 0
 
-    def test_they_wrap_within_a_batch(self, state: ProducerState) -> None:
+    def test_sequences_wrap_within_a_batch(self, state: ProducerState) -> None:
         append(state, data_batch(0, SEQUENCE_MAX - 1, count=4))
         entry = state.producers[PID]
         assert (entry.first_sequence, entry.last_sequence) == (SEQUENCE_MAX - 1, 1)
@@ -184,7 +184,7 @@ class TestEpochs:
         assert refused(state, data_batch(1, 1, epoch=4)) == ErrorCode.INVALID_PRODUCER_EPOCH
         assert refused(state, data_batch(1, 0, epoch=4), origin=COORDINATOR) == ErrorCode.INVALID_PRODUCER_EPOCH
 
-    def test_followers_take_what_the_leader_took(self, state: ProducerState) -> None:
+    def test_followers_accept_the_batches_that_the_leader_accepted(self, state: ProducerState) -> None:
         append(state, data_batch(0, 0, epoch=5))
         append(state, data_batch(1, 9, epoch=4), origin=REPLICATION)
         assert state.producers[PID].producer_epoch == 4
@@ -362,7 +362,7 @@ class TestVerification:
     def test_followers_need_none(self, state: ProducerState) -> None:
         append(state, data_batch(0, 0, transactional=True), origin=REPLICATION)
 
-    def test_it_expires(self, state: ProducerState) -> None:
+    def test_verification_state_expires(self, state: ProducerState) -> None:
         guard = self.start(state)
         state.remove_expired(NOW + state.producer_id_expiration_ms - 1)
         assert self.start(state) is guard
@@ -588,7 +588,7 @@ def next_in_order(state: ProducerState, batch: RecordBatch) -> ProducerStateEntr
         max_size=12,
     )
 )
-def test_the_short_way_ends_where_an_analysis_does(batches: list[RecordBatch]) -> None:
+def test_the_fast_path_equals_a_full_analysis(batches: list[RecordBatch]) -> None:
     """A batch that is next in order changes the state as an analysis would, and an analysis never refuses it."""
     short, long = (ProducerState(DiskFiles(), "/nowhere", transaction_verification_enabled=False) for _ in range(2))
     for offset, batch in enumerate(batches):
@@ -608,7 +608,7 @@ def test_the_short_way_ends_where_an_analysis_does(batches: list[RecordBatch]) -
         assert repr(short.producers) == repr(long.producers)
 
 
-def test_the_short_way_is_taken_for_a_producer_that_goes_on(state: ProducerState) -> None:
+def test_the_fast_path_is_taken_for_a_continuing_producer(state: ProducerState) -> None:
     first = data_batch(0, SEQUENCE_MAX - 1, count=2)
     assert next_in_order(state, first) is None
     append(state, first)

@@ -141,7 +141,7 @@ def test_a_log_whose_first_segments_lose_everything() -> None:
     assert values(after_power_cut(log)) == {b"0": b"59 " + b"x" * 40}
 
 
-def test_what_was_found_before_is_read_to_its_end() -> None:
+def test_a_read_in_progress_finishes_on_the_old_segments() -> None:
     """A fetch that is being sent, and a reader on another thread that knows the old segments."""
     log = filled(new_log(CONFIG, disk()))
     held = offsets_held(log)
@@ -192,7 +192,7 @@ def test_a_reader_that_comes_late_to_a_file_looks_again(last_step: int) -> None:
     assert log.offset_for_timestamp(NOW) is not None
 
 
-def test_aborted_records_found_before_are_told_as_aborted() -> None:
+def test_aborted_records_found_earlier_are_reported_as_aborted() -> None:
     log = new_log(CONFIG, disk())
     log.producer_state.transaction_verification_enabled = False
     data = build_batch(
@@ -285,7 +285,7 @@ def test_a_log_that_gets_another_name_meanwhile_takes_it_along(step: int) -> Non
     remove_files(log.files, log.take_deletions(NOW))
 
 
-def test_retention_waits_for_it() -> None:
+def test_retention_waits_for_the_replacement() -> None:
     log = filled(new_log(LogConfig(segment_bytes=1000, is_compacted=True, retention_bytes=10)))
     under_way = steps(log)
     next(under_way)

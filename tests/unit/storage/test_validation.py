@@ -457,7 +457,7 @@ def outcome(data: bytes, rules: ValidationRules, **options: Any) -> object:
     allow_zstd=True,
     origin=AppendOrigin.COORDINATOR,
 )
-def test_a_plain_batch_comes_out_as_if_it_had_been_looked_at_closely(
+def test_the_fast_path_equals_full_validation(
     codec: CompressionType,
     fields: dict[str, int],
     changes: list[tuple[int, int]],
@@ -486,5 +486,5 @@ def test_a_plain_batch_comes_out_as_if_it_had_been_looked_at_closely(
         (build_batch(records()), ValidationRules(compression=CompressionType.ZSTD), False),
     ],
 )
-def test_what_is_plain_is_checked_in_one_go(data: bytes, rules: ValidationRules, is_plain: bool) -> None:
+def test_ordinary_batches_are_checked_in_one_pass(data: bytes, rules: ValidationRules, is_plain: bool) -> None:
     assert (validation.prepare_fast_path(memoryview(data), rules, NOW) is not None) is is_plain

@@ -23,7 +23,7 @@ def tree(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def test_it_is_built_beside_its_source(tree: Path) -> None:
+def test_the_extension_is_built_beside_its_source(tree: Path) -> None:
     needs(shutil.which("cc") is not None, "a C compiler")
     assert build_native(tree) == tree / TARGET
     assert (tree / TARGET).exists()

@@ -17,7 +17,7 @@ from raft.snapshots import read_control_records
 from tools import cluster
 
 
-def test_a_port_that_is_taken_is_told() -> None:
+def test_a_port_in_use_is_reported() -> None:
     with socket.create_server(("127.0.0.1", 0)) as other:
         port = other.getsockname()[1]
         with pytest.raises(SystemExit, match=rf"cannot listen on 127\.0\.0\.1:{port}: .*other ports: .* --port PORT"):

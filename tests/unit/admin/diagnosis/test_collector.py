@@ -19,7 +19,9 @@ Described = DescribeTopicPartitionsResponse.DescribeTopicPartitionsResponseParti
 @pytest.mark.parametrize(
     ("elr", "last_known", "heirs"), [([3], [2], [3]), ([], [2], [2]), ([], [], [2, 3])], ids=["elr", "last", "neither"]
 )
-def test_who_may_lead_is_asked_where_nobody_is_in_sync(elr: list[int], last_known: list[int], heirs: list[int]) -> None:
+def test_eligible_leaders_are_requested_when_the_isr_is_empty(
+    elr: list[int], last_known: list[int], heirs: list[int]
+) -> None:
     def answer(request: Message) -> Message | None:
         if isinstance(request, MetadataRequest):
             part = MetadataResponse.MetadataResponsePartition(

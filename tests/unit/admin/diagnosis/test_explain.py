@@ -26,14 +26,14 @@ def of_partition(**changes: Any) -> str:
     return " ".join(partition.sentences(facts))
 
 
-def test_a_sound_partition_is_said_to_be_so() -> None:
+def test_a_healthy_partition_is_reported_as_healthy() -> None:
     text = of_partition()
     assert "3 of 3 replicas are in sync" in text
     assert "every replica in sync has all records" in text
     assert "read_committed" not in text
 
 
-def test_a_replica_that_is_out_is_told_with_its_distance_and_since_when() -> None:
+def test_an_out_of_sync_replica_is_reported_with_its_lag_and_since_when() -> None:
     out = Replica(
         broker=3,
         is_in_sync=False,
@@ -51,14 +51,14 @@ def test_a_replica_that_is_out_is_told_with_its_distance_and_since_when() -> Non
     assert "--metrics" in of_partition(replicas=[*replicas, out])
 
 
-def test_what_holds_back_the_high_watermark_is_named() -> None:
+def test_the_cause_of_a_stalled_high_watermark_is_named() -> None:
     replicas = [Replica(broker=each, is_in_sync=True, is_there=True, log_end=end) for each, end in ((1, 100), (2, 70))]
     assert "It waits for broker 2, whose log ends at 70" in of_partition(replicas=replicas, high_watermark=70)
     replicas[1].is_in_sync = False
     assert "fewer than 2 replicas are in sync" in of_partition(replicas=replicas, high_watermark=70)
 
 
-def test_a_partition_without_a_leader_names_who_has_all_records() -> None:
+def test_a_leaderless_partition_names_the_replicas_that_have_all_records() -> None:
     replicas = [Replica(broker=1, is_in_sync=False, is_there=True), Replica(broker=2, is_in_sync=False, is_there=False)]
     assert "it waits for broker 2," in of_partition(leader=None, replicas=replicas, heirs=[2])
 
@@ -90,7 +90,7 @@ def of_group(**changes: Any) -> str:
     return " ".join(group.sentences(GroupFacts(group="g", asked_ms=NOW_MS, **(known | changes))))
 
 
-def test_who_caused_the_last_rebalance_is_named_and_why_where_that_is_known() -> None:
+def test_the_member_and_the_known_reason_of_the_last_rebalance_are_named() -> None:
     seen = {"rebalanced_ms": NOW_MS - 125_000, "generation": 9, "joined": [], "left": ["b at h"]}
     text = of_group(**seen)
     assert "It last rebalanced 2m 5s ago: b at h left." in text
@@ -102,7 +102,7 @@ def test_who_caused_the_last_rebalance_is_named_and_why_where_that_is_known() ->
     assert "is not known" in of_group()
 
 
-def test_why_a_group_is_behind_is_told_for_each_partition() -> None:
+def test_the_cause_of_lag_is_reported_for_each_partition() -> None:
     lags = [
         Lag(partition="t-0", position=1, records=1000),
         Lag(partition="t-1", position=1, records=9, reader="a at h", is_held_back=True),
@@ -118,7 +118,7 @@ def test_why_a_group_is_behind_is_told_for_each_partition() -> None:
     assert "the group has no members" in of_group(lags=lags[:1], members=[])
 
 
-def test_a_group_whose_consumers_choose_their_partitions_is_not_said_to_be_read_by_nobody() -> None:
+def test_a_group_with_manual_assignment_is_not_reported_as_unread() -> None:
     lags = [Lag(partition="t-0", position=1, records=9, has_moved=True), Lag(partition="t-1", position=1, records=8)]
     text = of_group(state="Empty", members=[], is_simple=True, lags=lags)
     assert "with no members" in text
@@ -128,7 +128,7 @@ def test_a_group_whose_consumers_choose_their_partitions_is_not_said_to_be_read_
     assert "nobody" not in text
 
 
-def test_a_group_that_has_committed_nothing_somewhere_is_not_said_to_have_read_all() -> None:
+def test_a_group_with_missing_commits_is_not_reported_as_caught_up() -> None:
     assert "It has read all records." in of_group()
     new = [Uncommitted(partition="t-4", records=20), Uncommitted(partition="t-5", records=1, reader="a at h")]
     text = of_group(uncommitted=new)
@@ -154,7 +154,7 @@ def of_transaction(**changes: Any) -> str:
     return " ".join(transaction.sentences(facts))
 
 
-def test_what_a_transaction_waits_for_is_told() -> None:
+def test_the_reason_why_a_transaction_waits_is_reported() -> None:
     assert "In 40s its coordinator aborts it" in of_transaction()
     assert "do not get past it in t-0" in of_transaction()
     assert "the last one was committed" in of_transaction(state="CompleteCommit", open_in=[])

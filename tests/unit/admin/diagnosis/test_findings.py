@@ -290,7 +290,7 @@ def test_a_mistake_is_found_and_no_other(kind: str) -> None:
         lambda snapshot: snapshot.topics.append(topic("new", 1)),
     ],
 )
-def test_what_is_usual_is_no_finding(change: Break) -> None:
+def test_normal_conditions_are_no_findings(change: Break) -> None:
     snapshot = healthy()
     change(snapshot)
     assert findings(snapshot) == []
@@ -311,7 +311,7 @@ def test_a_broker_that_has_ended_is_named_once_however_many_replicas_it_had() ->
     assert "broker 3 is not there: 6 replicas" in found.text
 
 
-def test_who_may_lead_without_a_loss_is_to_come_back_and_nobody_else() -> None:
+def test_only_replicas_that_can_lead_without_loss_are_advised_to_return() -> None:
     snapshot = healthy()
     part = snapshot.topics[2].partitions[0]
     part.leader, part.isr, part.heirs = None, [], [3]
@@ -327,7 +327,7 @@ def test_no_lower_factor_is_advised_where_a_broker_is_only_away() -> None:
     assert remedies == ["start broker 3 again"] * 2
 
 
-def test_what_could_not_be_looked_at_is_a_note_and_comes_last() -> None:
+def test_a_check_that_could_not_run_is_a_note_and_comes_last() -> None:
     snapshot = healthy()
     snapshot.unknown["groups"] = "CLUSTER_AUTHORIZATION_FAILED"
     offline(snapshot)

@@ -36,7 +36,7 @@ class Log:
         self.write(GroupMetadataKey(group=group), value, 3)
 
 
-def test_members_that_come_and_go_are_told_by_the_generations_of_a_classic_group() -> None:
+def test_member_changes_are_derived_from_the_generations_of_a_classic_group() -> None:
     log = Log()
     log.generation("g", 1, "a-1")
     log.write(OffsetCommitKey(group="g", topic="t", partition=0), OffsetCommitValue(offset=5), 3)
@@ -54,7 +54,7 @@ def test_members_that_come_and_go_are_told_by_the_generations_of_a_classic_group
     assert found[2].timestamp_ms == 1005
 
 
-def test_a_group_that_is_made_has_not_rebalanced() -> None:
+def test_creating_a_group_is_not_a_rebalance() -> None:
     log = Log()
     log.generation("g", 0)
     log.generation("g", 1, "a-1")
@@ -63,7 +63,7 @@ def test_a_group_that_is_made_has_not_rebalanced() -> None:
     assert [each.id for each in first.joined or []] == ["a-1"]
 
 
-def test_members_that_come_and_go_are_told_by_the_records_of_the_newer_protocol() -> None:
+def test_member_changes_are_derived_from_the_records_of_the_consumer_protocol() -> None:
     log = Log()
 
     def member(name: str, *, is_there: bool = True) -> None:
@@ -85,7 +85,7 @@ def test_members_that_come_and_go_are_told_by_the_records_of_the_newer_protocol(
     assert found[2].joined == []
 
 
-def test_records_that_nobody_knows_are_passed_over() -> None:
+def test_unknown_records_are_skipped() -> None:
     log = Log()
     log.records = [
         Record(0, 0, None, b""),

@@ -42,7 +42,7 @@ def of_ours(ahead_ms: int = 0) -> bytes:
     return json.dumps({"node": 3, "now_ms": now_ms, "descriptors": {"used": 7, "limit": 9}}).encode()
 
 
-def test_a_node_of_ours_tells_its_clock_and_descriptors() -> None:
+def test_our_node_reports_its_clock_and_descriptors() -> None:
     with pages({"/diagnosis": of_ours(ahead_ms=60_000)}) as address:
         found = node_page(address)
         assert found is not None
@@ -51,7 +51,7 @@ def test_a_node_of_ours_tells_its_clock_and_descriptors() -> None:
         assert 50_000 < found.ahead_ms <= 60_000 + found.precision_ms + 1
 
 
-def test_an_exporter_tells_the_same() -> None:
+def test_an_exporter_reports_the_same_figures() -> None:
     with pages({"/metrics": EXPORTED}) as address:
         found = node_page(address)
     assert found is not None
@@ -59,7 +59,7 @@ def test_an_exporter_tells_the_same() -> None:
     assert abs(found.ahead_ms) <= 2000
 
 
-def test_what_is_no_node_tells_nothing() -> None:
+def test_a_server_that_is_not_a_node_reports_nothing() -> None:
     for bodies in ({}, {"/metrics": b"requests 5\n"}, {"/diagnosis": b'{"node": 1}'}, {"/diagnosis": b"{"}):
         with pages(bodies) as address:
             assert node_page(address) is None

@@ -68,7 +68,7 @@ def broker(*, is_open: bool = True) -> ScriptedBroker:
     return ScriptedBroker({METADATA: 9}, answer)
 
 
-def test_a_name_that_nobody_has() -> None:
+def test_probing_an_unknown_host_name() -> None:
     assert outcome(Address("no-such-host.invalid", 9092)) is Outcome.UNKNOWN_NAME
 
 
@@ -82,12 +82,12 @@ def test_a_broker_answers() -> None:
     assert (found.outcome, found.ips) == (Outcome.ANSWERS, [HOST])
 
 
-def test_a_listener_that_wants_a_login() -> None:
+def test_probing_a_listener_that_requires_authentication() -> None:
     with broker(is_open=False).running() as node:
         assert outcome(Address(HOST, node.port)) is Outcome.WANTS_LOGIN
 
 
-def test_a_listener_that_takes_no_logins() -> None:
+def test_probing_a_listener_without_authentication() -> None:
     settings = settings_of(
         {
             "security.protocol": "SASL_PLAINTEXT",
@@ -100,12 +100,12 @@ def test_a_listener_that_takes_no_logins() -> None:
         assert outcome(Address(HOST, node.port), settings) is Outcome.NO_LOGIN
 
 
-def test_a_controller() -> None:
+def test_probing_a_controller() -> None:
     with ScriptedBroker({}, lambda _: None).running() as node:
         assert outcome(Address(HOST, node.port)) is Outcome.CONTROLLER
 
 
-def test_a_web_server() -> None:
+def test_probing_a_web_server() -> None:
     def serve(connection: socket.socket) -> None:
         connection.recv(1000)
         connection.sendall(b"HTTP/1.1 400 Bad Request\r\n\r\n")
@@ -114,12 +114,12 @@ def test_a_web_server() -> None:
         assert outcome(address) is Outcome.HTTP
 
 
-def test_another_program() -> None:
+def test_probing_another_program() -> None:
     with server(lambda connection: connection.sendall(b"220 mail.example.com ESMTP\r\n")) as address:
         assert outcome(address) is Outcome.NOT_KAFKA
 
 
-def test_a_program_that_says_nothing() -> None:
+def test_probing_a_silent_program() -> None:
     def serve(connection: socket.socket) -> None:
         threading.Event().wait(2)
 

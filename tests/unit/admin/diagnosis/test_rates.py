@@ -17,7 +17,7 @@ def look(at_s: float, ends: dict[TopicPartition, int], positions: dict[str, dict
     return OffsetSample(at_s, ends, positions, {"g": "Stable"}, {})
 
 
-def test_rates_are_what_came_between_two_looks() -> None:
+def test_rates_are_the_difference_between_two_samples() -> None:
     before = look(10.0, {A0: 100, A1: 50, B0: 7}, {"g": {A0: 80, B0: 7}})
     now = look(12.0, {A0: 140, A1: 60, B0: 7}, {"g": {A0: 90, B0: 7}})
     found = rates(before, now, TOPICS)
@@ -30,13 +30,13 @@ def test_rates_are_what_came_between_two_looks() -> None:
     assert found.brokers[0].records_per_s == 20.0
 
 
-def test_the_first_look_has_lag_and_no_rates() -> None:
+def test_the_first_sample_has_lag_and_no_rates() -> None:
     found = rates(None, look(10.0, {A0: 100}, {"g": {A0: 80}}), TOPICS)
     assert found.records_per_s == 0
     assert found.groups == [("g", "Stable", 20, 0.0, True)]
 
 
-def test_a_topic_that_was_made_anew_and_a_leader_that_is_silent_make_no_rates() -> None:
+def test_a_recreated_topic_and_a_silent_leader_have_no_rates() -> None:
     before = look(10.0, {A0: 100, A1: 50}, {})
     assert rates(before, look(11.0, {A0: 3}, {}), TOPICS).records_per_s == 0
 

@@ -91,7 +91,7 @@ async def test_api_versions(client: WireClient, version: int) -> None:
     assert (0 in lowest) == (version >= 4)
 
 
-async def test_a_controllers_listener_serves_what_is_for_it(node: MiniNode) -> None:
+async def test_a_controller_listener_serves_the_controller_apis(node: MiniNode) -> None:
     dispatcher = dispatch.Dispatcher(node.services, ListenerKind.CONTROLLER)
     connection = Connection(node.server, "CONTROLLER")
     dispatcher.served[ApiVersionsRequest.SPEC.key].load()  # type: ignore[index]
@@ -119,7 +119,7 @@ async def test_unknown_api_versions_are_answered_in_version_0(client: WireClient
     assert (await client.ask(software(), 3, ApiVersionsResponse)).error_code == ErrorCode.NONE
 
 
-async def test_clients_that_have_reached_another_broker_begin_anew(node: MiniNode, client: WireClient) -> None:
+async def test_clients_that_reached_the_wrong_broker_must_rebootstrap(node: MiniNode, client: WireClient) -> None:
     own = node.services.cluster_id, node.services.config.node_id
     for cluster_id, node_id in (own, (None, -1), (own[0], 77), ("another", own[1])):
         asked = software()
@@ -154,7 +154,9 @@ async def test_names_of_software_are_checked(client: WireClient, name: str, vers
         struct.pack(">hhih", 3, 1, 1, -1) + struct.pack(">i", 2**31 - 1),
     ],
 )
-async def test_what_cannot_be_read_or_is_not_served_closes(node: MiniNode, client: WireClient, body: bytes) -> None:
+async def test_malformed_or_unsupported_requests_close_the_connection(
+    node: MiniNode, client: WireClient, body: bytes
+) -> None:
     client.writer.write(frame(software(), 3) + struct.pack(">i", len(body)) + body)
     assert (await client.receive(ApiVersionsResponse, 3)).error_code == ErrorCode.NONE, "what came before is answered"
     assert await client.is_closed()
@@ -168,7 +170,7 @@ async def test_tagged_fields_in_a_header(client: WireClient) -> None:
     assert (await client.receive(ApiVersionsResponse, 3)).error_code == ErrorCode.NONE
 
 
-async def test_an_error_of_ours_becomes_an_answer(
+async def test_an_internal_error_becomes_an_error_response(
     node: MiniNode, client: WireClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def fail(request: object, context: object) -> Message:
@@ -216,7 +218,7 @@ async def test_the_clients_software_is_noted(node: MiniNode, client: WireClient)
     assert Uuid(b"") == b""
 
 
-async def test_what_takes_long_is_read_and_answered_in_turns_and_in_order(
+async def test_slow_requests_are_read_and_answered_in_slices_and_in_order(
     node: MiniNode, client: WireClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await node.create_topic("t", 5)

@@ -51,7 +51,7 @@ def batches_of(response: FetchResponse) -> list[object]:
     return list(iter_batches(response.responses[0].partitions[0].records or b"", partial_tail=True))  # type: ignore[arg-type]
 
 
-async def test_a_producer_pauses_and_nobody_else_does(node: MiniNode, client: WireClient) -> None:
+async def test_only_the_producer_over_its_quota_is_throttled(node: MiniNode, client: WireClient) -> None:
     await limit(node, "producer_byte_rate", 2000)
     response = await produce(client, 120_000)
     assert response.responses[0].partition_responses[0].error_code == 0
@@ -63,7 +63,7 @@ async def test_a_producer_pauses_and_nobody_else_does(node: MiniNode, client: Wi
     asked.cancel()
 
 
-async def test_a_pause_ends(node: MiniNode, client: WireClient) -> None:
+async def test_throttling_ends(node: MiniNode, client: WireClient) -> None:
     await limit(node, "producer_byte_rate", 100_000)
     begun_s = time.monotonic()
     assert (await produce(client, 120_000)).throttle_time_ms > 190
@@ -71,7 +71,7 @@ async def test_a_pause_ends(node: MiniNode, client: WireClient) -> None:
     assert time.monotonic() - begun_s >= 0.19
 
 
-async def test_a_pause_holds_back_what_was_sent_already(node: MiniNode, client: WireClient) -> None:
+async def test_throttling_delays_requests_that_were_already_sent(node: MiniNode, client: WireClient) -> None:
     await limit(node, "producer_byte_rate", 100_000)
     begun_s = time.monotonic()
     for _ in range(3):
@@ -81,7 +81,7 @@ async def test_a_pause_holds_back_what_was_sent_already(node: MiniNode, client: 
     assert time.monotonic() - begun_s >= pauses[1] / 1000 - 0.01
 
 
-async def test_a_producer_that_awaits_no_answer_pauses_too(node: MiniNode, client: WireClient) -> None:
+async def test_a_producer_with_acks_0_is_throttled_too(node: MiniNode, client: WireClient) -> None:
     await limit(node, "producer_byte_rate", 100_000)
     client.send(produce_request({("t", 0): batch(bytes(130_000))}, acks=0), 9)
     begun_s = time.monotonic()
@@ -89,9 +89,7 @@ async def test_a_producer_that_awaits_no_answer_pauses_too(node: MiniNode, clien
     assert time.monotonic() - begun_s >= 0.2
 
 
-async def test_a_consumer_gets_nothing_while_it_has_to_pause_and_then_the_same(
-    node: MiniNode, client: WireClient
-) -> None:
+async def test_a_throttled_consumer_gets_no_records_and_later_the_same_ones(node: MiniNode, client: WireClient) -> None:
     await produce(client, 80_000)
     await produce(client, 80_000)
     await limit(node, "consumer_byte_rate", 100_000)
@@ -124,7 +122,7 @@ async def test_answers_are_measured_only_for_a_quota_of_fetched_bytes(
         assert len(measured) == count
 
 
-async def test_time_that_is_no_clients_is_told_in_percent(node: MiniNode, client: WireClient) -> None:
+async def test_time_exempt_from_quotas_is_counted_in_percent(node: MiniNode, client: WireClient) -> None:
     await limit(node, "request_percentage", 1000)
     begun_s = time.monotonic()
     client.send(produce_request({("t", 0): batch(bytes(100))}, acks=0), 9)
@@ -132,7 +130,7 @@ async def test_time_that_is_no_clients_is_told_in_percent(node: MiniNode, client
     assert 0 < node.services.quotas.exempt.total <= 100 * (time.monotonic() - begun_s)
 
 
-async def test_a_session_is_not_told_what_was_held_back(node: MiniNode, client: WireClient) -> None:
+async def test_a_fetch_session_does_not_count_withheld_records_as_sent(node: MiniNode, client: WireClient) -> None:
     asked = fetch_request("t", 0)
     asked.session_epoch = 0
     session = await client.ask(asked, 12, FetchResponse)
@@ -153,7 +151,7 @@ async def test_a_session_is_not_told_what_was_held_back(node: MiniNode, client: 
     assert any(each.throttle_time_ms and not each.responses for each in answers)
 
 
-async def test_requests_that_take_long_are_held_back_whatever_they_are(node: MiniNode, client: WireClient) -> None:
+async def test_slow_requests_of_any_api_are_throttled(node: MiniNode, client: WireClient) -> None:
     await limit(node, "request_percentage", 0.001)
     assert (await client.ask(software(), 3, ApiVersionsResponse)).throttle_time_ms > 0
     heartbeat = await client.ask(HeartbeatRequest(group_id="g", member_id="m"), 4, HeartbeatResponse)
@@ -161,7 +159,7 @@ async def test_requests_that_take_long_are_held_back_whatever_they_are(node: Min
 
 
 @pytest.mark.parametrize("version", [1, 2, 3, 9, 12])
-async def test_answers_that_are_encoded_ahead_tell_of_the_pause(
+async def test_pre_encoded_responses_include_the_throttle_time(
     node: MiniNode, client: WireClient, version: int
 ) -> None:
     await limit(node, "request_percentage", 0.001)
@@ -170,7 +168,7 @@ async def test_answers_that_are_encoded_ahead_tell_of_the_pause(
     assert [topic.name for topic in response.topics] == ["t"]
 
 
-def test_where_answers_are_encoded_ahead_the_pause_stands_first() -> None:
+def test_the_throttle_time_comes_first_in_pre_encoded_responses() -> None:
     for key in (3, 9, 19, 20, 32, 37):
         (api,) = (each for each in TABLE if each.key == key)
         cls: Any = response_class(key)
@@ -179,7 +177,7 @@ def test_where_answers_are_encoded_ahead_the_pause_stands_first() -> None:
             assert _begins_with_throttle_time(key, version) is (told == 7), (api.name, version)
 
 
-async def test_what_the_controller_says_is_told(
+async def test_the_throttle_time_of_the_controller_is_passed_on(
     node: MiniNode, client: WireClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await limit(node, "controller_mutation_rate", 1)
@@ -195,7 +193,7 @@ async def test_what_the_controller_says_is_told(
     assert time.monotonic() - begun_s >= 0.3
 
 
-async def test_a_client_that_leaves_in_its_pause_leaves_nothing(node: MiniNode) -> None:
+async def test_a_client_that_disconnects_while_throttled_leaves_no_state(node: MiniNode) -> None:
     await limit(node, "producer_byte_rate", 1)
     async with connected(node) as leaving:
         assert (await produce(leaving, 1000)).throttle_time_ms > 100_000

@@ -135,7 +135,7 @@ async def test_a_refusal_of_the_controller_is_an_error(bench: Bench) -> None:
     assert refusal.value.code == ErrorCode.STALE_BROKER_EPOCH
 
 
-async def test_what_a_client_asked_for_is_answered_in_its_version(bench: Bench) -> None:
+async def test_a_forwarded_request_is_answered_in_the_clients_version(bench: Bench) -> None:
     first, _ = bench.controllers
     first.node.quorum.elect()
     bench.lead(first)
@@ -159,7 +159,7 @@ async def test_an_election_is_waited_out(bench: Bench) -> None:
     assert code_of(await own) == 0
 
 
-async def test_what_hangs_at_a_deposed_leader_goes_to_the_next(bench: Bench) -> None:
+async def test_a_request_stuck_at_a_deposed_leader_goes_to_the_next_leader(bench: Bench) -> None:
     first, second = bench.controllers
     first.node.quorum.elect()
     await first.node.register(9, incarnation=9)
@@ -186,7 +186,7 @@ async def test_a_leader_whose_process_is_gone_is_asked_until_there_is_another(be
     assert code_of(await asked) == ErrorCode.INVALID_REPLICATION_FACTOR
 
 
-async def test_without_a_leader_time_runs_out(bench: Bench) -> None:
+async def test_requests_time_out_without_a_leader(bench: Bench) -> None:
     with pytest.raises(ApiError) as refusal:
         await bench.channel.send(heartbeat(9, 1, 1), timeout_s=0.01)
     assert refusal.value.code == ErrorCode.REQUEST_TIMED_OUT
@@ -202,7 +202,7 @@ async def envelope_of(bench: Bench, envelope: EnvelopeRequest) -> EnvelopeRespon
     return response
 
 
-async def test_envelopes_that_are_none_are_refused(bench: Bench) -> None:
+async def test_invalid_envelopes_are_refused(bench: Bench) -> None:
     bench.controllers[0].node.quorum.elect()
     good = wrap(creation("t"), 7, ORIGIN)
     for damaged in (
@@ -228,14 +228,14 @@ async def test_an_envelope_is_answered_as_its_request_would_be(bench: Bench) -> 
     assert code_of(run_to_completion(read_response(response, creation("t"), 5))) == ErrorCode.INVALID_REPLICATION_FACTOR
 
 
-def test_who_asked_comes_through() -> None:
+def test_the_original_caller_is_passed_through() -> None:
     origin = Origin(5, None, "User:with:colons", "::1", "PLAINTEXT")
     request = CreateTopicsRequest(timeout_ms=7)
     forwarded = run_to_completion(unwrap(wrap(request, 7, origin), "CONTROLLER"))
     assert forwarded == (request, 7, origin._replace(listener_name="CONTROLLER", api_key=19))
 
 
-async def test_the_controller_is_told_who_asked(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_controller_receives_the_original_caller(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
     first, _ = bench.controllers
     first.node.quorum.elect()
     bench.lead(first)

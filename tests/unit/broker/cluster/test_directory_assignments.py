@@ -49,7 +49,7 @@ class Controller:
         )
 
 
-async def test_an_older_cluster_is_told_once_it_is_raised(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_assignments_are_sent_once_an_older_cluster_is_upgraded(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(directory_assignments, "GATHER_S", 0)
     controller = Controller()
     assignments = DirectoryAssignments(1, lambda: 7, cast(Any, controller))

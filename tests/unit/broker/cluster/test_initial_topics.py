@@ -42,7 +42,7 @@ class Controller:
         return CreateTopicsResponse.CreatableTopicResult(name=topic.name, error_code=code, error_message="so it is")
 
 
-async def test_creates_what_is_not_there(caplog: pytest.LogCaptureFixture) -> None:
+async def test_creates_missing_topics(caplog: pytest.LogCaptureFixture) -> None:
     controller = Controller(brokers=1)
     topics = [FirstTopic("a", 2, 1, None), FirstTopic("b", -1, -1, "compact"), FirstTopic("no name!", 1, 1, None)]
     for _ in range(2):

@@ -41,7 +41,7 @@ class World:
         self.metadata.on_metadata(MetadataDelta(EMPTY_IMAGE), image, LoaderManifest(is_snapshot=False))
 
 
-async def test_a_controller_that_commits_is_believed() -> None:
+async def test_a_commit_by_the_controller_proves_freshness() -> None:
     world = World()
     assert await world.metadata.is_known()
     assert world.asked == 1
@@ -52,14 +52,14 @@ async def test_a_refusal_is_no_proof(refusal: ErrorCode) -> None:
     assert not await World(refusal).metadata.is_known()
 
 
-async def test_what_has_not_come_in_time_is_not_known(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_metadata_that_arrives_too_late_is_not_considered_fresh(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(metadata_freshness, "TIMEOUT_S", 0.05)
     world = World(news_come=False)
     world.hear(BLOCK - 1)
     assert not await world.metadata.is_known()
 
 
-async def test_it_waits_until_the_news_have_come() -> None:
+async def test_the_check_waits_until_the_metadata_has_arrived() -> None:
     world = World(news_come=False)
     asking = asyncio.create_task(world.metadata.is_known())
     while not world.asked:
@@ -71,7 +71,7 @@ async def test_it_waits_until_the_news_have_come() -> None:
     assert await asking
 
 
-async def test_all_share_one_question() -> None:
+async def test_concurrent_checks_share_one_request() -> None:
     world = World()
     assert await asyncio.gather(*(world.metadata.is_known() for _ in range(5))) == [True] * 5
     assert world.asked == 1

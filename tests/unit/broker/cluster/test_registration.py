@@ -110,7 +110,7 @@ async def test_a_controller_that_cannot_be_told_of_a_failed_directory() -> None:
     await bench.lifecycle.close()
 
 
-async def test_up_without_a_wait() -> None:
+async def test_the_broker_starts_without_waiting() -> None:
     bench = Bench()
     await bench.up()
     first, *heartbeats = bench.controller.requests
@@ -163,7 +163,7 @@ async def test_a_broker_of_another_cluster_gives_up_at_once() -> None:
     await bench.lifecycle.close()
 
 
-async def test_news_is_told_at_once() -> None:
+async def test_state_changes_are_sent_at_once() -> None:
     bench = Bench()
     await bench.up()
     told = len(bench.controller.heartbeats)
@@ -188,7 +188,7 @@ async def test_a_new_controller_hears_of_the_broker_at_once() -> None:
     await bench.lifecycle.close()
 
 
-async def test_without_a_controller_nobody_hears_the_farewell() -> None:
+async def test_shutdown_without_a_controller() -> None:
     bench = Bench(heartbeat_interval_s=0.001)
     await bench.up()
     bench.controller.answer = lambda request: ErrorCode.REQUEST_TIMED_OUT
@@ -197,7 +197,7 @@ async def test_without_a_controller_nobody_hears_the_farewell() -> None:
     assert bench.lifecycle.state is BrokerState.SHUTTING_DOWN
 
 
-async def test_cordoned_directories_are_told_once_the_cluster_knows_them() -> None:
+async def test_cordoned_directories_are_sent_once_the_cluster_supports_them() -> None:
     bench = Bench()
     await bench.up()
     assert all(beat.cordoned_log_dirs is None for beat in bench.controller.heartbeats)
@@ -209,7 +209,7 @@ async def test_cordoned_directories_are_told_once_the_cluster_knows_them() -> No
     await bench.lifecycle.close()
 
 
-async def test_a_controlled_shutdown_asks_until_it_is_let_go() -> None:
+async def test_a_controlled_shutdown_repeats_its_request_until_it_is_approved() -> None:
     bench = Bench()
     await bench.up()
     refusals = iter([False, False, True])

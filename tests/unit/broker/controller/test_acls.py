@@ -82,7 +82,7 @@ def names(view: ControllerView) -> list[str]:
     return sorted(acl.resource_name for acl in view.image.acls.acls.values())
 
 
-def test_what_is_there_is_not_written_again() -> None:
+def test_an_existing_acl_is_not_written_again() -> None:
     view = with_acls(creation())
     request = CreateAclsRequest(creations=[creation(), creation(host="1.1.1.1"), creation(host="1.1.1.1")])
     outcome = run_to_completion(create_acls(view, request, SeededRandom(8)))
@@ -106,7 +106,7 @@ def test_what_is_there_is_not_written_again() -> None:
         {"host": ""},
     ],
 )
-def test_what_is_wrong_with_one_leaves_the_others_alone(wrong: dict[str, Any]) -> None:
+def test_an_invalid_acl_does_not_affect_the_others(wrong: dict[str, Any]) -> None:
     request = CreateAclsRequest(creations=[creation(**wrong), creation()])
     outcome = run_to_completion(create_acls(view_of(), request, SeededRandom()))
     assert [each.error_code for each in outcome.response.results] == [ErrorCode.INVALID_REQUEST, 0]
@@ -131,7 +131,7 @@ def test_what_is_wrong_with_one_leaves_the_others_alone(wrong: dict[str, Any]) -
     ],
 )
 @pytest.mark.parametrize("count", [2, FEW + 1])
-def test_filters(asked: dict[str, Any], left: list[str], count: int) -> None:
+def test_filters_select_the_acls_to_delete(asked: dict[str, Any], left: list[str], count: int) -> None:
     view = with_acls(
         creation(),
         creation(resource_name="ord", resource_pattern_type=PatternType.PREFIXED),

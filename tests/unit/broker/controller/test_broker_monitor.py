@@ -91,7 +91,7 @@ async def test_the_kernel_closes_one_thing_after_the_other() -> None:
     assert bench.is_fenced and len(bench.tries) == 2
 
 
-async def test_whoever_still_listens_has_its_session() -> None:
+async def test_a_broker_that_still_listens_keeps_its_session() -> None:
     bench = Bench()
     connection = await bench.start()
     bench.refuses = lambda: False
@@ -112,7 +112,7 @@ async def test_the_last_connection_counts() -> None:
     assert bench.is_fenced
 
 
-async def test_whoever_is_heard_of_meanwhile_lives() -> None:
+async def test_a_broker_that_makes_contact_meanwhile_is_alive() -> None:
     bench = Bench()
     connection = await bench.start()
 
@@ -127,7 +127,7 @@ async def test_whoever_is_heard_of_meanwhile_lives() -> None:
     assert bench.tries and not bench.is_fenced
 
 
-async def test_a_new_controller_looks_for_all_it_has_not_heard_of() -> None:
+async def test_a_new_controller_probes_all_brokers_that_it_has_not_heard_from() -> None:
     bench = Bench()
     await bench.start()
     bench.node.quorum.depose()
@@ -161,7 +161,7 @@ async def test_a_restart_need_not_wait_for_the_session_of_the_dead() -> None:
     assert await bench.node.register(2, incarnation=3) > bench.broker.epoch
 
 
-async def test_whoever_was_never_reached_from_here_has_its_session() -> None:
+async def test_a_broker_that_was_never_reached_keeps_its_session() -> None:
     """A refusal is no proof, because a firewall refuses as well, and so does `localhost` if it means another
     machine."""
     bench = Bench(is_reachable=False)
@@ -194,7 +194,7 @@ async def test_a_broker_that_begins_to_listen_late_is_reached_then() -> None:
     assert bench.is_fenced
 
 
-async def test_a_new_life_of_a_broker_has_to_be_reached_anew() -> None:
+async def test_a_new_incarnation_of_a_broker_has_to_be_reached_again() -> None:
     bench = Bench()
     connection = await bench.start()
     connection.break_off()
@@ -207,7 +207,7 @@ async def test_a_new_life_of_a_broker_has_to_be_reached_anew() -> None:
     assert not bench.is_fenced
 
 
-async def test_a_broker_that_cannot_be_reached_is_told_of_once(caplog: pytest.LogCaptureFixture) -> None:
+async def test_an_unreachable_broker_is_logged_once(caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level("INFO")
     bench = Bench(is_reachable=False)
     await bench.start()

@@ -208,14 +208,14 @@ def heartbeat_records(
     return messages(run_to_completion(brokers.heartbeat_records(view, request, current, following)))
 
 
-def test_unfencing_first_and_then_leaders_for_what_had_none() -> None:
+def test_unfencing_precedes_elections_for_leaderless_partitions() -> None:
     view = view_of(broker_record(1, fenced=True), broker_record(2), *TOPIC)
     unfence, change = heartbeat_records(view, heartbeat(), FENCED, UNFENCED)
     assert unfence == BrokerRegistrationChangeRecord(broker_id=1, broker_epoch=10, fenced=-1)
     assert isinstance(change, PartitionChangeRecord) and (change.partition_id, change.leader) == (1, 1)
 
 
-def test_fencing_last_and_before_that_it_leaves_every_isr() -> None:
+def test_a_broker_leaves_every_isr_before_it_is_fenced() -> None:
     *changes, fence = heartbeat_records(view_of(*cluster(1, 2), *TOPIC), heartbeat(), UNFENCED, FENCED)
     assert fence == BrokerRegistrationChangeRecord(broker_id=1, broker_epoch=10, fenced=1)
     assert [(c.partition_id, c.leader, c.isr) for c in changes] == [(0, 2, [2])]

@@ -43,7 +43,7 @@ def altered(
     return messages(outcome.records), [each.error_code for each in outcome.response.entries]
 
 
-def test_what_changes_is_written() -> None:
+def test_changed_quotas_are_written() -> None:
     assert altered(entry({"user": "u"}, producer_byte_rate=5.0, consumer_byte_rate=7.0, request_percentage=None)) == (
         [quota_record("consumer_byte_rate", 7.0, user="u")],
         [0],
@@ -76,7 +76,7 @@ def test_entities_are_written_with_their_types_in_order() -> None:
         ({"ip": None}, {"connection_creation_rate": 2.0**31}),
     ],
 )
-def test_what_makes_no_sense_is_refused_as_a_whole(entity: dict[str, str | None], quotas: dict[str, float]) -> None:
+def test_an_invalid_entry_is_refused_as_a_whole(entity: dict[str, str | None], quotas: dict[str, float]) -> None:
     good = entry({"user": "other"}, producer_byte_rate=1.0)
     records, codes = altered(entry(entity, **quotas), good)
     assert codes == [ErrorCode.INVALID_REQUEST, 0]
@@ -89,7 +89,7 @@ def test_the_highest_numbers_stand_for_no_limit() -> None:
     assert altered(highest, entry({"ip": None}, connection_creation_rate=2.0**31 - 1))[1] == [0, 0]
 
 
-def test_an_entity_that_stands_twice_is_told_so() -> None:
+def test_a_duplicate_entity_is_refused() -> None:
     _, codes = altered(entry({"user": "a"}, producer_byte_rate=1.0), entry({"user": "a"}, producer_byte_rate=2.0))
     assert codes == [ErrorCode.INVALID_REQUEST]
     twice = entry({"user": "a"}, producer_byte_rate=1.0)

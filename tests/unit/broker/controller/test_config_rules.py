@@ -27,7 +27,7 @@ def rules() -> NodeConfigRules:
         (GROUP, {"consumer.session.timeout.ms": "50000"}),
     ],
 )
-def test_what_is_valid_passes(rules: NodeConfigRules, resource: ConfigResource, config: dict[str, str]) -> None:
+def test_valid_settings_pass(rules: NodeConfigRules, resource: ConfigResource, config: dict[str, str]) -> None:
     rules.validate(resource, config, {}, {}, {})
 
 
@@ -46,7 +46,7 @@ def test_what_is_valid_passes(rules: NodeConfigRules, resource: ConfigResource, 
         (ConfigResource(1, "x"), {}, ErrorCode.INVALID_REQUEST),
     ],
 )
-def test_what_is_not_valid_has_an_error_code(
+def test_invalid_settings_have_an_error_code(
     rules: NodeConfigRules, resource: ConfigResource, config: dict[str, str], code: ErrorCode
 ) -> None:
     with pytest.raises(ApiError) as caught:
@@ -62,7 +62,7 @@ def test_lists_and_defaults(rules: NodeConfigRules) -> None:
     assert rules.default_value(ResourceType.BROKER, "log.retention.ms") is None
 
 
-def test_the_value_in_force(rules: NodeConfigRules) -> None:
+def test_the_effective_value(rules: NodeConfigRules) -> None:
     key = "min.insync.replicas"
     assert rules.topic_value(key, {}, {}, {}) == "2"
     assert rules.topic_value(key, {}, {}, {key: "3"}) == "3"
@@ -71,14 +71,14 @@ def test_the_value_in_force(rules: NodeConfigRules) -> None:
     assert rules.topic_value(key, {}, {}, {}) == "2"
 
 
-def test_what_another_brokers_file_allows_does_not_matter(rules: NodeConfigRules) -> None:
+def test_the_limits_in_another_brokers_file_do_not_matter(rules: NodeConfigRules) -> None:
     broker = {"listeners": "EXTERNAL://:1", "min.insync.replicas": "4", "log.segment.bytes": "many"}
     assert rules.topic_value("min.insync.replicas", {}, broker, {}) == "4"
     assert rules.topic_value("segment.bytes", {}, broker, {}) == "1073741824"
     assert rules.topic_value("segment.ms", {}, {"log.roll.ms": "0"}, {}) == "604800000"
 
 
-def test_all_values_in_force(rules: NodeConfigRules) -> None:
+def test_all_effective_values(rules: NodeConfigRules) -> None:
     entries = rules.effective_topic_config({"retention.ms": "5"}, {}, {"log.segment.bytes": "2000000"})
     sources = {entry.name: (entry.value, entry.source) for entry in entries}
     assert len(entries) == 37

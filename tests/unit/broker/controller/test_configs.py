@@ -55,7 +55,9 @@ def topic_config(name: str, value: str | None) -> ConfigRecord:
         ("flush.ms", SET, "5", "5"),
     ],
 )
-def test_operations(key: str, operation: int, value: str | None, written: str | None) -> None:
+def test_each_operation_writes_the_expected_record(
+    key: str, operation: int, value: str | None, written: str | None
+) -> None:
     records, codes = alter(view_of(*BASE), alteration(TOPIC, "t", (key, operation, value)))
     assert (records, codes) == ([topic_config(key, written)], [0])
 
@@ -68,7 +70,7 @@ def test_appending_begins_with_the_default() -> None:
     assert (records, codes) == ([topic_config("cleanup.policy", "delete,compact")], [0])
 
 
-def test_what_does_not_change_is_not_written_except_for_brokers() -> None:
+def test_unchanged_values_are_not_written_except_for_brokers() -> None:
     view = view_of(*BASE, config_record(BROKER, "1", "log.retention.ms", "9"))
     assert alter(view, alteration(TOPIC, "t", ("retention.ms", SET, "10"), ("flush.ms", DELETE, None))) == ([], [0])
     records, codes = alter(view, alteration(BROKER, "1", ("log.retention.ms", SET, "9")))

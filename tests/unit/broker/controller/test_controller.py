@@ -166,7 +166,7 @@ async def test_a_log_with_a_bootstrap_gets_nothing_but_the_end_of_a_transaction_
     assert len(other.quorum.records()) == 1 and other.controller.is_active
 
 
-async def test_who_is_answered_can_see_the_topic() -> None:
+async def test_a_topic_is_visible_once_its_creation_is_answered() -> None:
     node = Node()
     node.quorum.elect()
     await node.register()
@@ -189,7 +189,7 @@ async def test_two_creations_in_flight_cannot_both_pass() -> None:
     assert code_of(await first) == 0 and code_of(await second) == ErrorCode.TOPIC_ALREADY_EXISTS
 
 
-async def test_losing_leadership_fails_what_waits_and_drops_the_speculation() -> None:
+async def test_losing_leadership_fails_waiting_requests_and_drops_speculative_state() -> None:
     node = Node()
     changes: list[bool] = []
     node.controller.add_leadership_listener(lambda: changes.append(node.controller.is_active))
@@ -236,7 +236,7 @@ async def test_a_long_decision_is_interrupted_and_yet_written_as_one(hurried: No
     assert code_of(await second) == ErrorCode.TOPIC_ALREADY_EXISTS, "who comes later sees it"
 
 
-async def test_a_decision_that_an_election_interrupts_comes_to_nothing(hurried: Node) -> None:
+async def test_a_decision_that_an_election_interrupts_is_discarded(hurried: Node) -> None:
     before = len(hurried.quorum.records())
     begun, waiting = (hurried.controller.handle(large(name), 7) for name in ("t", "u"))
     for _ in range(5):
@@ -252,7 +252,7 @@ async def test_a_decision_that_an_election_interrupts_comes_to_nothing(hurried: 
     assert list(hurried.cache.image.topics.by_name) == ["v"] and len(hurried.quorum.records()) == before + 11
 
 
-async def test_what_the_quorum_refuses_ends_the_leadership() -> None:
+async def test_an_append_that_the_quorum_refuses_ends_the_leadership() -> None:
     node = Node()
     node.quorum.elect()
     await node.register()
@@ -353,7 +353,7 @@ async def test_the_only_broker_leaves_in_two_heartbeats() -> None:
     assert (partition.leader, partition.isr) == (-1, (1,))
 
 
-async def test_reads_are_answered_from_what_is_committed() -> None:
+async def test_reads_are_answered_from_committed_state() -> None:
     node = Node()
     node.quorum.elect()
     response = await node.ask(ListPartitionReassignmentsRequest(topics=None))
@@ -450,7 +450,7 @@ async def test_very_many_partitions_go_on_in_turn_without_a_broker(monkeypatch: 
     node.controller.close()
 
 
-async def test_a_controller_that_stood_still_does_not_blame_the_brokers() -> None:
+async def test_a_paused_controller_does_not_fence_the_brokers() -> None:
     node = Node(timing=NO_TIMERS._replace(broker_session_timeout_s=0.01))
     node.quorum.elect()
     await node.register(1)

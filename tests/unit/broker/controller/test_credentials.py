@@ -64,7 +64,7 @@ def upsertion(name: str = "alice", mechanism: int = 1, iterations: int = 4096, s
     return Upsertion(name=name, mechanism=mechanism, iterations=iterations, salt=b"salt", salted_password=salted)
 
 
-def test_users_come_and_go() -> None:
+def test_users_are_created_and_deleted() -> None:
     bench = Bench()
     assert bench.alter(upsertion(), upsertion("bob", 2, 16384)) == {"alice": 0, "bob": 0}
     credential = bench.view.image.scram.credentials[1, "alice"]
@@ -111,7 +111,7 @@ def create(
     return response
 
 
-def test_a_token_of_its_own() -> None:
+def test_a_user_creates_its_own_token() -> None:
     bench = Bench()
     now_ms = bench.clock.wall_ms()
     response = create(bench, renewers=[Renewer(principal_type="User", principal_name="bob")])
@@ -128,7 +128,7 @@ def test_a_token_of_its_own() -> None:
     assert (token.owner, token.requester, token.renewers) == ("User:alice", "User:alice", ("User:bob",))
 
 
-def test_a_token_for_another() -> None:
+def test_a_user_creates_a_token_for_another_user() -> None:
     bench = Bench()
     response = create(bench, "User:admin", 1, owner_principal_type="User", owner_principal_name="alice")
     assert (response.principal_name, response.token_requester_principal_name) == ("alice", "")
@@ -177,7 +177,7 @@ def test_tokens_are_renewed_until_their_end() -> None:
     assert not bench.view.image.delegation_tokens.tokens
 
 
-def test_tokens_are_ended() -> None:
+def test_tokens_can_be_expired() -> None:
     bench = Bench()
     first, second = create(bench), create(bench)
     now_ms = bench.clock.wall_ms()

@@ -24,13 +24,13 @@ def steps(done: list[str], name: str, count: int = 3) -> Steps[None]:
         yield
 
 
-async def test_what_is_short_is_done_at_once() -> None:
+async def test_short_work_runs_at_once() -> None:
     work, done = ControllerEventQueue(ManualClock()), list[str]()
     work.add(steps(done, "a"))
     assert done == ["a0", "a1", "a2"]
 
 
-async def test_what_is_long_lets_others_have_their_turn_and_work_keeps_its_order() -> None:
+async def test_long_work_yields_to_others_and_keeps_its_order() -> None:
     work, done = ControllerEventQueue(HurriedClock()), list[str]()
     work.add(steps(done, "a"))
     work.add(steps(done, "b", 1))
@@ -65,7 +65,7 @@ async def test_dropped_work_is_given_up_and_new_work_begins_at_once() -> None:
     assert done == ["a0", "not a", "not b", "c0"]
 
 
-async def test_who_drops_everything_ends_by_itself() -> None:
+async def test_work_that_drops_the_queue_still_finishes() -> None:
     work, done = ControllerEventQueue(ManualClock()), list[str]()
 
     def drops() -> Steps[None]:

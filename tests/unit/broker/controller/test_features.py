@@ -150,7 +150,7 @@ def test_metadata_versions_by_name_and_by_what_they_changed() -> None:
     assert not metadata_changed_between(MetadataVersion.IBP_4_1_IV0, MetadataVersion.IBP_4_2_IV1)
 
 
-def test_levels_above_what_is_served_name_their_cure() -> None:
+def test_unsupported_levels_are_reported_with_a_remedy() -> None:
     problems = unserved_levels([("share.version", 3), (METADATA_VERSION, 30), ("streams.version", 2)])
     (problem,) = problems
     command = "kafka-features --bootstrap-server HOST:PORT downgrade"

@@ -199,7 +199,7 @@ def test_unclean_elections() -> None:
     assert codes == [ErrorCode.ELECTION_NOT_NEEDED, 0, ErrorCode.ELIGIBLE_LEADERS_NOT_AVAILABLE]
 
 
-def test_asked_for_all_only_what_needed_an_election_is_told() -> None:
+def test_an_election_for_all_partitions_reports_only_those_that_needed_it() -> None:
     records, codes = elect(view_of(*cluster(1, 2), *ELECTABLE), 0, None)
     assert [r.partition_id for r in records] == [0]
     assert codes == [0, *[ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE] * 3]

@@ -109,7 +109,7 @@ def test_before_3_6_a_shrinking_isr_bumps_the_leader_epoch() -> None:
         (partition_record([1, 2, 3], leader=NO_LEADER, isr=[1]), (2, 3), ElectionType.PREFERRED, None, None, -1),
     ],
 )
-def test_elections(
+def test_elections_choose_the_expected_leader(
     partition: PartitionRecord,
     brokers: tuple[int, ...],
     election: ElectionType,
@@ -144,7 +144,7 @@ def test_a_replica_in_a_lost_directory_cannot_lead() -> None:
     assert made(partition, elect(ElectionType.ONLINE)).leader == 2
 
 
-def test_with_elr_whoever_left_a_small_isr_stays_eligible() -> None:
+def test_with_elr_a_replica_that_leaves_a_small_isr_stays_eligible() -> None:
     record = made(partition_record([1, 2, 3], isr=[1, 2]), isr(1), ELR, MIN_ISR_2)
     assert (record.isr, record.eligible_leader_replicas) == ([1], [2])
     # Back at the minimum, the ELR is empty again.

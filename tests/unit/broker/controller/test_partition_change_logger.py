@@ -119,7 +119,7 @@ async def test_reassignments_begin_and_end(bench: Bench) -> None:
     assert bench.change(replicas=[3, 2]) == ["t-0 has been moved from 2, 3 to 3, 2."]
 
 
-async def test_of_thousands_most_are_counted(caplog: pytest.LogCaptureFixture) -> None:
+async def test_thousands_of_changes_are_mostly_counted_instead_of_listed(caplog: pytest.LogCaptureFixture) -> None:
     bench = Bench(caplog, partitions=3000)
     assert len(bench.change(*range(2000), leader=2)) == LINES_MAX
     assert bench.change(*range(2000, 3000), leader=-1) == []
@@ -130,7 +130,7 @@ async def test_of_thousands_most_are_counted(caplog: pytest.LogCaptureFixture) -
     assert bench.close() == []
 
 
-async def test_the_active_controller_tells_them(caplog: pytest.LogCaptureFixture) -> None:
+async def test_the_active_controller_logs_the_changes(caplog: pytest.LogCaptureFixture) -> None:
     node = Node()
     node.quorum.elect()
     epochs = {broker_id: await node.register(broker_id, broker_id) for broker_id in (1, 2)}
@@ -145,6 +145,6 @@ async def test_the_active_controller_tells_them(caplog: pytest.LogCaptureFixture
     assert line in caplog.messages
 
 
-def test_reasons() -> None:
+def test_the_reason_of_a_change_is_derived_from_its_request() -> None:
     assert reason_of(BrokerHeartbeatRequest(broker_id=2)) == "broker 2 is back"
     assert reason_of(AlterPartitionReassignmentsRequest()) == "its replicas are reassigned"

@@ -29,7 +29,7 @@ def clusters(draw: st.DrawFn) -> ClusterImage:
 
 @given(clusters(), st.integers(1, 20), st.integers(1, 8), st.integers(0, 5))
 @settings(deadline=None, max_examples=80)
-def test_a_placement_is_one_or_there_is_none(cluster: ClusterImage, count: int, factor: int, seed: int) -> None:
+def test_a_placement_is_valid_or_refused(cluster: ClusterImage, count: int, factor: int, seed: int) -> None:
     unfenced = {broker.id for broker in cluster.brokers.values() if not broker.fenced}
     try:
         placements = list(ReplicaPlacer(cluster, SeededRandom(seed)).place(count, factor))

@@ -58,14 +58,14 @@ OF_A = throttled("a", f"0:1,1:1,{MARK}", "0:3,1:3")
 OF_B = throttled("b", f"0:2,{MARK}", "0:3")
 
 
-def test_the_throttle_goes_with_the_last_partition_that_moves() -> None:
+def test_the_throttle_is_removed_with_the_last_moving_partition() -> None:
     image = moving(*OF_A)
     assert gone(image, ended(0)) == set()
     assert gone(image, ended(0, 1)) == {"a", "1", "3"}
     assert gone(replayed(image, ended(0)), ended(1)) == {"a", "1", "3"}
 
 
-def test_brokers_keep_what_another_move_needs() -> None:
+def test_brokers_keep_the_throttles_that_another_move_needs() -> None:
     assert gone(moving(*OF_A, *OF_B), ended(0, 1)) == {"a", "1"}
 
 
@@ -74,7 +74,7 @@ def test_the_throttle_of_a_topic_that_is_deleted_leaves_the_brokers() -> None:
 
 
 @pytest.mark.parametrize("leaders", ["0:1,1:1", "*", ""])
-def test_what_a_user_has_set_stays(leaders: str) -> None:
+def test_throttles_set_by_a_user_stay(leaders: str) -> None:
     assert gone(moving(*throttled("a", leaders, "0:3,1:3")), ended(0, 1)) == set()
 
 

@@ -76,7 +76,7 @@ def test_a_topic_becomes_its_records_in_kafkas_order() -> None:
     assert [entry.name for entry in result.configs] == sorted(by_name)
 
 
-def test_old_versions_are_not_told_what_the_topic_is_like() -> None:
+def test_old_versions_get_no_topic_details() -> None:
     _, response = create(view_of(*cluster(1)), Topic(name="t", **NAMED), version=4)
     (result,) = response.topics
     assert (result.num_partitions, result.configs) == (-1, [])
@@ -207,7 +207,7 @@ def test_legal_names(name: str) -> None:
     ("name", "other"),
     [("a.b", "a_b"), ("a_b.c_", "a.b_c."), ("." * 20 + "x", "_" * 20 + "x")],
 )
-def test_collisions(name: str, other: str) -> None:
+def test_colliding_topic_names_are_found(name: str, other: str) -> None:
     assert colliding_topic(name, {other: 1, "z": 2}) == other
     assert colliding_topic(name, {f"{other}z": 1, "ab": 2, "zz": 3}) is None
 

@@ -68,7 +68,7 @@ def process_of(compactor: CompactorProcess) -> psutil.Process:
     return psutil.Process(compactor._process.pid)
 
 
-async def test_it_does_one_pass_after_the_other(tmp_path: Path, compactor: CompactorProcess) -> None:
+async def test_the_compactor_runs_passes_one_at_a_time(tmp_path: Path, compactor: CompactorProcess) -> None:
     for name in ("one", "two"):
         log = filled_log(tmp_path / name)
         replacements, result = await do(compactor, job_of(log))
@@ -88,7 +88,7 @@ async def test_it_does_one_pass_after_the_other(tmp_path: Path, compactor: Compa
     assert not process.is_running()
 
 
-async def test_it_takes_no_more_memory_than_it_was_given(tmp_path: Path, compactor: CompactorProcess) -> None:
+async def test_the_compactor_stays_within_its_memory_limit(tmp_path: Path, compactor: CompactorProcess) -> None:
     """The limit covers the keys. The interpreter and the buffers need additional memory."""
     needs_linux("it tells how much memory a process has had at most")
     log = filled_log(tmp_path, batches=400, records=100, keys=1 << 30)
@@ -106,7 +106,7 @@ async def test_it_takes_no_more_memory_than_it_was_given(tmp_path: Path, compact
     assert high_water - before < (1 << 19) + (1 << 20)
 
 
-async def test_it_is_killed(tmp_path: Path, compactor: CompactorProcess) -> None:
+async def test_the_compactor_is_killed(tmp_path: Path, compactor: CompactorProcess) -> None:
     await do(compactor, job_of(filled_log(tmp_path / "one")))
     await compactor.begin(job_of(filled_log(tmp_path / "two"), max_bytes_per_second=1000))
     process_of(compactor).send_signal(signal.SIGTERM)  # meant for the node
@@ -131,7 +131,7 @@ async def test_a_damaged_batch(tmp_path: Path, compactor: CompactorProcess) -> N
     assert replacements, "the process goes on"
 
 
-async def test_there_is_no_room(tmp_path: Path, compactor: CompactorProcess) -> None:
+async def test_the_compactor_runs_out_of_disk_space(tmp_path: Path, compactor: CompactorProcess) -> None:
     """Only the reported results of the pass remain, and the next pass uses the space that is free by then."""
     if sys.platform != "linux":
         pytest.skip("only Linux limits the files of another process")
@@ -150,7 +150,7 @@ async def test_there_is_no_room(tmp_path: Path, compactor: CompactorProcess) -> 
     assert replacements
 
 
-async def test_its_rate_can_be_changed_while_it_works(tmp_path: Path, compactor: CompactorProcess) -> None:
+async def test_the_rate_can_be_changed_during_a_pass(tmp_path: Path, compactor: CompactorProcess) -> None:
     compactor.limit(5.0)  # Nobody is there yet.
     await do(compactor, job_of(filled_log(tmp_path / "one")))
     await compactor.begin(job_of(filled_log(tmp_path / "two"), max_bytes_per_second=1))
@@ -161,7 +161,7 @@ async def test_its_rate_can_be_changed_while_it_works(tmp_path: Path, compactor:
     assert isinstance(await report, Replacement)
 
 
-async def test_it_ends_when_the_node_is_gone(tmp_path: Path, compactor: CompactorProcess) -> None:
+async def test_the_compactor_exits_when_the_node_is_gone(tmp_path: Path, compactor: CompactorProcess) -> None:
     await compactor.begin(job_of(filled_log(tmp_path), max_bytes_per_second=1000))
     assert compactor._writer is not None and compactor._process is not None
     process = compactor._process
@@ -170,7 +170,7 @@ async def test_it_ends_when_the_node_is_gone(tmp_path: Path, compactor: Compacto
     assert process.returncode == 0
 
 
-async def test_it_cannot_be_started(
+async def test_the_compactor_cannot_be_started(
     tmp_path: Path, compactor: CompactorProcess, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     job = job_of(filled_log(tmp_path))

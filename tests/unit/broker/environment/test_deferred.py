@@ -17,7 +17,7 @@ def watched(deferred: Deferred[Any]) -> list[Deferred[Any]]:
     return told
 
 
-def test_a_result_is_told_at_once_and_in_order() -> None:
+def test_callbacks_get_the_result_at_once_and_in_order() -> None:
     deferred: Deferred[int] = Deferred()
     told: list[str] = []
     deferred.add_done_callback(lambda done: told.append(f"first {done.result()}"))
@@ -29,14 +29,14 @@ def test_a_result_is_told_at_once_and_in_order() -> None:
     assert told[2:] == ["late 1"]
 
 
-def test_what_is_made_of_it() -> None:
+def test_a_result_can_be_transformed() -> None:
     deferred: Deferred[int] = Deferred()
     told = watched(deferred.map(lambda number: number + 1))
     deferred.set_result(1)
     assert [each.result() for each in told] == [2]
 
 
-def test_a_failure_to_make_something_of_it_is_its_exception() -> None:
+def test_a_failed_transformation_becomes_the_exception() -> None:
     deferred: Deferred[int] = Deferred()
     told = watched(deferred.map(lambda number: 1 // number))
     deferred.set_result(0)
@@ -73,7 +73,7 @@ def test_a_callback_that_fails_keeps_nothing_from_the_others(caplog: pytest.LogC
     assert "a callback has failed" in caplog.text
 
 
-async def test_it_can_be_awaited() -> None:
+async def test_a_deferred_can_be_awaited() -> None:
     good: Deferred[int] = Deferred()
     bad: Deferred[int] = Deferred()
     futures = good.as_future(), bad.as_future()
@@ -84,7 +84,7 @@ async def test_it_can_be_awaited() -> None:
         await futures[1]
 
 
-async def test_who_awaits_it_no_more_cancels_it_and_the_other_way_round() -> None:
+async def test_cancellation_propagates_between_a_deferred_and_its_awaiter() -> None:
     given_up: Deferred[int] = Deferred()
     given_up.as_future().cancel()
     await asyncio.sleep(0)
@@ -95,7 +95,7 @@ async def test_who_awaits_it_no_more_cancels_it_and_the_other_way_round() -> Non
     assert future.cancelled()
 
 
-async def test_giving_up_what_was_gathered_leaves_nothing_for_the_log() -> None:
+async def test_cancelling_gathered_results_logs_nothing() -> None:
     """As DeleteRecords does when its client leaves: asyncio logs exceptions that nobody asked for."""
     loop = asyncio.get_running_loop()
     logged: list[dict[str, Any]] = []

@@ -40,7 +40,7 @@ async def collection() -> AsyncIterator[GcScheduler]:
 
 
 @pytest.mark.usefixtures("collection")
-async def test_what_is_old_and_of_no_use_goes() -> None:
+async def test_old_garbage_is_collected() -> None:
     kept = ring()
     gc.collect(0)
     old = weakref.ref(kept)
@@ -49,7 +49,7 @@ async def test_what_is_old_and_of_no_use_goes() -> None:
 
 
 @pytest.mark.usefixtures("collection")
-async def test_many_old_objects_are_looked_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_many_old_objects_are_scanned_only_once(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(gc_scheduler, "OLD", 1000)
     before = gc.get_freeze_count()
     kept = [ring() for _ in range(1000)]
@@ -73,7 +73,7 @@ async def left_alone(collection: GcScheduler, monkeypatch: pytest.MonkeyPatch) -
 
 
 @pytest.mark.parametrize("name", ["MUCH", "TOO_MUCH"])
-async def test_a_look_at_everything_finds_the_rest_once_memory_has_grown(
+async def test_a_full_collection_finds_the_rest_once_memory_has_grown(
     collection: GcScheduler, monkeypatch: pytest.MonkeyPatch, name: str
 ) -> None:
     frozen = await left_alone(collection, monkeypatch)
@@ -87,7 +87,7 @@ async def test_a_look_at_everything_finds_the_rest_once_memory_has_grown(
     assert frozen() is None
 
 
-async def test_what_comes_and_goes_is_no_reason_to_look_at_everything(
+async def test_short_lived_objects_trigger_no_full_collection(
     collection: GcScheduler, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     frozen = await left_alone(collection, monkeypatch)

@@ -59,7 +59,7 @@ def test_lines_are_whole_and_in_order_also_when_they_come_in_parts(pipe: Pipe) -
     assert text == "".join(f"line {number}\n" for number in range(1000)) + "the end, without a newline"
 
 
-def test_who_speaks_does_not_wait_and_a_line_tells_what_is_missing(pipe: Pipe) -> None:
+def test_writers_do_not_block_and_a_line_reports_dropped_output(pipe: Pipe) -> None:
     said = pipe.said
     count = 3 * WAITING_BYTES_MAX // len(LINE)
     for number in range(count):
@@ -75,13 +75,13 @@ def test_who_speaks_does_not_wait_and_a_line_tells_what_is_missing(pipe: Pipe) -
     assert pipe.read_until(lambda text: text) == "again\n"
 
 
-def test_a_line_longer_than_all_that_may_wait_is_written(pipe: Pipe) -> None:
+def test_a_line_longer_than_the_buffer_is_written(pipe: Pipe) -> None:
     said = pipe.said
     said.write("y" * (2 * WAITING_BYTES_MAX) + "\n")
     assert len(pipe.read_until(lambda text: text.endswith("\n"))) == 2 * WAITING_BYTES_MAX + 1
 
 
-def test_the_end_does_not_wait_for_who_reads_nothing_or_is_gone(pipe: Pipe) -> None:
+def test_stopping_does_not_wait_for_a_stalled_or_closed_reader(pipe: Pipe) -> None:
     said = pipe.said
     for _ in range(200):
         said.write(f"{LINE}\n")
@@ -111,7 +111,7 @@ def test_a_full_disk_cuts_no_line(pipe: Pipe, monkeypatch: pytest.MonkeyPatch) -
 
 
 @pytest.mark.parametrize("as_json", [False, True])
-def test_a_gap_in_a_log_is_told_as_a_line_of_it(pipe: Pipe, as_json: bool) -> None:
+def test_a_gap_in_a_log_is_reported_as_a_log_line(pipe: Pipe, as_json: bool) -> None:
     root = logging.getLogger()
     handlers, level = root.handlers[:], root.level
     said = pipe.said

@@ -57,14 +57,14 @@ def follow(line: Line, place: int | None = None) -> tuple[RequestStats, Time]:
     return stats, time
 
 
-def test_what_leaves_at_once_takes_no_time() -> None:
+def test_an_immediate_response_takes_no_time() -> None:
     stats, time = follow(Line())
     time.go_to(1.0)
     assert about(stats.response_queue) == about(stats.response_send) == BOUNDS_S[0]
     assert time.due == []
 
 
-def test_what_waits_for_an_earlier_answer_is_in_the_queue_and_then_on_its_way() -> None:
+def test_a_response_behind_an_earlier_one_counts_queue_time_and_then_send_time() -> None:
     line = Line()
     line.queued_responses = 2
     line.responses_sent = 5

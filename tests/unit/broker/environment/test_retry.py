@@ -7,7 +7,7 @@ import logging
 from broker.environment.retry import RetryBackoff
 
 
-async def test_pauses_grow_up_to_a_limit_and_begin_anew() -> None:
+async def test_backoff_grows_up_to_a_limit_and_resets() -> None:
     retry = RetryBackoff(logging.getLogger("test"), "this", first_s=0.05, longest_s=0.3)
     assert [retry.failed("why") for _ in range(5)] == [0.05, 0.1, 0.2, 0.3, 0.3]
     retry.succeeded()

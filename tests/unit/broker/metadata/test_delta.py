@@ -98,7 +98,7 @@ def test_untouched_parts_and_topics_are_shared() -> None:
     assert following.topics.by_name["a"].partitions[0].leader_epoch == 1
 
 
-def test_every_record_of_the_metadata_log_is_replayed_or_the_loaders_business() -> None:
+def test_every_metadata_record_is_replayed_or_handled_by_the_loader() -> None:
     replayed_names = set()
     for cls in RECORDS.values():
         delta = MetadataDelta(EMPTY_IMAGE)
@@ -151,7 +151,7 @@ def test_a_topic_created_again_under_its_name_is_another_topic() -> None:
     assert set(changes.elected_leaders) == {TopicPartition("t", 0)}
 
 
-def test_what_changed_for_one_broker() -> None:
+def test_local_changes_of_one_broker() -> None:
     image = image_of(
         *cluster(1, 2, 3),
         *topic_records(
@@ -205,7 +205,7 @@ def test_clearing_elrs_reaches_topics_of_the_image_and_of_the_delta() -> None:
         replayed(image, [(ClearElrRecord(topic_name="c"), 0)])
 
 
-def test_records_of_before_directories_had_ids() -> None:
+def test_records_from_before_directory_ids() -> None:
     record = partition_record([1, 2, 3])
     record.topic_id, record.partition_id, record.directories = uuid(1), 0, []
     topic, _ = topic_records("t", 1, [])[0]
@@ -233,7 +233,7 @@ def test_records_of_before_directories_had_ids() -> None:
         BeginTransactionRecord(),
     ],
 )
-def test_what_does_not_fit_the_image_cannot_be_replayed(record: object) -> None:
+def test_a_record_that_does_not_fit_the_image_cannot_be_replayed(record: object) -> None:
     image = image_of(*cluster(1), *topic_records("t", 1, [partition_record([1])]))
     with pytest.raises(ValueError):
         MetadataDelta(image).replay(record)  # type: ignore[arg-type]

@@ -37,7 +37,7 @@ class Bench:
         return [each.subject for each in self.dynamic.safeguards.listed()]
 
 
-def test_what_concerns_this_broker_is_in_force_and_told() -> None:
+def test_changes_for_this_broker_are_applied_and_announced() -> None:
     bench = Bench()
     bench.publish("", {"max.connections": "9"})
     bench.publish("1", {"max.connections": "8"})
@@ -47,7 +47,7 @@ def test_what_concerns_this_broker_is_in_force_and_told() -> None:
     assert bench.dynamic.config.log_retention_ms == 5 * 3_600_000
 
 
-def test_what_concerns_others_is_not_told() -> None:
+def test_changes_for_other_brokers_are_not_announced() -> None:
     bench = Bench()
     bench.publish("2", {"max.connections": "9"})
     bench.publish("t", {"retention.ms": "9"}, ResourceType.TOPIC)
@@ -63,7 +63,7 @@ def test_an_invalid_value_is_reported_and_the_others_apply() -> None:
     assert bench.reported() == []
 
 
-def test_a_key_that_nobody_knows_is_warned_of_once(caplog: pytest.LogCaptureFixture) -> None:
+def test_an_unknown_key_gets_one_warning(caplog: pytest.LogCaptureFixture) -> None:
     bench = Bench()
     with caplog.at_level(logging.WARNING):
         bench.publish("", {"log.cleaner.threadzz": "2"})

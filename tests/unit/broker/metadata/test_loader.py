@@ -167,7 +167,7 @@ async def test_a_transaction_is_published_whole() -> None:
     assert bench.recorder.images[-1].provenance.is_batch_aligned
 
 
-async def test_an_aborted_transaction_never_was() -> None:
+async def test_an_aborted_transaction_has_no_effect() -> None:
     bench = Bench()
     bench.commit(BOOTSTRAPPED, BEGIN)
     bench.commit(*topic_records("a", 1, [partition_record([1])]))
@@ -184,7 +184,7 @@ async def test_a_transaction_aborted_while_catching_up_takes_nothing_else_back()
 
 
 @pytest.mark.parametrize("batch", [[BEGIN, BEGIN], [END], [ABORT], [(RemoveTopicRecord(topic_id=uuid(1)), 0)]])
-async def test_a_log_that_makes_no_sense_is_fatal(batch: list[VersionedRecord]) -> None:
+async def test_an_invalid_log_is_fatal(batch: list[VersionedRecord]) -> None:
     bench = Bench()
     bench.commit(BOOTSTRAPPED)
     bench.commit(*batch)

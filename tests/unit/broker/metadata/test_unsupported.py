@@ -21,13 +21,13 @@ from tests.support.controller import BOOTSTRAPPED, image_of, level_record, uuid
 ACL = (AccessControlEntryRecord(id=uuid(1), resource_type=2, resource_name="t", principal="User:u", host="*"), 0)
 
 
-def test_what_is_served_is_not_refused() -> None:
+def test_supported_metadata_is_not_refused() -> None:
     assert refusals(image_of()) == [] and refusals(EMPTY_IMAGE) == []
     assert activation_problems(image_of(), default_bootstrap()) == []
     assert activation_problems(EMPTY_IMAGE, default_bootstrap()) == []
 
 
-def test_levels_and_acls_are_refused_with_their_cure() -> None:
+def test_unsupported_levels_and_acls_are_refused_with_a_remedy() -> None:
     levels, acls = refusals(image_of(level_record("share.version", 3), ACL))
     assert "downgrade --feature share.version=2" in levels
     assert "1 ACL(s)" in acls and "--insecure-ignore authorizer" in acls
@@ -54,7 +54,7 @@ def test_the_publisher_stops_everything_behind_it() -> None:
     UnsupportedMetadataPublisher().on_metadata(MetadataDelta(image), image, LoaderManifest(False))
 
 
-def test_acls_that_come_later_stop_nobody() -> None:
+def test_acls_that_are_added_later_stop_no_node() -> None:
     """This lets nodes get their authorizers one at a time, while the first ACLs are created."""
     said: list[str] = []
     open_node, secured = (

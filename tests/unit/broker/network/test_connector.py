@@ -40,7 +40,7 @@ async def test_connections_to_other_nodes_have_keepalive() -> None:
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "localhost"])
-async def test_a_refusal_is_told_as_one_whatever_the_host_resolves_to(host: str) -> None:
+async def test_a_refusal_is_reported_as_such_for_any_resolved_addresses(host: str) -> None:
     bound = bind("127.0.0.1", 0)
     port = bound.getsockname()[1]
     bound.close()

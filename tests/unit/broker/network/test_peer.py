@@ -146,7 +146,7 @@ async def test_a_peer_with_older_api_versions_is_asked_in_version_0(server: Serv
         assert await ask(peer) == 1
 
 
-async def test_what_the_peer_does_not_know_is_not_sent(server: Server) -> None:
+async def test_a_request_that_the_peer_does_not_support_is_not_sent(server: Server) -> None:
     async with peer_of(server) as peer:
         with pytest.raises(UnsupportedVersionError, match="Vote"):
             await peer.send(VoteRequest())
@@ -172,7 +172,7 @@ async def test_requests_overlap_up_to_the_limit_and_are_answered_in_order(server
     assert server.connections == 2
 
 
-async def test_a_lost_connection_fails_what_is_on_it_and_is_made_anew(server: Server) -> None:
+async def test_a_lost_connection_fails_its_requests_and_reconnects(server: Server) -> None:
     async with peer_of(server) as peer:
         server.answer = lambda request: None
         asked = asyncio.ensure_future(ask(peer))
@@ -196,7 +196,7 @@ async def test_an_answer_that_takes_too_long_costs_the_connection(server: Server
         assert await ask(peer) == 2
 
 
-async def test_whoever_has_less_time_is_told_first(server: Server) -> None:
+async def test_the_request_with_the_shorter_timeout_fails_first(server: Server) -> None:
     async with peer_of(server, SETTINGS._replace(in_flight_max=2)) as peer:
         assert await ask(peer) == 1
         server.answer = lambda request: None
@@ -208,7 +208,7 @@ async def test_whoever_has_less_time_is_told_first(server: Server) -> None:
             await patient
 
 
-async def test_whoever_waits_for_a_turn_too_long_costs_nobody_the_connection(server: Server) -> None:
+async def test_a_timeout_in_the_queue_does_not_close_the_connection(server: Server) -> None:
     server.answer = lambda request: None
     async with peer_of(server) as peer:
         first = asyncio.ensure_future(ask(peer))
@@ -224,7 +224,7 @@ async def test_whoever_waits_for_a_turn_too_long_costs_nobody_the_connection(ser
     [frame(b"\x00\x00\x00\x63\x00\x00"), frame(b""), frame(b"\x00\x00\x00\x02\x00"), b"\xff\xff\xff\xff"],
     ids=["another correlation id", "no header", "cut short", "a negative size"],
 )
-async def test_what_is_no_answer_ends_the_connection(server: Server, junk: bytes) -> None:
+async def test_an_invalid_response_closes_the_connection(server: Server, junk: bytes) -> None:
     server.answer = lambda request: junk
     async with peer_of(server) as peer:
         with pytest.raises(ConnectionError):
@@ -232,7 +232,7 @@ async def test_what_is_no_answer_ends_the_connection(server: Server, junk: bytes
         assert not peer.is_connected
 
 
-async def test_more_answers_than_questions_end_the_connection(server: Server) -> None:
+async def test_more_responses_than_requests_close_the_connection(server: Server) -> None:
     server.heartbeats = (0, 0)
     answer = frame((2).to_bytes(4, "big"), encode(HeartbeatResponse(), 0))
     server.answer = lambda request: answer + answer
@@ -241,7 +241,7 @@ async def test_more_answers_than_questions_end_the_connection(server: Server) ->
         await until(lambda: not peer.is_connected)
 
 
-async def test_nobody_there_is_told_to_all_who_wait_and_tried_again_after_a_while() -> None:
+async def test_a_failed_connect_fails_all_waiting_requests_and_is_retried_later() -> None:
     server = Server()
     async with server.running():
         pass
@@ -252,7 +252,7 @@ async def test_nobody_there_is_told_to_all_who_wait_and_tried_again_after_a_whil
             assert await ask(peer) == 1
 
 
-async def test_a_peer_that_hangs_up_is_not_asked_in_a_circle(server: Server) -> None:
+async def test_a_peer_that_hangs_up_causes_no_busy_loop(server: Server) -> None:
     server.is_hanging_up = True
     settings = SETTINGS._replace(backoff_s=60.0, backoff_max_s=60.0)
     async with peer_of(server, settings) as peer:
@@ -263,7 +263,7 @@ async def test_a_peer_that_hangs_up_is_not_asked_in_a_circle(server: Server) -> 
     assert server.connections == 1
 
 
-async def test_closing_fails_whoever_waits(server: Server) -> None:
+async def test_closing_fails_waiting_requests(server: Server) -> None:
     server.answer = lambda request: None
     async with peer_of(server) as peer:
         asked = [asyncio.ensure_future(ask(peer)) for _ in range(2)]
@@ -308,7 +308,7 @@ async def test_why_a_peer_cannot_be_asked_over_tls(
                 await peer.send(heartbeat())
 
 
-async def test_a_host_is_not_looked_at_where_that_is_switched_off() -> None:
+async def test_host_name_verification_can_be_disabled() -> None:
     tls = ListenerSecurity("SSL", AUTHORITY.identity("elsewhere")).tls()
     security = Outgoing("SSL", {**AUTHORITY.trust, "ssl.endpoint.identification.algorithm": ""})
     async with Server().running(tls) as server, peer_of(server, SETTINGS._replace(security=security)) as peer:

@@ -84,7 +84,7 @@ async def listener(answer: bytes | None) -> AsyncIterator[int]:
         (b"SSH-2.0-OpenSSH_9.2\r\n", "the peer sent an invalid response"),
     ],
 )
-async def test_what_listens_there_is_named(answer: bytes | None, cause: str) -> None:
+async def test_the_kind_of_server_on_the_port_is_named(answer: bytes | None, cause: str) -> None:
     async with listener(answer) as port:
         assert cause in await Bench().cause(port)
 
@@ -104,7 +104,7 @@ async def test_the_wrong_listener_of_the_right_cluster(expected: int, cause: str
         assert cause in await Bench().cause(server.port, SETTINGS._replace(expected=expected))
 
 
-def test_causes_of_the_system_are_told_in_words() -> None:
+def test_system_errors_are_explained_in_words() -> None:
     assert cause_of(OSError(errno.EHOSTUNREACH, "x")) == "there is no route to it"
     assert "DNS does not resolve its name" in cause_of(socket.gaierror(-2, "Name or service not known"))
 
@@ -117,7 +117,7 @@ def test_nodes_are_named_by_their_ids() -> None:
     assert name("other", 1) == "other:1"
 
 
-def test_one_that_answers_again_is_told_of(caplog: pytest.LogCaptureFixture) -> None:
+def test_a_peer_that_recovers_is_reported(caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.INFO)
     bench = Bench()
     for _ in range(13):

@@ -82,7 +82,7 @@ def test_an_address_that_this_host_does_not_have_is_left_out(
     assert not caplog.records
 
 
-def test_the_first_address_has_to_be_free_and_of_others_the_log_tells(
+def test_the_first_address_must_be_free_and_other_failures_are_logged(
     names: dict[str, list[tuple[int, str]]], opened: ExitStack, caplog: pytest.LogCaptureFixture
 ) -> None:
     needs_linux(ONE_LOOPBACK)
@@ -138,7 +138,7 @@ def test_a_port_beside_another_programs(monkeypatch: pytest.MonkeyPatch, host: s
     assert refusal.value.errno == errno.EADDRINUSE
 
 
-def test_a_name_that_nobody_knows_is_told(names: dict[str, list[tuple[int, str]]]) -> None:
+def test_an_unknown_host_name_is_reported(names: dict[str, list[tuple[int, str]]]) -> None:
     with pytest.raises(OSError, match=r"cannot listen on no-such-host\.invalid:9092: "):
         bind_all("no-such-host.invalid", 9092)
 

@@ -41,7 +41,7 @@ def brisk(monkeypatch: pytest.MonkeyPatch) -> None:
         ((2,), 1, set(), {2}),
     ],
 )
-async def test_it_is_over_once_those_left_are_no_majority(
+async def test_the_wait_ends_once_the_remaining_voters_are_no_majority(
     voter_ids: tuple[int, ...], own_id: int, some: set[int], enough: set[int]
 ) -> None:
     world = World(*voter_ids, own_id=own_id)

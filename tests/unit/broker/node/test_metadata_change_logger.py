@@ -67,7 +67,7 @@ def test_settings_that_are_kept_for_apache_kafka(caplog: pytest.LogCaptureFixtur
     ]
 
 
-def test_topics_come_grow_and_go(caplog: pytest.LogCaptureFixture) -> None:
+def test_topic_creation_growth_and_deletion_are_logged(caplog: pytest.LogCaptureFixture) -> None:
     teller = Teller(caplog)
     assert teller.tell(*topic(1, "t", 3)) == ["topic t is created, with 3 partition(s)"]
     assert teller.tell(partition(1, 3)) == ["topic t now has 4 partitions"]
@@ -89,7 +89,7 @@ def test_many_at_once_get_one_line(caplog: pytest.LogCaptureFixture) -> None:
     ]
 
 
-def test_configurations_are_told_without_secrets(caplog: pytest.LogCaptureFixture) -> None:
+def test_configurations_are_logged_without_secrets(caplog: pytest.LogCaptureFixture) -> None:
     teller = Teller(caplog)
     assert teller.tell(
         config(ResourceType.BROKER, "1", "ssl.key.password", "abc"),
@@ -104,7 +104,7 @@ def test_configurations_are_told_without_secrets(caplog: pytest.LogCaptureFixtur
     ]
 
 
-def test_all_that_can_be_told_is_told(caplog: pytest.LogCaptureFixture) -> None:
+def test_every_kind_of_change_is_logged(caplog: pytest.LogCaptureFixture) -> None:
     teller = Teller(caplog)
     assert teller.tell(
         config(ResourceType.BROKER, "", "leader.replication.throttled.rate", "9"),

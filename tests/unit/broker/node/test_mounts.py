@@ -33,5 +33,5 @@ def test_a_disk_that_is_not_mounted_is_noticed(directory: str, mounted: list[str
     assert missing_mount(files, directory) == missing
 
 
-def test_without_tables_nobody_can_tell() -> None:
+def test_without_mount_tables_nothing_is_reported() -> None:
     assert missing_mount(MemoryFiles(), "/srv/kafka") is None

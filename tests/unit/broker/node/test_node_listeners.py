@@ -96,7 +96,7 @@ async def test_a_listener_that_stays_keeps_its_address() -> None:
         assert bench.ports == before
 
 
-async def test_what_is_set_before_the_start_holds_from_the_start() -> None:
+async def test_settings_from_before_the_start_apply_from_the_start() -> None:
     async with opened({"listeners": f"{LISTENERS},EXTRA://127.0.0.1:0", "max.connections.per.ip": "1"}) as bench:
         assert await answers(await bench.connect("EXTRA"))
         assert await (await bench.connect("PLAINTEXT")).is_closed()
@@ -203,7 +203,7 @@ async def test_a_port_that_another_takes_during_the_start_names_the_key() -> Non
     other.close()
 
 
-def test_who_has_set_no_port_is_told_how(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_taken_default_port_explains_how_to_set_another(monkeypatch: pytest.MonkeyPatch) -> None:
     """The ports of the quick start behave as if they were in use."""
 
     def refuse(host: str | None, port: int) -> list[socket.socket]:

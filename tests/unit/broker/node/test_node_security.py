@@ -66,7 +66,7 @@ def is_trusted(security: NodeSecurity, layers: ConfigLayers, authority: Authorit
     return True
 
 
-async def test_an_open_node_has_nothing_to_do_with_it() -> None:
+async def test_a_node_without_security_has_open_listeners_and_starts_no_task() -> None:
     config, environment = load_node_config().config, real_environment()
     security = NodeSecurity(config, environment, MetadataImage)
     assert security.to_brokers is security.to_controllers is outgoing.OPEN
@@ -155,21 +155,23 @@ async def test_stores_change_with_the_configuration() -> None:
         ({"ssl.keystore.location": "/key"}, "exclude each other"),
     ],
 )
-async def test_a_listener_does_not_become_somebody_else_s(change: dict[str, str], message: str) -> None:
+async def test_a_listener_cannot_change_its_identity(change: dict[str, str], message: str) -> None:
     async with secured(AUTHORITY.identity()) as (security, layers):
         new = {f"listener.name.ssl.{key}": text for key, text in change.items()}
         with pytest.raises(ConfigError, match=message):
             await security.check(layers.with_dynamic({}, new).effective)
 
 
-async def test_an_end_that_is_near_is_told(caplog: pytest.LogCaptureFixture) -> None:
+async def test_an_upcoming_certificate_expiry_is_reported(caplog: pytest.LogCaptureFixture) -> None:
     soon = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=3)
     async with secured(AUTHORITY.identity(not_after=soon)):
         await until(lambda: f"listener SSL: its certificate ends on {soon.date()}" in caplog.text)
 
 
 @pytest.mark.parametrize(("key", "mode"), [("", ssl.CERT_NONE), ("listener.name.ssl.", ssl.CERT_REQUIRED)])
-async def test_who_logs_in_needs_no_certificate_unless_the_listener_says_so(key: str, mode: ssl.VerifyMode) -> None:
+async def test_sasl_clients_need_no_certificate_unless_the_listener_requires_one(
+    key: str, mode: ssl.VerifyMode
+) -> None:
     users = 'org.apache.kafka.common.security.plain.PlainLoginModule required user_alice="x";'
     properties = {
         "listener.security.protocol.map": "SSL:SASL_SSL,CONTROLLER:PLAINTEXT",

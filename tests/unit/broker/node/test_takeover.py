@@ -114,7 +114,7 @@ def test_a_foreign_folder_with_the_name_of_a_partition_gets_no_topic_id() -> Non
     assert files.list_dir(folder) == ["sales.csv"]
 
 
-def test_whatever_a_power_cut_takes_is_done_again() -> None:
+def test_steps_lost_in_a_power_cut_are_repeated() -> None:
     undisturbed = disk()
     before = undisturbed.steps
     start(config(), undisturbed)
@@ -128,7 +128,7 @@ def test_whatever_a_power_cut_takes_is_done_again() -> None:
         assert_taken_over(files)
 
 
-def test_after_a_way_back_the_next_migration_begins_anew() -> None:
+def test_after_a_rollback_the_next_migration_starts_over() -> None:
     files = disk()
     start(config(), files)
     files.write_bytes("/a/__cluster_metadata-0/00000000000000000099-0000000009.checkpoint", b"of the first time")
@@ -140,7 +140,7 @@ def test_after_a_way_back_the_next_migration_begins_anew() -> None:
         start(config(), files)
 
 
-def test_what_the_quorum_has_decided_since_is_not_given_up_for_a_plan_that_was_made_again() -> None:
+def test_a_regenerated_plan_does_not_discard_later_quorum_decisions() -> None:
     files = disk()
     start(config(), files)
     files.write_bytes("/a/__cluster_metadata-0/00000000000000000099-0000000009.checkpoint", b"since then")

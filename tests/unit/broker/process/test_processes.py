@@ -101,7 +101,7 @@ def test_a_node_that_ends_before_it_ever_served_stops_all(code: int, exit_code: 
 
 
 @pytest.mark.parametrize("by_flag", [True, False])
-def test_with_objects_for_logs_no_line_is_plain_text(
+def test_with_json_logs_no_line_is_plain_text(
     by_flag: bool, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def run_group(group: ProcessGroup) -> int:
@@ -125,7 +125,7 @@ def test_with_objects_for_logs_no_line_is_plain_text(
     assert "no room" in not_started["message"]
 
 
-def test_those_that_others_need_are_stopped_last() -> None:
+def test_nodes_that_others_depend_on_are_stopped_last() -> None:
     stopped: list[int] = []
     first, *others = [Script(node_id, SLEEPS, stopped) for node_id in (1, 2, 3)]
     group = ProcessGroup([first, *others], lambda _: None, last=[first])
@@ -146,7 +146,7 @@ def test_a_later_signal_does_not_wait(capsys: pytest.CaptureFixture[str]) -> Non
     assert capsys.readouterr().out.count("the next start recovers their logs") == 1
 
 
-def test_two_signals_at_once_are_one_wish() -> None:
+def test_two_simultaneous_signals_count_as_one() -> None:
     stopped: list[int] = []
     group = ProcessGroup([Script(1, SLOW_TO_STOP, stopped)], lambda _: None)
     for _ in range(2):
@@ -154,7 +154,7 @@ def test_two_signals_at_once_are_one_wish() -> None:
     assert group.run() == 7
 
 
-def test_what_cannot_be_started_is_tried_again(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failed_start_is_retried(monkeypatch: pytest.MonkeyPatch) -> None:
     class Late(Script):
         tries = 0
 
@@ -186,7 +186,7 @@ def test_a_group_of_which_nobody_is_left_ends() -> None:
     assert ended == [1]
 
 
-def test_what_a_node_says_has_its_number(capfd: pytest.CaptureFixture[str]) -> None:
+def test_the_output_of_a_node_is_prefixed_with_its_number(capfd: pytest.CaptureFixture[str]) -> None:
     node = NodeProcess(7, [])
     node._show(io.StringIO('a line\n{"level": "info"}\nKafka Server started\n'))
     assert capfd.readouterr().out == 'node 7  a line\n{"node": 7, "level": "info"}\nnode 7  Kafka Server started\n'
@@ -296,7 +296,7 @@ def test_the_cluster_is_that_of_any_node_or_a_new_one(tmp_path: Path) -> None:
     assert found(None) == CLUSTER_ID
 
 
-def test_data_of_one_node_is_not_passed_over_by_several(
+def test_data_of_one_node_is_not_ignored_by_several(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(ProcessGroup, "run", lambda group: OK)
@@ -315,7 +315,7 @@ def test_data_of_one_node_is_not_passed_over_by_several(
     assert run("serve", file, "--no-environment", "--processes", "2") == OK
 
 
-def test_data_of_several_nodes_is_not_passed_over_by_one(
+def test_data_of_several_nodes_is_not_ignored_by_one(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(logs, "configure", lambda levels, as_json: None)

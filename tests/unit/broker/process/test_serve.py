@@ -27,7 +27,7 @@ def test_a_start_warns_once_of_listeners_that_are_open_to_others(
     assert len(said) == 1
 
 
-def test_a_wrong_password_of_a_key_store_is_told_before_anything_is_written(
+def test_a_wrong_key_store_password_is_reported_before_anything_is_written(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr(serve, "EarlySignals", object)

@@ -16,7 +16,7 @@ def heard(moments_s: list[float], *, never_hurries: bool = False) -> list[Signal
     return [wish.add_signal() for _ in moments_s]
 
 
-def test_what_comes_within_a_second_is_one_wish() -> None:
+def test_signals_within_a_second_count_as_one() -> None:
     assert heard([5.0, 5.001, 5.9]) == [SignalAction.STOP, SignalAction.SAME, SignalAction.SAME]
     assert heard([5.0, 5.5, 5.1 + SAME_REQUEST_S]) == [SignalAction.STOP, SignalAction.SAME, SignalAction.HURRY]
 

@@ -48,7 +48,7 @@ async def receive_three(client: WireClient) -> list[int]:
     return [answer.responses[0].partition_responses[0].error_code for answer in answers]
 
 
-async def test_a_producer_hears_of_no_gap_behind_what_waits_for_replicas(cluster: MiniCluster) -> None:
+async def test_a_batch_behind_a_pending_append_gets_no_sequence_gap_error(cluster: MiniCluster) -> None:
     """Told NOT_ENOUGH_REPLICAS for the second batch and of a gap for the third, librdkafka starts anew, and sends the
     first again, which has been appended. Kafka does not look at the second before the first is answered."""
     async with connected(cluster.nodes[1]) as client:
@@ -59,7 +59,7 @@ async def test_a_producer_hears_of_no_gap_behind_what_waits_for_replicas(cluster
         assert values_of(await fetch(client, "t", 0)) == [b"0", b"1", b"2"]
 
 
-async def test_what_waits_at_a_leader_that_is_deposed_is_for_the_next(cluster: MiniCluster) -> None:
+async def test_appends_waiting_at_a_deposed_leader_get_not_leader_or_follower(cluster: MiniCluster) -> None:
     async with connected(cluster.nodes[1]) as client:
         await send_three(cluster, client)
         await cluster.change("t", leader=2, isr=[2, 3])

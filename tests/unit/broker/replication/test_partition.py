@@ -69,7 +69,7 @@ def test_a_laggard_outside_the_isr_holds_back_nothing() -> None:
     assert high_watermark(made, 10, 1.0) == 10
 
 
-def test_who_is_about_to_join_is_waited_for() -> None:
+def test_a_replica_that_is_about_to_join_is_waited_for() -> None:
     made = partition(isr=(1, 2))
     fetch(made, 2, 10, 10, 1.0)
     fetch(made, 3, 9, 9, 1.0)
@@ -91,7 +91,7 @@ def test_the_proposed_isr_counts() -> None:
     assert set(made.maximal_isr) == {1, 2}, "who may still be in it is waited for"
 
 
-def test_metadata_that_says_what_is_known_forgets_no_proposal() -> None:
+def test_unchanged_metadata_discards_no_proposal() -> None:
     """The response to the previous change has overtaken the metadata. An added replica may be elected once the proposal
     is committed."""
     made = partition(isr=(1,))
@@ -108,7 +108,7 @@ def test_metadata_that_says_what_is_known_forgets_no_proposal() -> None:
     assert made.proposed_isr is None and high_watermark(made, 9, 2.0) == 9
 
 
-def test_it_stands_still_below_the_minimum() -> None:
+def test_the_high_watermark_stalls_below_the_minimum_isr() -> None:
     made = partition(isr=(1,))
     made.min_insync_replicas = 2
     assert made.is_under_min_isr
@@ -189,7 +189,7 @@ def test_caught_up_as_of_the_fetch_before() -> None:
     assert follower.last_caught_up_s == 3.0
 
 
-def test_shrinking() -> None:
+def test_the_isr_shrinks_when_a_follower_lags() -> None:
     made = partition()
     fetch(made, 2, 10, 10, 50.0)
     fetch(made, 3, 5, 10, 50.0)
@@ -204,7 +204,7 @@ def test_shrinking() -> None:
     assert not made.isr_committed((1, 2, 3), 1), "older than what is known"
 
 
-def test_an_idle_partition_shrinks_not() -> None:
+def test_the_isr_of_an_idle_partition_does_not_shrink() -> None:
     made = partition()
     fetch(made, 2, 10, 10, 1.0)
     fetch(made, 3, 10, 10, 1.0)
@@ -223,7 +223,7 @@ def test_expanding_needs_the_high_watermark_and_the_epochs_start() -> None:
     assert made.expanded_isr(follower, 8, eligible) == (1, 2, 3)
 
 
-def test_strangers_are_told_apart() -> None:
+def test_fetches_of_unknown_followers_get_the_right_error() -> None:
     made = partition()
     with pytest.raises(ApiError) as refused:
         made.follower(9, 1)
@@ -246,7 +246,7 @@ STEPS = st.lists(
 
 
 @given(STEPS)
-def test_what_is_below_the_high_watermark_is_on_every_member_of_the_isr(steps: list[tuple[str, object]]) -> None:
+def test_every_isr_member_has_the_records_below_the_high_watermark(steps: list[tuple[str, object]]) -> None:
     """Invariant: the high watermark never passes the offset acknowledged by a member of the committed or proposed
     ISR."""
     made = partition()

@@ -91,7 +91,7 @@ async def test_logs_are_found_again(tmp_path: Path) -> None:
         assert names(tmp_path / "data-0") == {"t-0", "t-1"}
 
 
-async def test_logs_nobody_knows_are_set_aside(tmp_path: Path) -> None:
+async def test_unknown_logs_are_set_aside(tmp_path: Path) -> None:
     data = tmp_path / "data-0"
     async with mini_node(tmp_path) as node:
         await node.create_topic("gone")
@@ -176,7 +176,9 @@ async def test_a_log_that_went_and_came_back_is_not_created_again(
             assert (await produce(client, topic, batch(b"x"))).error_code == ErrorCode.NONE
 
 
-async def test_what_a_failed_creation_left_is_not_in_the_way(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_leftovers_of_a_failed_creation_do_not_block_the_next(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """There was room for the topic's id, and none for the log; then the topic was deleted, and created anew."""
     opened = DiskFiles.open
 

@@ -30,7 +30,7 @@ BROKER, TOPIC = 4, 2
 # Rates.
 
 
-def test_what_comes_first_is_spread_over_one_window() -> None:
+def test_the_first_sample_is_spread_over_one_window() -> None:
     rate = SampledRate(11, 1.0)
     assert rate.of(5.0) == 0
     rate.record(1000, 5.0)
@@ -104,7 +104,7 @@ def test_only_marked_partitions_are_throttled_and_counted() -> None:
     assert not quota.is_throttled(t1)
 
 
-def test_topics_and_brokers_say_what_is_held_back() -> None:
+def test_topic_and_broker_settings_define_the_throttles() -> None:
     config = NodeConfig(
         {
             "node.id": "1",

@@ -265,7 +265,7 @@ MISTAKES: Final = {
 
 
 @pytest.mark.parametrize("mistake", MISTAKES)
-def test_mistakes_are_found(mistake: str, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_planted_bugs_are_found(mistake: str, monkeypatch: pytest.MonkeyPatch) -> None:
     @settings(
         max_examples=1500,
         database=None,

@@ -68,7 +68,7 @@ def test_super_users_and_the_node_itself_may_do_everything_before_acls_are_known
         authorizer.authorize(origin(), Operation.READ, TOPIC, "orders")
 
 
-def test_a_right_that_is_taken_away_is_gone_at_once() -> None:
+def test_a_removed_acl_stops_applying_at_once() -> None:
     authorizer = Authorizer([])
     image = publish(authorizer, EMPTY_IMAGE, record())
     assert authorizer.authorize(origin(), Operation.READ, TOPIC, "orders")
@@ -83,7 +83,7 @@ def test_hosts_are_written_as_java_writes_them() -> None:
     assert not authorizer.authorize(origin(host="::2"), Operation.READ, TOPIC, "orders")
 
 
-def test_the_log_has_kafkas_words(caplog: pytest.LogCaptureFixture) -> None:
+def test_the_log_uses_kafkas_wording(caplog: pytest.LogCaptureFixture) -> None:
     authorizer = loaded(record(), record(2, operation=Operation.WRITE, permission_type=Permission.DENY))
     caplog.set_level(logging.INFO, "kafka.authorizer.logger")
     assert not authorizer.authorize(origin(), Operation.WRITE, TOPIC, "orders", references=3)
@@ -108,7 +108,7 @@ def test_the_log_has_kafkas_words(caplog: pytest.LogCaptureFixture) -> None:
     assert all("User:alice is Allowed operation = READ" in message for message in caplog.messages)
 
 
-async def test_refusals_of_many_names_are_written_down_a_little_later(
+async def test_denials_of_many_names_are_logged_a_little_later(
     caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Other clients do not wait for these lines, and a client that outpaces the writer cannot fill the memory."""

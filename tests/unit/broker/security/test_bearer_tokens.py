@@ -122,7 +122,7 @@ async def test_tokens_that_are_refused(claims: dict[str, Any], why: str) -> None
         issuer.check(issuer.token(**claims))
 
 
-async def test_texts_that_are_no_tokens() -> None:
+async def test_malformed_tokens_are_refused() -> None:
     issuer = await loaded()
     whole = issuer.token()
     for text in ("", "a", "a.b.c", whole[:-8], whole.replace(".", ""), "." * 1000, "[" * 5000 + "..", "e30.e30.e30"):

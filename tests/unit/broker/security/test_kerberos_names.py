@@ -22,7 +22,7 @@ from client.credentials.errors import CredentialsError
         (["RULE:[1:$1]s/a/b/g"], "aa@OTHER", "bb"),
     ],
 )
-def test_names(rules: list[str], principal: str, name: str) -> None:
+def test_rules_map_principals_to_names(rules: list[str], principal: str, name: str) -> None:
     assert KerberosNames(rules, "HERE").name_of(principal) == name
 
 

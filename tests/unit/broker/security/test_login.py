@@ -64,7 +64,7 @@ class Bench:
         return answer.session, answer.lifetime_ms
 
 
-def test_handshakes() -> None:
+def test_sasl_handshakes() -> None:
     bench = Bench()
     assert bench.demands.mechanisms == ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
     login = bench.login()
@@ -75,7 +75,7 @@ def test_handshakes() -> None:
     assert login.handshake("PLAIN", 1) == ErrorCode.ILLEGAL_SASL_STATE
 
 
-def test_a_login_for_ever() -> None:
+def test_a_login_without_expiry() -> None:
     assert Bench().by_plain("alice", "a") == (Session("PLAIN", "User:alice", 100.0), 0)
     with pytest.raises(LoginFailedError) as failure:
         Bench().by_plain("alice", "b")
@@ -128,7 +128,7 @@ def test_users_of_the_metadata() -> None:
         )
 
 
-def test_who_does_not_exist_looks_the_same_on_every_node() -> None:
+def test_an_unknown_user_looks_the_same_on_every_node() -> None:
     record = credential_record("SCRAM-SHA-512=[name=alice,password=secret,iterations=8192]", b"0123456789abcdef")
 
     def first_answer(bench: Bench, name: str) -> bytes:
@@ -195,7 +195,7 @@ def test_passwords_in_a_jaas_file() -> None:
         ({"connections_max_reauth_ms": "soon"}, "connections.max.reauth.ms = soon"),
     ],
 )
-def test_what_stops_a_start(properties: dict[str, str], why: str) -> None:
+def test_settings_that_prevent_a_start(properties: dict[str, str], why: str) -> None:
     with pytest.raises(CredentialsError) as refusal:
         Bench(None, **properties)
     assert why in str(refusal.value)

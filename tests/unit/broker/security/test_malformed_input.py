@@ -63,7 +63,7 @@ MESSAGES = st.one_of(st.binary(max_size=200), st.lists(PIECES, max_size=12).map(
 
 
 @given(st.sampled_from(SERVERS), st.lists(MESSAGES, min_size=1, max_size=3))
-def test_servers_refuse_what_they_do_not_understand(make: Callable[[], SaslServer], messages: list[bytes]) -> None:
+def test_servers_refuse_malformed_input(make: Callable[[], SaslServer], messages: list[bytes]) -> None:
     server = make()
     with suppress(CredentialsRejectedError):
         for message in messages:

@@ -39,7 +39,7 @@ def log_in(client: SaslClient, server: SaslServer) -> Identity | None:
 
 
 @pytest.mark.parametrize("mechanism", [SCRAM_SHA_256, SCRAM_SHA_512])
-def test_scram(mechanism: ScramMechanism) -> None:
+def test_scram_accepts_only_the_right_password(mechanism: ScramMechanism) -> None:
     secret = secret_of(mechanism)
     login = ScramLogin(mechanism, "alice", "pencil")
     for nonce in ("one", "two"):
@@ -83,13 +83,13 @@ def test_scram_with_a_last_message_of_another_exchange(change: Callable[[bytes],
         exchange(change)
 
 
-def test_scram_of_nobody_fails_at_the_end_only() -> None:
+def test_scram_for_an_unknown_user_fails_only_at_the_end() -> None:
     nobody = secret_of(SCRAM_SHA_256)._replace(identity=None)
     with pytest.raises(CredentialsRejectedError, match="unknown, or a wrong password"):
         exchange(bytes, nobody)
 
 
-def test_scram_goes_nowhere_after_its_end() -> None:
+def test_scram_accepts_no_message_after_its_end() -> None:
     server = exchange(bytes)
     with pytest.raises(CredentialsRejectedError):
         server.evaluate(b"n,,n=alice,r=abc")
@@ -107,7 +107,7 @@ def test_scram_of_an_older_librdkafka() -> None:
     assert server.identity == Identity("alice")
 
 
-def test_nobody_is_another_than_he_says() -> None:
+def test_a_user_cannot_act_as_another_user() -> None:
     """CVE-2017-12610."""
     plain = PlainServer({"alice": "a", "bob": "b"})
     with pytest.raises(CredentialsRejectedError, match="alice asks to be bob"):
@@ -121,7 +121,7 @@ def test_nobody_is_another_than_he_says() -> None:
     assert plain.identity is server.identity is bearer.identity is None
 
 
-def test_plain() -> None:
+def test_plain_authentication() -> None:
     passwords = {"alice": "secret", "empty": ""}
     assert log_in(PlainClient("alice", "secret"), PlainServer(passwords)) == Identity("alice")
     assert PlainServer(passwords).evaluate(b"alice\0alice\0secret") == b""

@@ -47,7 +47,7 @@ def test_the_first_rule_that_fits_counts(name: str, user: str) -> None:
         "RULE:(/x/",
     ],
 )
-def test_what_is_no_rule_is_refused(rules: str) -> None:
+def test_an_invalid_rule_is_refused(rules: str) -> None:
     with pytest.raises(MappingError):
         PrincipalMapper(rules)
 

@@ -48,7 +48,7 @@ def acl(number: int) -> AccessControlEntryRecord:
     ],
     ids=["quotas", "addresses", "acls"],
 )
-async def test_one_more_is_as_much_work_whatever_there_is(
+async def test_adding_one_entry_takes_the_same_work_at_any_size(
     new_publisher: Callable[[], Publisher], record: Callable[[int], Message]
 ) -> None:
     calls = []

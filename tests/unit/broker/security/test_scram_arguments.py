@@ -13,7 +13,7 @@ RANDOM_SALT = b"0123456789abcdef"
 SALTED_NOTHING = b64encode(scram.salted_password(scram.SCRAM_SHA_256, "", b"salt", 4096)).decode()
 
 
-def test_a_password() -> None:
+def test_a_password_becomes_a_credential_record() -> None:
     record = credential_record(' SCRAM-SHA-256=[name="alice",password=a=b,iterations=8192] ', RANDOM_SALT)
     assert (record.name, record.mechanism, record.iterations) == ("alice", 1, 8192)
     assert record.salt == scram.as_text(RANDOM_SALT).encode()

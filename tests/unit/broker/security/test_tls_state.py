@@ -24,6 +24,6 @@ def test_certificates_of_brokers_alone_are_trusted() -> None:
     check_inter_broker(terms(0, both), terms(1, both))
 
 
-def test_another_certificate_of_the_same_authority_is_not() -> None:
+def test_another_certificate_of_the_same_authority_is_not_trusted() -> None:
     with pytest.raises(CredentialsError, match="lacks its issuer"):
         check_inter_broker(terms(0, CERTIFICATES[0]), terms(1, CERTIFICATES[0]))

@@ -142,7 +142,7 @@ async def test_a_topic_that_is_not_allowed_gets_nothing(
     assert node.services.sharing.counters.dead_letters_failed == 1 and cause in caplog.text
 
 
-async def test_a_new_leader_goes_on_with_them(node: MiniNode, client: WireClient) -> None:
+async def test_a_new_leader_continues_with_pending_dead_letters(node: MiniNode, client: WireClient) -> None:
     await produce(client, "t", batch(b"a", b"b"))
     await node.services.share_persister.write(key_of(node), 1, 0, 0, 0, [StateBatch(0, 0, 3, 1)])
     async with member_of(node, "a") as member:
@@ -151,7 +151,7 @@ async def test_a_new_leader_goes_on_with_them(node: MiniNode, client: WireClient
     assert len(letters(node)) == 1
 
 
-async def test_they_wait_for_a_leader_on_another_broker(tmp_path: Path) -> None:
+async def test_dead_letters_wait_for_a_leader_on_another_broker(tmp_path: Path) -> None:
     cluster = MiniCluster(tmp_path, PROPERTIES)
     await cluster.start(2, {})
     try:

@@ -343,5 +343,5 @@ def _offsets(first: int, last: int) -> range:
 @pytest.mark.parametrize(
     ("text", "ms"), [("PT1H30M", 5_400_000), ("p2dt1,5s", 172_801_500), ("+PT+3.S", 3000), ("PT0S", 0)]
 )
-def test_durations(text: str, ms: int) -> None:
+def test_reset_durations_are_parsed(text: str, ms: int) -> None:
     assert offset_reset_duration_ms(f"by_duration:{text}") == ms

@@ -158,7 +158,7 @@ async def test_the_end_of_a_session_releases(
         ({"share_acquire_mode": 2}, ErrorCode.INVALID_REQUEST),
     ],
 )
-async def test_refusals(a: Member, fields: dict[str, Any], code: ErrorCode) -> None:
+async def test_invalid_share_requests_are_refused(a: Member, fields: dict[str, Any], code: ErrorCode) -> None:
     await a.fetch(max_wait_ms=0)
     assert (await a.fetch(**fields)).error_code == code
 
@@ -233,7 +233,7 @@ async def test_read_committed(node: MiniNode, a: Member) -> None:
     assert acquired(await a.answer()) == [(2, 4, 1)]
 
 
-async def test_a_cold_log_is_read_aside(client: WireClient, a: Member, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_cold_log_is_read_off_the_loop(client: WireClient, a: Member, monkeypatch: pytest.MonkeyPatch) -> None:
     await produce(client, "t", batch(*TEN))
     monkeypatch.setattr(DiskFile, "pread_nowait", lambda *_: None)
     response = await a.fetch()
@@ -273,7 +273,7 @@ async def test_a_new_state_epoch_fences_the_leader(node: MiniNode, client: WireC
     assert await a.acquire() == [(7, 9, 1)]
 
 
-async def test_an_answer_waits_for_the_write_and_tells_its_failure(
+async def test_a_response_waits_for_the_write_and_reports_its_failure(
     node: MiniNode, client: WireClient, a: Member, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await produce(client, "t", batch(*TEN))

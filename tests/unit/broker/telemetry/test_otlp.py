@@ -34,7 +34,7 @@ def test_no_more_points_are_read_than_asked_for() -> None:
     assert len(read_points(metrics_data(*[gauge("g", point(1))] * 50), 3)) == 3
 
 
-def test_what_is_unknown_or_has_no_value_is_skipped() -> None:
+def test_unknown_and_valueless_metrics_are_skipped() -> None:
     histogram = part(2, part(1, "h") + part(9, part(1, b"\x09" + bytes(8))))
     nothing = gauge("n", point(1) + number(8, 1))
     assert read_points(metrics_data(histogram, nothing, gauge("g", point(1))) + part(15, b"new"), 100) == [

@@ -19,7 +19,7 @@ def shown(metrics: PushedMetrics) -> dict[str, float]:
     }
 
 
-def test_names_are_ours_and_have_only_what_names_may_have() -> None:
+def test_names_are_prefixed_and_have_only_valid_characters() -> None:
     metrics = PushedMetrics(ManualClock())
     points = [
         Point(
@@ -44,14 +44,14 @@ def test_a_push_takes_the_place_of_the_one_before() -> None:
     assert shown(metrics) == {"kafka_client_a": 2}
 
 
-def test_what_has_come_since_the_last_push_is_added_up() -> None:
+def test_deltas_since_the_last_push_are_added_up() -> None:
     metrics = PushedMetrics(ManualClock())
     for _ in range(3):
         metrics.take(A, {}, [Point("a", {}, 5, is_counter=True, is_delta=True)], MINUTE)
     assert shown(metrics) == {"kafka_client_a": 15}
 
 
-def test_who_is_silent_is_forgotten() -> None:
+def test_silent_clients_are_forgotten() -> None:
     clock = ManualClock()
     metrics = PushedMetrics(clock)
     metrics.take(A, {"client_id": "a"}, [Point("a", {}, 1)], MINUTE)
@@ -63,7 +63,7 @@ def test_who_is_silent_is_forgotten() -> None:
     assert metrics._size == 0
 
 
-def test_there_is_only_so_much_room() -> None:
+def test_the_stored_metrics_are_limited() -> None:
     metrics = PushedMetrics(ManualClock(), room=8000)
     many = [Point(f"m{number}", {}, 1) for number in range(100)]
     for number in range(20):
@@ -76,7 +76,7 @@ def test_there_is_only_so_much_room() -> None:
     assert [(len(name), len(value)) for name, value in series.labels] == [(VALUE_MAX, VALUE_MAX)]
 
 
-def test_a_series_has_only_so_many_labels() -> None:
+def test_the_labels_of_a_series_are_limited() -> None:
     (series,) = (each for each, _, _ in pushed([Point("x", {f"l{number}": "v" for number in range(99)}, 1)]))
     assert len(series.labels) == LABELS_MAX
 

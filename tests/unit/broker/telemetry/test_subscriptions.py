@@ -57,7 +57,7 @@ def cluster() -> Cluster:
     return made
 
 
-def test_a_client_is_asked_for_what_matches_it(cluster: Cluster) -> None:
+def test_a_client_gets_the_subscriptions_that_match_it(cluster: Cluster) -> None:
     cluster.subscribe("t", metrics="a,org.apache.kafka.producer.", interval_ms="500")
     cluster.subscribe("u", metrics="*", match="client_id=c")
     cluster.subscribe("v", metrics="b", match="client_software_name=apache.*,client_software_version=3.*")
@@ -77,7 +77,7 @@ def test_a_client_without_an_id_gets_one() -> None:
     assert len(subscriptions) == 2
 
 
-def test_who_asks_too_early_is_refused_unless_something_has_changed(cluster: Cluster) -> None:
+def test_an_early_request_is_refused_unless_something_has_changed(cluster: Cluster) -> None:
     first = cluster.ask()
     with pytest.raises(ApiError) as refused:
         cluster.ask()
@@ -113,7 +113,7 @@ def test_pushes_that_are_refused(cluster: Cluster) -> None:
             cluster.subscriptions.push(reserved, PushRequest(1, 0, 1), CLIENT)
 
 
-def test_who_is_silent_or_too_many_are_forgotten(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_silent_and_excess_clients_are_forgotten(cluster: Cluster, monkeypatch: pytest.MonkeyPatch) -> None:
     cluster.ask()
     cluster.clock.now_s += 61
     cluster.subscriptions.ask(ZERO_UUID, CLIENT)

@@ -56,7 +56,7 @@ def run(work: Coroutine[Any, Any, None]) -> None:
         runner.run(work)
 
 
-def test_what_is_sent_over_a_cut_connection_arrives_when_it_is_healed() -> None:
+def test_data_sent_over_a_cut_connection_arrives_when_it_is_healed() -> None:
     async def work() -> None:
         loop, network = asyncio.get_running_loop(), Network()
         assert isinstance(loop, LinkLoop)

@@ -27,7 +27,7 @@ def of_users(image: MetadataImage) -> MetadataImage:
 
 @given(record_sequences(), st.integers(2, 30))
 @settings(deadline=None, max_examples=100)
-def test_what_users_have_made_since_is_gone(records: list[VersionedRecord], count: int) -> None:
+def test_a_reset_removes_everything_that_users_have_created(records: list[VersionedRecord], count: int) -> None:
     first = replayed(EMPTY_IMAGE, records[:count])
     now = replayed(first, records[count:])
     without_topics = replayed(first, [(RemoveTopicRecord(topic_id=each), 0) for each in first.topics.by_id])

@@ -16,7 +16,7 @@ async def change(cluster, settings):
 
 
 @pytest.mark.parametrize("kind", ["copy", "fetch"])
-def test_quotas(kind):
+def test_quotas_change_at_run_time(kind):
     cluster = TieredCluster(1, {f"remote.log.manager.{kind}.quota.window.num": "2"})
 
     async def test():

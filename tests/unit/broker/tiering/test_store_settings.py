@@ -64,7 +64,7 @@ def aiven(backend, *settings, prefix="rsm.config."):
         ),
     ],
 )
-def test_locations(overrides, expected):
+def test_store_locations_are_parsed(overrides, expected):
     config, warnings = load_node_config(overrides=overrides)
     assert (config.is_tiering_enabled, warnings) == (True, [])
     assert tiered_location(config) == expected

@@ -88,7 +88,7 @@ async def serving(**more: Handler) -> AsyncIterator[Served]:
         (b"DELETE /ok HTTP/1.1", b"405", b"only GET and HEAD\n"),
     ],
 )
-async def test_answers(request_line: bytes, status: bytes, body: bytes) -> None:
+async def test_each_request_gets_the_expected_status(request_line: bytes, status: bytes, body: bytes) -> None:
     async with serving() as served:
         answer = await served.say(request_line + b"\r\nhost: x\r\nconnection: close\r\n\r\n")
         head, _, got = answer.partition(b"\r\n\r\n")
@@ -100,7 +100,7 @@ async def test_answers(request_line: bytes, status: bytes, body: bytes) -> None:
     "target",
     [b"http://127.0.0.1:9404/ok", b"http://other/ok?x=/no", b"https://user@host/ok", b"/ok?http://a/no"],
 )
-async def test_a_whole_address_is_taken(target: bytes) -> None:
+async def test_an_absolute_url_is_accepted(target: bytes) -> None:
     async with serving() as served:
         answer = await served.say(b"GET " + target + b" HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n")
         assert answer.endswith(b"\r\n\r\nfine\n")
@@ -109,7 +109,7 @@ async def test_a_whole_address_is_taken(target: bytes) -> None:
 
 
 @pytest.mark.parametrize("request_line", [b"GET /ok", b"GET /no", b"GET /fails", b"POST /ok", b"HEAD /ok", b"a b c"])
-async def test_every_answer_has_a_date_and_a_refused_method_those_that_are_taken(request_line: bytes) -> None:
+async def test_every_response_has_a_date_and_a_refused_method_lists_the_allowed_ones(request_line: bytes) -> None:
     async with serving() as served:
         answer = await served.say(request_line + b" HTTP/1.0\r\n\r\n")
         headers = email.message_from_bytes(answer.partition(b"\r\n")[2])
@@ -170,7 +170,7 @@ async def test_half_a_request_and_an_end_is_no_request() -> None:
         (b"", False),
     ],
 )
-async def test_a_large_answer_is_packed_for_who_asks_for_it(accepted: bytes, is_packed: bool) -> None:
+async def test_a_large_response_is_compressed_on_request(accepted: bytes, is_packed: bool) -> None:
     blocks = [b"a line\n" * 1000, b"another\n" * 100_000]
     executor = ThreadExecutor(1)
     async with serving(large=lambda: HttpResponse(200, Blocks(blocks, executor))) as served:
@@ -195,13 +195,13 @@ async def test_a_large_answer_is_packed_for_who_asks_for_it(accepted: bytes, is_
         (b"GET /ok HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\nno length\r\n", b"413"),
     ],
 )
-async def test_what_is_no_request_for_a_page_is_refused_and_closed(data: bytes, status: bytes) -> None:
+async def test_an_invalid_request_is_refused_and_closed(data: bytes, status: bytes) -> None:
     async with serving() as served:
         answer = await served.say(data)
         assert answer.split(b" ")[1] == status
 
 
-async def test_a_head_without_end_is_cut_off() -> None:
+async def test_an_endless_header_is_cut_off() -> None:
     async with serving() as served:
         endless = b"GET /ok HTTP/1.1\r\nhost: x\r\n" + b"a: b\r\n" * 100_000
         answer = await served.say(endless)
@@ -227,7 +227,7 @@ async def test_requests_of_a_connection_are_answered_one_after_the_other() -> No
         writer.close()
 
 
-async def test_who_says_nothing_or_trickles_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_silent_or_trickling_client_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(http, "REQUEST_S", 0.1)
     async with serving() as served:
         assert await served.say(b"") == b""
@@ -244,7 +244,7 @@ async def test_who_says_nothing_or_trickles_is_disconnected(monkeypatch: pytest.
         trickling.cancel()
 
 
-async def test_who_does_not_read_the_answer_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_client_that_does_not_read_the_response_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(http, "RESPONSE_S", 0.1)
     large = bytes(64 * 1024 * 1024)
     async with serving(large=lambda: HttpResponse(200, large)) as served:

@@ -18,7 +18,7 @@ END = datetime.datetime(2051, 3, 4, 5, 6, 7, tzinfo=datetime.UTC)
 PEM = Authority().issue("localhost", "127.0.0.1", not_after=END).cert_chain_pems[0].bytes().decode()
 
 
-def test_owner_names_and_end_are_found() -> None:
+def test_subject_names_and_expiry_are_found() -> None:
     found = read_pem(PEM)
     assert name_of(found.subject) == "OU=Tests,O=Example"
     assert found.expires == END

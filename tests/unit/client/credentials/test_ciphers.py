@@ -22,6 +22,6 @@ def test_a_suite_has_its_name_of_openssl(java: str, openssl: str) -> None:
     assert ciphers_of([java]) == ([openssl], False)
 
 
-def test_suites_of_tls_1_3_are_told_apart_and_unknown_ones_are_left_out() -> None:
+def test_tls_1_3_suites_are_separated_and_unknown_ones_are_omitted() -> None:
     suites = ["TLS_AES_256_GCM_SHA384", "TLS_ECDH_RSA_WITH_AES_128_CBC_SHA", "TLS_EMPTY_RENEGOTIATION_INFO_SCSV"]
     assert ciphers_of(suites) == ([], True)

@@ -56,11 +56,11 @@ def test_authorities_are_named(wanted: str) -> None:
     assert names(OTHER.certificate)[0] not in told(SERVER.certificate, wanted)
 
 
-def test_who_has_signed_the_only_client_is_named() -> None:
+def test_the_issuer_of_the_only_client_is_named() -> None:
     """Otherwise clients do not present the certificate, although it is trusted."""
     assert all(name in told(CLIENT) for name in names(CLIENT))
 
 
-def test_more_than_clients_take_is_not_told(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_list_that_is_too_long_for_clients_is_not_sent(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(client_ca_list, "NAMES_BYTES_MAX", 10)
     assert names(OTHER.certificate)[0] not in told(OTHER.certificate)

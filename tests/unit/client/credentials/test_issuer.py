@@ -160,7 +160,7 @@ def test_a_token_for_a_signature(tmp_path: Path) -> None:
         assert claims == {"sub": "me", "more": 1, "iat": 1000, "exp": 1300, "nbf": 940}
 
 
-def test_answers_that_are_no_tokens() -> None:
+def test_responses_without_a_token() -> None:
     with running() as issuer:
         elsewhere = f"http://127.0.0.1:{issuer.server_port}/elsewhere"
         for answer in (

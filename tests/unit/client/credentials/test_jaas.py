@@ -17,7 +17,7 @@ from client.credentials.jaas import (
 )
 
 
-def test_a_property() -> None:
+def test_a_jaas_property_is_parsed() -> None:
     text = f"""{PLAIN} required \\
         username="admin"   password="a\\"b;\\\\ {{=}}" // a comment
         /* another */ user_admin='x y' user_b$-b.c=word
@@ -56,7 +56,7 @@ def test_properties_that_are_refused(text: str, why: str) -> None:
     assert "secret" not in str(refusal.value)
 
 
-def test_a_file() -> None:
+def test_a_jaas_file_is_parsed() -> None:
     text = f"""
     KafkaServer {{
         {PLAIN} required username="admin" password="a";

@@ -98,7 +98,7 @@ def test_the_operator_says_which_login_modules_are_allowed(settings: dict[str, s
         ("OAUTHBEARER", f"{OAUTHBEARER} required unsecuredLoginExtension_trace-id=x;", "extension trace-id"),
     ],
 )
-def test_what_is_missing(mechanism: str, jaas: str | None, why: str) -> None:
+def test_missing_settings_are_reported(mechanism: str, jaas: str | None, why: str) -> None:
     with pytest.raises(CredentialsError, match=why):
         login(mechanism, jaas)
 

@@ -86,13 +86,13 @@ def test_without_stores_there_are_none() -> None:
         ),
     ],
 )
-def test_a_mistake_is_told_by_its_key(properties: dict[str, str], message: str) -> None:
+def test_a_mistake_is_reported_with_its_key(properties: dict[str, str], message: str) -> None:
     with pytest.raises(CredentialsError, match=message) as raised:
         server(properties)
     assert KEY[60:80] not in str(raised.value)
 
 
-def test_a_key_of_another_certificate_is_told() -> None:
+def test_a_key_of_another_certificate_is_reported() -> None:
     other = AUTHORITY.issue().private_key_pem.bytes().decode()
     with pytest.raises(CredentialsError, match="does not match the first certificate"):
         server({**INLINE, "ssl.keystore.key": other})

@@ -153,7 +153,9 @@ def test_keys_that_look_like_ever_new_ids_cost_few_requests_and_do_not_hide_valu
         ((200, {"other": 1}), "does not answer as a Schema Registry does"),
     ],
 )
-def test_a_failing_registry_is_told_once_and_left_alone(server: Prepared, answer: tuple[int, Any], cause: str) -> None:
+def test_a_failing_registry_is_reported_once_and_left_alone(
+    server: Prepared, answer: tuple[int, Any], cause: str
+) -> None:
     reading, good = Reading(server.url), server.answers["/schemas/ids/7"]
     server.answers["/schemas/ids/7"] = answer
     assert {reading.serde.decode(framed(each, b"")) for each in range(7, 1000)} == {None}

@@ -26,7 +26,7 @@ FROM_A_NAME = CreateAclsRequest.AclCreation(
 PROPERTIES = {"authorizer.class.name": AUTHORIZER, "super.users": "User:ANONYMOUS"}
 
 
-def test_every_action_does_what_it_says() -> None:
+def test_every_action_has_its_documented_effect() -> None:
     def run(bootstrap: str) -> list[str]:
         prepare(bootstrap)
         options = argparse.Namespace(bootstrap_server=bootstrap, command_config=None)

@@ -37,7 +37,7 @@ def test_the_nearest_place_that_names_the_cluster_wins(tmp_path: Path, monkeypat
 
 
 @pytest.mark.parametrize("words", ["-b a:1 --json list", "list -b a:1 --json", "-b b:1 --json list -b a:1"])
-def test_what_all_actions_have_may_stand_before_them(words: str) -> None:
+def test_common_options_may_precede_the_action(words: str) -> None:
     parser = argparse.ArgumentParser()
     add_action(add_actions(parser), "list", lambda options: 0, "list")
     options = parser.parse_args(words.split())

@@ -21,7 +21,7 @@ def moved(before: Assignment, after: Assignment) -> int:
     return sum(len(set(replicas) - set(before[partition])) for partition, replicas in after.items())
 
 
-def test_what_is_even_stays_as_it_is() -> None:
+def test_a_balanced_cluster_is_unchanged() -> None:
     assert plan(spread([1, 2], [2, 3], [3, 1]), [1, 2, 3], {}) == {}
 
 
@@ -49,7 +49,7 @@ def test_fewer_replicas_keep_the_leader_and_the_racks() -> None:
     assert plan(spread([1, 2, 3]), [1, 2, 3], {1: "a", 2: "a", 3: "b"}, 2) == spread([1, 3])
 
 
-def test_too_few_brokers_are_told() -> None:
+def test_too_few_brokers_are_reported() -> None:
     with pytest.raises(PlanError, match="3 replicas need as many brokers, and only 2"):
         plan(spread([1, 2, 3]), [1, 2], {})
 
@@ -62,7 +62,7 @@ BROKERS = st.sets(st.integers(1, 6), min_size=3)
     BROKERS,
     st.none() | st.integers(1, 3),
 )
-def test_whatever_there_is_becomes_even(replicas: list[list[int]], brokers: set[int], factor: int | None) -> None:
+def test_any_layout_becomes_balanced(replicas: list[list[int]], brokers: set[int], factor: int | None) -> None:
     before = spread(*replicas)
     after = {**before, **plan(before, brokers, {}, factor)}
     load = Counter(dict.fromkeys(brokers, 0))

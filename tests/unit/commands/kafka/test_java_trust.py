@@ -59,7 +59,7 @@ def is_trusted(trusted: str, shown: trustme.LeafCert, **more: str) -> bool:
 
 
 @pytest.mark.parametrize("trusted", [text(ROOT.cert_pem), text(BELOW.cert_pem), OWN, OTHER + OWN])
-def test_whoever_is_in_the_store_is_trusted(trusted: str) -> None:
+def test_certificates_in_the_store_are_trusted(trusted: str) -> None:
     assert is_trusted(trusted, BROKER)
 
 
@@ -73,9 +73,9 @@ def test_whoever_is_in_the_store_is_trusted(trusted: str) -> None:
         (OWN, trustme.CA().issue_cert("127.0.0.1")),
     ],
 )
-def test_nobody_else_is(trusted: str, shown: trustme.LeafCert) -> None:
+def test_other_certificates_are_not_trusted(trusted: str, shown: trustme.LeafCert) -> None:
     assert not is_trusted(trusted, shown)
 
 
-def test_hosts_are_not_looked_at_where_the_user_says_so() -> None:
+def test_host_name_verification_can_be_disabled() -> None:
     assert is_trusted(OTHER, ELSEWHERE, **{"ssl.endpoint.identification.algorithm": ""})

@@ -78,7 +78,7 @@ def test_each_number_is_the_nearest_that_means_the_same(kind: str, given: str, w
         ("consumer", "group.id=", "group.id is empty"),
     ],
 )
-def test_what_java_refuses_or_would_do_otherwise_is_refused(kind: str, given: str, told: str) -> None:
+def test_settings_that_java_refuses_or_treats_differently_are_refused(kind: str, given: str, told: str) -> None:
     with pytest.raises(ClientError, match=told.replace("(", r"\(")):
         translate_properties(kind, {"bootstrap.servers": "127.0.0.1:1", **pairs(given)})
 

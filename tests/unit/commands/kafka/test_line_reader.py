@@ -60,6 +60,6 @@ def test_keys_and_headers_stand_before_values(data: bytes, properties: dict[str,
         (b"", {"key.separator": ""}, "key.separator may not be empty"),
     ],
 )
-def test_what_cannot_be_read_is_told(data: bytes, properties: dict[str, str], problem: str) -> None:
+def test_an_unreadable_line_is_reported(data: bytes, properties: dict[str, str], problem: str) -> None:
     with pytest.raises(ClientError, match=problem):
         read(data, **properties)

@@ -15,7 +15,7 @@ from commands.kafka.main import find_option_value, main
         ("kafka-log-dirs", "kafka-log-dirs is not supported yet"),
     ],
 )
-def test_an_unknown_command_is_told(capsys: pytest.CaptureFixture[str], name: str, said: str) -> None:
+def test_an_unknown_command_is_reported(capsys: pytest.CaptureFixture[str], name: str, said: str) -> None:
     assert main([name, "--list"]) == 1
     assert capsys.readouterr().err.startswith(said)
 

@@ -35,7 +35,7 @@ def test_a_value_may_look_like_an_option() -> None:
     assert (options.value("topic"), options.has("list"), options.number("partitions")) == ("--list", False, -1)
 
 
-def test_a_value_may_be_left_out_where_it_may() -> None:
+def test_an_optional_value_may_be_omitted() -> None:
     with_value, without = OPTIONS.parse(["--state", "Empty"]), OPTIONS.parse(["--state", "--list"])
     assert with_value is not None and without is not None
     assert with_value.values("state") == ["Empty"]
@@ -54,7 +54,7 @@ def test_a_value_may_be_left_out_where_it_may() -> None:
         ("", "It is an example"),
     ],
 )
-def test_what_cannot_be_used_is_told(line: str, problem: str) -> None:
+def test_unusable_options_are_reported(line: str, problem: str) -> None:
     with pytest.raises(UsageError, match=problem):
         OPTIONS.parse(line.split())
 

@@ -29,14 +29,14 @@ def content(data: Path) -> dict[str, bytes]:
     return {str(path): path.read_bytes() for path in data.rglob("*") if path.is_file() and path.name != LOCK}
 
 
-def test_what_is_sound_stays_as_it_is(data: Path, capsys: Output) -> None:
+def test_healthy_data_is_unchanged(data: Path, capsys: Output) -> None:
     before = content(data)
     assert fsck("--repair", data) == OK
     assert capsys.readouterr().out == "there was nothing to repair\n"
     assert content(data) == before
 
 
-def test_what_would_be_done_is_told_and_not_done(data: Path, capsys: Output) -> None:
+def test_a_dry_run_prints_the_plan_and_changes_nothing(data: Path, capsys: Output) -> None:
     damage(data)
     before = content(data)
     assert fsck("--dry-run", data) == FAILED
@@ -47,7 +47,9 @@ def test_what_would_be_done_is_told_and_not_done(data: Path, capsys: Output) -> 
     assert content(data) == before
 
 
-def test_nobody_loses_records_unasked(data: Path, capsys: Output, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_records_are_dropped_without_confirmation(
+    data: Path, capsys: Output, monkeypatch: pytest.MonkeyPatch
+) -> None:
     damage(data)
     before = content(data)
     assert fsck("--repair", data) == UNUSABLE
@@ -73,7 +75,7 @@ def test_a_repair_and_its_copy(data: Path, capsys: Output) -> None:
     assert fsck(data) == OK
 
 
-def test_objects_for_programs(data: Path, capsys: Output) -> None:
+def test_json_output(data: Path, capsys: Output) -> None:
     damage(data)
     assert fsck("--repair", "--yes", "--json", data) == OK
     told = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
@@ -91,7 +93,9 @@ def test_a_running_node_is_left_alone(data: Path, capsys: Output) -> None:
     assert f"in use by process {os.getpid()}: stop the node first" in capsys.readouterr().err
 
 
-def test_too_little_room_is_told_before(data: Path, capsys: Output, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_too_little_free_space_is_reported_in_advance(
+    data: Path, capsys: Output, monkeypatch: pytest.MonkeyPatch
+) -> None:
     damage(data)
     before = content(data)
     monkeypatch.setattr(DiskFiles, "disk_usage", lambda self, path: (1 << 40, 16 << 20))
@@ -127,7 +131,7 @@ def test_files_that_the_owner_cannot_use(data: Path, capsys: Output, wrong: Wron
     assert fsck(data) == OK
 
 
-def test_what_root_has_mended_belongs_to_the_owner(data: Path) -> None:
+def test_files_repaired_by_root_keep_their_owner(data: Path) -> None:
     if os.geteuid() != 0:
         pytest.skip("only root can give files away")
     for path in [data, *data.rglob("*")]:

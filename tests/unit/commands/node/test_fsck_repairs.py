@@ -114,7 +114,7 @@ CASES = [
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name.replace(" ", "-"))
-def test_it_is_found_and_mended(case: Case) -> None:
+def test_damage_is_found_and_repaired(case: Case) -> None:
     files = sound_node(snapshot_behind=1 if case.has_snapshot else None)
     assert check(files) == []
     case.damage(files)

@@ -34,14 +34,14 @@ def test_records_are_counted_where_they_went() -> None:
     assert tally.failed == 0
 
 
-def test_the_first_failure_is_told() -> None:
+def test_the_first_failure_is_reported() -> None:
     tally = DeliveryReport()
     tally.count(KafkaError(KafkaError.MSG_SIZE_TOO_LARGE, "too large"), Message(0, None))
     tally.count(KafkaError(KafkaError._PURGE_QUEUE, "purged"), Message(0, None))
     assert (tally.failed, tally.cause, list(tally.rows())) == (2, "too large", [])
 
 
-def test_a_record_without_a_key_is_told_to_need_one_in_a_compacted_topic() -> None:
+def test_a_compacted_topic_reports_that_a_record_needs_a_key() -> None:
     tally = DeliveryReport()
     tally.count(KafkaError(KafkaError.INVALID_RECORD, "invalid"), Message(0, None))
     assert tally.cause == "invalid; it has no key, and a compacted topic requires one"

@@ -9,7 +9,7 @@ import pytest
 from commands.records.read_loop import ReadLoop
 
 
-def test_it_ends_when_nobody_reads_on_though_no_record_comes() -> None:
+def test_reading_ends_when_the_output_closes_even_without_records() -> None:
     reader, writer = os.pipe()
     os.close(reader)
     reading = ReadLoop({"bootstrap.servers": "127.0.0.1:1", "group.id": "readers"}, timeout_s=20)
@@ -18,7 +18,7 @@ def test_it_ends_when_nobody_reads_on_though_no_record_comes() -> None:
     reading.close()
 
 
-def test_it_goes_on_while_somebody_reads() -> None:
+def test_reading_continues_while_the_output_is_open() -> None:
     reader, writer = os.pipe()
     reading = ReadLoop({"bootstrap.servers": "127.0.0.1:1", "group.id": "readers"}, timeout_s=0.3)
     with os.fdopen(reader, "rb"), os.fdopen(writer, "wb") as output:

@@ -37,7 +37,7 @@ def read(template: str, data: bytes) -> list[ProducerRecord]:
         (r"%s%%\n", b"10%\n", [ProducerRecord(b"10")]),
     ],
 )
-def test_a_format_says_what_is_a_record(template: str, data: bytes, drafts: list[ProducerRecord]) -> None:
+def test_a_format_defines_the_records(template: str, data: bytes, drafts: list[ProducerRecord]) -> None:
     assert read(template, data) == drafts
 
 
@@ -53,13 +53,13 @@ def test_a_format_says_what_is_a_record(template: str, data: bytes, drafts: list
         (r"%V %v\n", b"-2 ", "-2 is not a valid length"),
     ],
 )
-def test_what_has_another_format_is_told_with_its_place(template: str, data: bytes, why: str) -> None:
+def test_input_in_another_format_is_reported_with_its_position(template: str, data: bytes, why: str) -> None:
     with pytest.raises(ClientError, match=why):
         read(template, data)
 
 
 @pytest.mark.parametrize("data", [b"\0\0", b"\0\0\0\3ab"])
-def test_an_input_that_was_cut_off_is_told(data: bytes) -> None:
+def test_truncated_input_is_reported(data: bytes) -> None:
     with pytest.raises(TruncatedInputError, match=r"^The input ends in the middle of record 1$"):
         read("%V{big32}%v", data)
 
@@ -81,7 +81,7 @@ def test_a_format_must_tell_where_fields_end(template: str) -> None:
         (b'{"value": "\xff"}', "is not a record"),
     ],
 )
-def test_json_that_is_no_record_is_told(line: bytes, why: str) -> None:
+def test_json_that_is_not_a_record_is_reported(line: bytes, why: str) -> None:
     """A value that was misspelt would delete its key."""
     lines = whole_records([b'{"value": null}\n', line + b"\n"])
     assert next(lines) == ProducerRecord(None, line=1)

@@ -26,7 +26,7 @@ def test_topics_are_names_or_patterns_of_whole_names(topics: list[str], is_regex
     assert Selection(topics, None, is_regex=is_regex).topics(NAMES) == found
 
 
-def test_a_group_subscribes_to_what_fits_later() -> None:
+def test_a_group_subscribes_to_topics_that_match_later() -> None:
     selection = Selection(["b", "a.*"], None, is_regex=False)
     assert selection.subscription == ["b", "^(a[.].*)$"]
 
@@ -58,13 +58,13 @@ def test_a_group_does_not_subscribe_to_kafkas_own_topics(topics: list[str], pass
         (["orders"], {0, 5}, "There is no partition 5"),
     ],
 )
-def test_what_is_not_there_is_told(topics: list[str], partitions: set[int] | None, why: str) -> None:
+def test_a_missing_topic_is_reported(topics: list[str], partitions: set[int] | None, why: str) -> None:
     selection = Selection(topics, partitions, is_regex=False)
     there = [TopicPartition(name, 0) for name in selection.topics(NAMES)]
     with pytest.raises(ClientError, match=why):
         selection.check(NAMES, there)
 
 
-def test_what_is_no_pattern_is_told() -> None:
+def test_an_invalid_pattern_is_reported() -> None:
     with pytest.raises(ClientError, match="is not a valid pattern"):
         Selection(["("], None, is_regex=True)

@@ -20,7 +20,7 @@ from commands.records.standalone_consumer import StandaloneConsumer
         ("auto.offset.reset", "\x1b", r"auto.offset.reset=\\x1b must be one of latest, earliest, none"),
     ],
 )
-def test_a_value_that_cannot_be_is_refused(key: str, value: str, problem: str) -> None:
+def test_an_invalid_value_is_refused(key: str, value: str, problem: str) -> None:
     with Client([Address("127.0.0.1", 1)]) as client:
         with pytest.raises(ClientError, match=problem):
             StandaloneConsumer(client, {key: value})

@@ -13,7 +13,7 @@ from commands.records.delivery_report import DeliveryReport
 from commands.records.writer import Writer
 
 
-def test_a_signal_gives_up_what_waits_and_it_is_counted(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_signal_abandons_pending_records_and_counts_them(capsys: pytest.CaptureFixture[str]) -> None:
     before = signal.getsignal(signal.SIGINT), signal.getsignal(signal.SIGTERM)
     tally = DeliveryReport()
     writer = Writer({"bootstrap.servers": "127.0.0.1:1"}, tally.count)

@@ -13,12 +13,12 @@ class Terminal(io.StringIO):
         return True
 
 
-def test_nobody_is_asked_who_has_agreed_already(capsys: pytest.CaptureFixture[str]) -> None:
+def test_there_is_no_prompt_after_prior_confirmation(capsys: pytest.CaptureFixture[str]) -> None:
     confirm("Delete it?", is_agreed=True)
     assert capsys.readouterr() == ("", "")
 
 
-def test_where_nobody_can_be_asked_nothing_is_done() -> None:
+def test_nothing_is_done_if_no_prompt_is_possible() -> None:
     with pytest.raises(NotConfirmedError, match="confirm with --yes"):
         confirm("Delete it?", is_agreed=False)
 

@@ -37,7 +37,7 @@ END = 107
 PLAIN_LOG = "plain-0/00000000000000000000.log"
 
 
-def test_a_sound_directory() -> None:
+def test_a_healthy_directory_has_no_findings() -> None:
     for files in (written_cleanly(), killed(), killed(recovery_segment=2)):
         assert segments_of(files) == [FIRST, SECOND, THIRD, LAST], "the cases below name them"
         assert findings_in(files) == []
@@ -262,7 +262,7 @@ CASES = [
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: case.name.replace(" ", "-"))
-def test_it_is_found_where_it_is_and_nothing_else(case: Case) -> None:
+def test_damage_is_found_at_its_location_and_nowhere_else(case: Case) -> None:
     files = written_cleanly()
     case.damage(files)
     assert found_in(files) == [case.found]
@@ -315,14 +315,14 @@ UNCLEAN_CASES = [
 
 
 @pytest.mark.parametrize("case", UNCLEAN_CASES, ids=lambda case: case.name.replace(" ", "-"))
-def test_a_crash_is_told_from_damage(case: Case) -> None:
+def test_a_crash_is_distinguished_from_damage(case: Case) -> None:
     files = killed(recovery_segment=2)
     case.damage(files)
     assert found_in(files) == [case.found]
 
 
 @pytest.mark.parametrize("suffix", [".index", ".timeindex", ".txnindex", ".snapshot"])
-def test_what_the_next_start_makes_anew_need_not_be_right(suffix: str) -> None:
+def test_files_that_the_next_start_rebuilds_need_not_be_correct(suffix: str) -> None:
     files = killed(recovery_segment=2)
     for segment in (THIRD, LAST):
         if (segment, suffix) != (THIRD, ".snapshot"):  # Recovery begins with it.
@@ -384,7 +384,7 @@ def test_a_repair_or_a_remedy_helps(case: Case) -> None:
 
 
 @pytest.mark.parametrize("case", UNCLEAN_CASES, ids=lambda case: case.name.replace(" ", "-"))
-def test_the_next_start_repairs_what_a_crash_has_left(case: Case) -> None:
+def test_the_next_start_repairs_the_leftovers_of_a_crash(case: Case) -> None:
     files = killed(recovery_segment=2)
     case.damage(files)
     if case.found.kind is REPAIR:

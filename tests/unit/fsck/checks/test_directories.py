@@ -48,7 +48,7 @@ def test_folders_that_were_set_aside_are_named_and_not_checked(kind: DirectoryKi
     assert problem.startswith("1 folder of") and meaning in problem and name in problem
 
 
-def test_a_copy_on_its_way_is_checked_as_any_log() -> None:
+def test_a_future_log_is_checked_like_any_log() -> None:
     files = written_cleanly()
     folder = f"{DATA}/{marked_name(PLAIN, DirectoryKind.FUTURE, Uuid(bytes(16)))}"
     copy(files, f"{DATA}/plain-0", folder)
@@ -92,7 +92,7 @@ def test_leftovers_of_an_interrupted_compaction() -> None:
     assert FindingKind.DAMAGE in [each.kind for each in findings_in(files)]
 
 
-def test_a_compacted_log_is_sound() -> None:
+def test_a_compacted_log_is_healthy() -> None:
     """Records and whole batches are missing, in the middle of segments and between them."""
     files = written_cleanly()
     first, second, *_ = segments_of(files)
@@ -164,7 +164,7 @@ def test_two_topics_of_one_name_in_two_directories() -> None:
     assert told(files, DATA, OTHER) == []
 
 
-def test_a_copy_on_its_way_between_two_directories() -> None:
+def test_a_move_in_progress_between_two_directories() -> None:
     files = written_cleanly()
     format_directory(files, OTHER)
     folder = marked_name(PLAIN, DirectoryKind.FUTURE, Uuid(bytes(16)))

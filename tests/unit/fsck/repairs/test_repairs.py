@@ -61,7 +61,7 @@ def told(files: MemoryFiles, whole: Records) -> set[str]:
     [*((case, stopped) for case in CASES), *((case, crashed) for case in UNCLEAN_CASES)],
     ids=lambda value: value.name.replace(" ", "-") if isinstance(value, Case) else value.__name__,
 )
-def test_what_is_not_damaged_stays(case: Case, left: Callable[[], MemoryFiles]) -> None:
+def test_undamaged_records_stay(case: Case, left: Callable[[], MemoryFiles]) -> None:
     whole = records_in(stopped())
     files = left()
     case.damage(files)
@@ -145,7 +145,7 @@ FILES: Final = [
 
 
 @pytest.mark.parametrize(("name", "damage", "lost"), FILES, ids=[name.replace(" ", "-") for name, _, _ in FILES])
-def test_files_that_are_not_what_they_should_be(name: str, damage: Callable[[MemoryFiles], object], lost: int) -> None:
+def test_files_with_invalid_content(name: str, damage: Callable[[MemoryFiles], object], lost: int) -> None:
     whole = records_in(stopped())
     files = stopped()
     damage(files)
@@ -221,7 +221,7 @@ def test_files_that_apache_kafka_does_not_start_with(name: str) -> None:
     assert records_in(files) == whole
 
 
-def test_a_full_disk_leaves_what_was_there() -> None:
+def test_a_full_disk_leaves_the_existing_data() -> None:
     files = stopped()
     put(SECOND, AT + 70, b"!")(files)
     before = files.read_bytes(f"{DATA}/{SECOND}")
@@ -247,7 +247,7 @@ def test_an_earlier_copy_of_the_same_name_stays() -> None:
     assert all(files.exists(name) for name in names)
 
 
-def test_a_copy_of_what_is_changed_brings_it_back(tmp_path: Path) -> None:
+def test_the_backup_copy_restores_changed_files(tmp_path: Path) -> None:
     files = stopped()
     put(SECOND, AT + 70, b"!")(files)
     before = {name: files.read_bytes(f"{DATA}/orders-0/{name}") for name in files.list_dir(f"{DATA}/orders-0")}

@@ -29,5 +29,5 @@ def test_names_strings_and_numbers_differ() -> None:
     assert re.findall('class="(.)"', coloured('{"a": "b", "c": [1, null], "cut')) == [*"kskvvs"]
 
 
-def test_no_name_turns_the_words_around_it() -> None:
+def test_no_name_reverses_the_text_around_it() -> None:
     assert visible("a\u202eb\n") == r"a\u202eb\n"

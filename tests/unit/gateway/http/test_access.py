@@ -19,7 +19,7 @@ def test_the_address_with_the_key_opens_all_pages() -> None:
     assert ask(LOCKED, "/", headers={"cookie": cookie}).text == "inside"
 
 
-def test_others_stay_outside() -> None:
+def test_requests_without_the_key_are_refused() -> None:
     for address in ("/", "/?access_key=", "/?access_key=another", "/topics?access_key=the-key2"):
         assert ask(LOCKED, address).status == 401
     assert ask(LOCKED, "/", headers={"cookie": "barnabas-console-key-8080=the-key"}).status == 401

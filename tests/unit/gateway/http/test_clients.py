@@ -17,7 +17,7 @@ class Closed(Client):
         self.is_closed = True
 
 
-def test_a_client_serves_one_after_the_other_until_it_is_old() -> None:
+def test_a_client_is_reused_until_it_is_old() -> None:
     now = 0.0
     clients = ClientPool(lambda: Closed([Address("127.0.0.1", 1)]), lambda: now)
     with clients.lend() as first, clients.lend() as second:
@@ -30,7 +30,7 @@ def test_a_client_serves_one_after_the_other_until_it_is_old() -> None:
         assert isinstance(first, Closed) and first.is_closed
 
 
-def test_after_a_refusal_it_is_used_again_and_after_a_fault_it_is_not() -> None:
+def test_a_client_is_reused_after_a_refusal_but_not_after_a_failure() -> None:
     clients = ClientPool(lambda: Closed([Address("127.0.0.1", 1)]))
     with pytest.raises(UnreachableError), clients.lend() as first:
         raise UnreachableError("no answer")

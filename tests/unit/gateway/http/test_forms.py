@@ -35,7 +35,7 @@ def test_a_form_has_the_token_of_its_page() -> None:
 
 
 @pytest.mark.parametrize("body", [b"", b"token=", b"token=wrong", b"token=%FF", b"value=1"])
-def test_a_form_without_it_is_refused(body: bytes) -> None:
+def test_a_form_without_the_token_is_refused(body: bytes) -> None:
     cookie = ask(app, "/").headers["set-cookie"].partition(";")[0]
     with pytest.raises(HTTPException) as refused:
         ask(app, "/", "POST", {"cookie": cookie}, body)

@@ -23,7 +23,7 @@ def test_a_page_is_served_under_the_names_of_this_server(host: str) -> None:
     "host",
     ["evil.example:8080", "127.0.0.1.evil.example", "localhost.evil.example", "", "a b", "[::1", "user@localhost"],
 )
-def test_a_strangers_name_that_points_here_is_refused(host: str) -> None:
+def test_a_foreign_host_name_that_points_here_is_refused(host: str) -> None:
     refusal = refusal_of("GET", {"host": host}, {"kafka-1.example.org"})
     assert refusal is not None and refusal.status == 421
 

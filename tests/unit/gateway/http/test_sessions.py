@@ -34,7 +34,7 @@ def test_the_session_that_was_used_least_recently_makes_room() -> None:
     assert (sessions.find(first), sessions.find(second)) == (0, None)
 
 
-def test_a_guesser_waits_and_others_do_not() -> None:
+def test_password_guessing_delays_only_the_guesser() -> None:
     now_s = 0.0
     attempts = LoginRateLimiter(lambda: now_s)
     assert [attempts.allow("a") for _ in range(ATTEMPTS_MAX + 1)] == [True] * ATTEMPTS_MAX + [False]

@@ -35,7 +35,7 @@ def test_an_object_without_end_is_refused() -> None:
         list(splitter.objects(b"a" * 100))
 
 
-def test_settings_are_read_in_any_case_and_with_blanks() -> None:
+def test_settings_are_read_in_any_case_and_with_whitespace() -> None:
     properties = {"consumer.auto.offset.reset": " Smallest", "producer.compression.type": "LZ4", "fetch.min.bytes": " "}
     assert proxy_settings(properties) == ProxySettings(auto_offset_reset="earliest", compression=3)
 

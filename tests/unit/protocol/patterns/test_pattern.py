@@ -34,7 +34,7 @@ SAME = [
 
 
 @pytest.mark.parametrize("pattern", SAME)
-def test_the_same_as_another_engine(pattern: str) -> None:
+def test_matches_equal_those_of_another_engine(pattern: str) -> None:
     if pattern == "[]a]":
         with pytest.raises(PatternError, match="empty"):
             compile_pattern(pattern)
@@ -62,7 +62,7 @@ def test_the_same_as_another_engine(pattern: str) -> None:
         ("a*?b+?", ["aab", "b"], ["a"]),
     ],
 )
-def test_java_s_own(pattern: str, good: list[str], bad: list[str]) -> None:
+def test_java_specific_syntax(pattern: str, good: list[str], bad: list[str]) -> None:
     compiled = compile_pattern(pattern)
     assert all(map(compiled.fullmatch, good)) and not any(map(compiled.fullmatch, bad))
 
@@ -101,17 +101,17 @@ def test_java_s_own(pattern: str, good: list[str], bad: list[str]) -> None:
         "a" * (PATTERN_LENGTH_MAX + 1),
     ],
 )
-def test_what_is_refused(pattern: str) -> None:
+def test_invalid_or_unsupported_patterns_are_refused(pattern: str) -> None:
     with pytest.raises(PatternError):
         compile_pattern(pattern)
 
 
 @pytest.mark.parametrize("pattern", ["(a+)+b", "(a|aa)+b", "(a*)*b", "(.*a){12}b", "a?" * 60 + "a" * 60])
-def test_patterns_that_others_never_finish_with(pattern: str) -> None:
+def test_patterns_with_catastrophic_backtracking_finish(pattern: str) -> None:
     assert not compile_pattern(pattern).fullmatch("a" * 5_000 + "c")
 
 
-def test_what_is_remembered_is_bounded() -> None:
+def test_the_cache_is_bounded() -> None:
     compiled = compile_pattern(".*[^x]...")
     text = "".join(chr(0x100 + number) for number in range(5_000))
     assert compiled.fullmatch(text)

@@ -62,7 +62,7 @@ def test_names_of_topics(pattern: str, good: str, bad: str) -> None:
         ("a" * (LENGTH_MAX + 1), f"longer than {LENGTH_MAX} characters"),
     ],
 )
-def test_causes(pattern: str, cause: str) -> None:
+def test_errors_name_the_cause(pattern: str, cause: str) -> None:
     with pytest.raises(PatternError) as caught:
         compile_re2(pattern)
     assert str(caught.value) == cause

@@ -142,7 +142,7 @@ class TestIteration:
         data[-1] ^= 1
         assert batches[0].is_valid_crc() and not batches[1].is_valid_crc()
 
-    def test_nothing(self) -> None:
+    def test_empty_input(self) -> None:
         assert list(iter_batches(b"")) == []
 
     def test_partial_tail(self) -> None:

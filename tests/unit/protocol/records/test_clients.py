@@ -29,7 +29,7 @@ def skip_without_codec(client: Any, codec: int) -> None:
 
 @each_client
 @each_codec
-def test_we_read_theirs(client: Any, codec: int) -> None:
+def test_we_read_the_batches_of_clients(client: Any, codec: int) -> None:
     skip_without_codec(client, codec)
     builder = client.DefaultRecordBatchBuilder(2, int(codec), False, -1, -1, -1, 1 << 20)
     for record in RECORDS:
@@ -41,7 +41,7 @@ def test_we_read_theirs(client: Any, codec: int) -> None:
 
 @each_client
 @each_codec
-def test_they_read_ours(client: Any, codec: int) -> None:
+def test_clients_read_our_batches(client: Any, codec: int) -> None:
     skip_without_codec(client, codec)
     theirs = client.DefaultRecordBatch(build_batch(RECORDS, compression=codec))
     assert theirs.validate_crc()

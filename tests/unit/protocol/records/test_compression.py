@@ -34,7 +34,7 @@ def test_round_trip(codec: int, data: bytes) -> None:
 @pytest.mark.parametrize(
     ("codec", "levels"), [(GZIP, range(-1, 10)), (LZ4, range(1, 18)), (ZSTD, [-131072, -5, 1, 3, 19, 22])]
 )
-def test_levels(codec: int, levels: list[int]) -> None:
+def test_every_compression_level_round_trips(codec: int, levels: list[int]) -> None:
     for level in levels:
         assert decompress(codec, compress(codec, TEXT[:20_000], level)) == TEXT[:20_000]
 
@@ -111,7 +111,7 @@ class TestGzip:
         with pytest.raises(DecodeError):
             decompress(GZIP, gzip.compress(b"one") + gzip.compress(b"two"), 5)
 
-    def test_what_follows_and_is_no_member_is_ignored(self) -> None:
+    def test_trailing_data_that_is_not_a_member_is_ignored(self) -> None:
         assert decompress(GZIP, gzip.compress(b"one") + b"garbage") == b"one"
 
     def test_members_are_limited(self) -> None:
@@ -270,7 +270,7 @@ class TestZstd:
         with pytest.raises(DecodeError, match="too many"):
             decompress(ZSTD, struct.pack("<II", 0x184D2A50, 0) * 100_000)
 
-    def test_what_repeats_itself_may_be_large(self) -> None:
+    def test_repetitive_data_may_be_large(self) -> None:
         zeros = bytes(48 << 20)
         assert decompress(ZSTD, compress(ZSTD, zeros)) == zeros
 

@@ -19,7 +19,7 @@ from tests.support.batches import build_control_batch
 
 
 @pytest.mark.parametrize("record_type", [each for each in ControlRecordType if each >= 0])
-def test_keys(record_type: ControlRecordType) -> None:
+def test_control_keys_have_kafkas_bytes(record_type: ControlRecordType) -> None:
     key = encode_control_key(record_type)
     assert key == b"\0\0\0" + bytes([record_type])
     assert decode_control_key(key) == record_type

@@ -47,7 +47,7 @@ def only(data: bytes) -> RecordBatch:
 
 
 @pytest.mark.parametrize("magic", [0, 1])
-def test_a_message(magic: int) -> None:
+def test_a_legacy_message_is_read_as_a_batch(magic: int) -> None:
     data = message(5, b"k", b"value", magic=magic)
     batch = only(data)
     timestamp = 1000 if magic else -1
@@ -60,7 +60,7 @@ def test_a_message(magic: int) -> None:
     assert not only(data[:-1] + b"!").is_valid_crc()
 
 
-def test_nulls() -> None:
+def test_null_key_and_value_are_read() -> None:
     assert list(only(message(5, None, None)).records()) == [Record(5, 1000, None, None)]
 
 

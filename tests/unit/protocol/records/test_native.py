@@ -40,13 +40,13 @@ def forgotten(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delattr(protocol.records, "_native", raising=False)
 
 
-def test_one_for_another_python(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_extension_for_another_python_is_not_used(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys, "meta_path", [BuiltForAnother(), *sys.meta_path])
     assert loaded_anew() is None
 
 
 @pytest.mark.parametrize("edition", [None, native.EDITION - 1, native.EDITION])
-def test_one_of_other_sources(edition: int | None, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_extension_from_other_sources_is_not_used(edition: int | None, monkeypatch: pytest.MonkeyPatch) -> None:
     helper = ModuleType("protocol.records._native")
     if edition is not None:
         helper.edition = edition  # type: ignore[attr-defined]

@@ -39,7 +39,7 @@ def payload_of(*records: tuple[int, bytes | None, bytes | None]) -> bytes:
 
 
 class TestWalk:
-    def test_sound_records(self, walk_impl: Walk) -> None:
+    def test_valid_records(self, walk_impl: Walk) -> None:
         data = payload_of((0, b"k", b"v" * 300), (500, None, b"w" * 20000), (-3, b"k" * 100, None))
         assert walk_impl(data, 3, 1000, INT64_MIN, INT64_MAX, False, 10) == (walk.SOUND, 0, 1500, None)
 
@@ -116,7 +116,7 @@ def test_walk_records_lists_faults() -> None:
 )
 @example((b"\x0c\0\0\0\x01\x01\0", 1), 0, INT64_MIN, INT64_MAX, True, 4)
 @example((b"\x8c\x80\x00\0\0\0\x01\x01\0", 1), 0, INT64_MIN, INT64_MAX, True, 4)
-def test_twins_of_walk_agree(
+def test_compiled_and_pure_walk_agree(
     data: tuple[bytes, int], base: int, lowest: int, highest: int, require_key: bool, faults_max: int
 ) -> None:
     needs(_native is not None, "the C extension (tools/build_native.py)")
@@ -132,13 +132,13 @@ def decoded(data: bytes, count: int) -> list[RawRecord] | None:
 
 
 @given(payloads() | junk)
-def test_twins_of_decode_agree(data: tuple[bytes, int]) -> None:
+def test_compiled_and_pure_decode_agree(data: tuple[bytes, int]) -> None:
     needs(_native is not None, "the C extension (tools/build_native.py)")
     assert _native.decode(*data) == decoded(*data)
 
 
 @given(payloads() | junk)
-def test_what_the_walk_accepts_can_be_decoded(data: tuple[bytes, int]) -> None:
+def test_records_that_the_walk_accepts_can_be_decoded(data: tuple[bytes, int]) -> None:
     fault, _, largest, _ = walk.walk_pure(*data, 0, INT64_MIN, INT64_MAX, False, 0)
     records = decoded(*data)
     if fault == walk.SOUND:

@@ -41,7 +41,7 @@ def test_extensions_that_cannot_be_sent() -> None:
             encode_bearer("t", extensions)
 
 
-def test_plain() -> None:
+def test_a_plain_message_round_trips() -> None:
     assert decode_plain(encode_plain("alice", "se\u00e7ret")) == PlainMessage("", "alice", "se\u00e7ret")
     assert decode_plain(b"a\0b\0c") == PlainMessage("a", "b", "c")
     assert "se" not in repr(PlainMessage("", "alice", "secret")).replace("PlainMessage", "")

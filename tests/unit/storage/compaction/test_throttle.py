@@ -37,7 +37,7 @@ def finish(steps: Iterator[None]) -> None:
         pass
 
 
-def test_it_keeps_to_its_rate(hours: Hours) -> None:
+def test_the_throttle_keeps_to_its_rate(hours: Hours) -> None:
     held = throttle(hours, 1000)
     for _ in range(10):
         finish(held.spent(5000))

@@ -38,7 +38,7 @@ def test_lost_or_wrong_epochs_are_rebuilt_and_the_start_stays(epochs):
     assert inspect(ALL, epochs) == (EPOCHS, 0, 0, [])
 
 
-def test_a_record_of_the_same_epoch_tells_the_history():
+def test_a_record_of_the_same_epoch_identifies_the_history():
     assert inspect([DISCARDED, *ALL], [(2, 30)]) == ([(0, 0), (2, 15)], 0, 0, [DISCARDED])
     overlapping = segment(20, 34, (2, 20), (5, 30))
     assert inspect([DISCARDED, FIRST, SECOND, overlapping], [(5, 30)]) == (EPOCHS, 0, 0, [DISCARDED])
@@ -50,7 +50,7 @@ def test_an_overlapping_segment_is_judged_by_the_epoch_at_the_local_start():
     assert inspect([DISCARDED, FIRST, SECOND, overlapping], epochs).epochs == [*EPOCHS, (6, 35)]
 
 
-def test_the_known_epochs_tell_the_history():
+def test_the_known_epochs_identify_the_history():
     assert inspect([DISCARDED, *ALL]) == (EPOCHS, 0, 0, [DISCARDED])
 
 

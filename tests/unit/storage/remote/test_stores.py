@@ -44,7 +44,7 @@ ENDPOINT = "http://127.0.0.1:1"
         ("file:///a%20b/c/", StoreLocation("file", "/a b/c")),
     ],
 )
-def test_urls(url, expected):
+def test_store_urls_are_parsed(url, expected):
     assert pickle.loads(pickle.dumps(parse_url(url))) == expected
 
 

@@ -56,7 +56,7 @@ def world() -> World:
     return world
 
 
-def test_tools_find_what_brokers_wrote_of_old(world: World) -> None:
+def test_tools_find_the_znodes_that_old_brokers_wrote(world: World) -> None:
     tool = world.tool
     assert tool.read("/cluster/id") == {"version": "1", "id": CLUSTER_ID}
     assert tool.names("/brokers/ids") == ["1", "2", "3"]
@@ -87,7 +87,7 @@ def test_nothing_is_written_while_nothing_changes(world: World) -> None:
     assert (world.client.commits, world.server.nodes) == (before, nodes)
 
 
-def test_what_changes_in_the_cluster_shows(world: World) -> None:
+def test_cluster_changes_appear_in_zookeeper(world: World) -> None:
     world.cluster.elect("orders", 0, leader=2)
     world.cluster.create("payments", [[3]])
     world.cluster.configs[TOPIC, "orders"] = {"retention.ms": "6"}
@@ -115,7 +115,7 @@ def test_a_tool_creates_a_topic(world: World) -> None:
 
 
 @pytest.mark.parametrize("replicas", [[[7]], [[]], ["x"]])
-def test_a_topic_that_cannot_be_is_gone_again(world: World, replicas: list[list[int]]) -> None:
+def test_an_invalid_topic_is_removed_again(world: World, replicas: list[list[int]]) -> None:
     world.tool.create_topic("new", replicas, {"retention.ms": "1"})
     world.look()
     assert world.tool.names("/brokers/topics") == world.tool.names("/config/topics") == ["orders"]
@@ -265,7 +265,7 @@ def test_a_second_bridge_takes_over_when_the_first_one_ends(world: World) -> Non
     assert "another bridge is active; waiting for it to stop" in world.said
 
 
-def test_whoever_was_taken_over_from_writes_nothing(world: World) -> None:
+def test_a_replaced_bridge_writes_nothing(world: World) -> None:
     world.tool.write("/controller_epoch", 2)
     world.cluster.create("new", [[1]])
     with pytest.raises(VersionConflictError):
@@ -348,7 +348,7 @@ def test_a_bridge_waits_for_a_zookeeper_that_is_away_and_looks_again_where_other
     assert world.tool.names("/brokers/topics") == ["new", "orders"]
 
 
-def test_brokers_that_want_a_login_are_told_with_their_protocol() -> None:
+def test_brokers_that_require_authentication_are_listed_with_their_protocol() -> None:
     cluster = Snapshot(CLUSTER_ID, {7: Node(7, Address("host", 9093), "rack")}, None, {})
     broker = next(each for each in plan_brokers(cluster, Tree(), "SASL_SSL", 5) if each.path == "/brokers/ids/7")
     assert broker.is_ephemeral

@@ -161,7 +161,7 @@ def kafka_nodes(server: MemoryZooKeeper) -> dict[str, object]:
 
 
 @pytest.mark.parametrize("seed", range(SEEDS))
-def test_both_sides_are_alike_in_the_end(seed: int) -> None:
+def test_both_sides_eventually_agree(seed: int) -> None:
     world = World(seed)
     world.is_busy = bool(seed % 2)
     for _ in range(STEPS):

@@ -81,7 +81,7 @@ ROWS = {
 
 
 @pytest.mark.parametrize("name", ROWS)
-def test_the_outcome(name: str) -> None:
+def test_each_state_has_the_expected_outcome(name: str) -> None:
     own, view, expected = ROWS[name]
     assert told(next_action(own, view)) == expected
 

@@ -84,7 +84,9 @@ def loaded(place: Placement = PLACE, /, **environ: str) -> LoadedConfig:
         ),
     ],
 )
-def test_listeners(environ: dict[str, str], listeners: str, advertised: str) -> None:
+def test_listeners_are_derived_from_the_broker_settings(
+    environ: dict[str, str], listeners: str, advertised: str
+) -> None:
     config, warnings = loaded(**environ)
     assert " ".join(map(str, config.listeners)) == listeners
     assert " ".join(map(str, config.advertised_listeners)) == advertised
@@ -144,6 +146,6 @@ def test_ids_are_given_above_the_reserved_ones() -> None:
     assert (settings.node_id, settings.first_id) == (None, 51)
 
 
-def test_the_way_to_zookeeper() -> None:
+def test_zookeeper_connection_settings() -> None:
     given = old(KAFKA_ZOOKEEPER_CONNECT=" a:1,b:2/c ", KAFKA_ZOOKEEPER_SET_ACL="True").given
     assert (access_of(given).address, access_of(given).sets_acl) == ("a:1,b:2/c", True)

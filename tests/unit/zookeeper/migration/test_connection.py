@@ -67,7 +67,7 @@ def test_changes_are_made_whenever_the_connection_breaks(
     assert all(each == found[0] for each in found) and "/controller" not in found[0]
 
 
-def test_no_answer_is_told_with_the_address(server: MemoryZooKeeper, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_timeout_is_reported_with_the_address(server: MemoryZooKeeper, monkeypatch: pytest.MonkeyPatch) -> None:
     def start(self: Client, timeout: float) -> None:
         raise ConnectionLoss
 

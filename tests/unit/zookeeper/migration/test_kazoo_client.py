@@ -51,7 +51,7 @@ def test_all_nodes_that_exist_are_answered_with_so_many_questions_at_once() -> N
     assert questions.waiting_max == AT_ONCE
 
 
-def test_what_is_lost_is_asked_again_or_told() -> None:
+def test_lost_requests_are_retried_or_reported() -> None:
     missing, lost = {"/3", "/4"}, {"/2", "/3"}
     questions = Questions(missing, lost)
 

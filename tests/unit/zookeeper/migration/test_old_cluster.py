@@ -49,7 +49,7 @@ def away(tree: Tree) -> Tree:
     return Tree({**tree.nodes, "/controller": Znode(claim("x"))})
 
 
-def test_all_that_users_set_comes_along(tree: Tree) -> None:
+def test_all_user_settings_are_migrated(tree: Tree) -> None:
     image = cluster_of(tree).image
     topics = image.topics.by_name
     assert {
@@ -90,7 +90,7 @@ def test_records_make_the_same_image(tree: Tree) -> None:
     assert cluster_of(tree).image == image, "every reading gives the same"
 
 
-def test_given_back_at_once_nothing_but_epochs_has_changed(tree: Tree) -> None:
+def test_an_immediate_rollback_changes_only_epochs(tree: Tree) -> None:
     image = cluster_of(tree).image
     back = plan_rollback(away(tree), image, 40, secrets_of(BROKERS))
     assert not back.left_out
@@ -118,7 +118,7 @@ def without_epochs(image: MetadataImage) -> object:
     return partitions, image.configs, image.client_quotas, image.acls, image.scram, image.delegation_tokens
 
 
-def test_what_has_changed_since_is_given_back(tree: Tree) -> None:
+def test_a_rollback_includes_later_changes(tree: Tree) -> None:
     image = cluster_of(tree).image
     topics, configs = dict(image.topics.by_name), dict(image.configs.resources)
     del topics["orders"], configs[ConfigResource(ResourceType.TOPIC, "orders")]
@@ -204,7 +204,9 @@ SCRAM = {"security_inter_broker_protocol": "SASL_SSL", "sasl_mechanism_inter_bro
         ([old_broker(1, **SCRAM), old_broker(2)], MigrationOptions(), "which controllers cannot"),
     ],
 )
-def test_plans_that_cannot_be(tree: Tree, brokers: list[OldBroker], wishes: MigrationOptions, reason: str) -> None:
+def test_impossible_plans_are_refused(
+    tree: Tree, brokers: list[OldBroker], wishes: MigrationOptions, reason: str
+) -> None:
     with pytest.raises(MigrationError, match=reason):
         make_plan(tree, brokers, wishes)
 

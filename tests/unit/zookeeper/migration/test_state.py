@@ -32,7 +32,7 @@ def migration(offset: int) -> bytes:
         ({"/controller": Znode(b"{")}, "/controller cannot be read: it holds no JSON"),
     ],
 )
-def test_refusals_tell_the_reason(nodes: dict[str, Znode], reason: str) -> None:
+def test_refusals_give_the_reason(nodes: dict[str, Znode], reason: str) -> None:
     with pytest.raises(MigrationError, match=reason):
         check_stopped(Tree(nodes))
 

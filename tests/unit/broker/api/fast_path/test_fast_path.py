@@ -78,7 +78,7 @@ async def pass_through_both(short: Twin, general: Twin, generator: Requests, num
 
 
 @pytest.mark.parametrize("is_secured", [False, True])
-async def test_they_end_as_all_others(
+async def test_the_fast_path_equals_the_general_path_on_random_requests(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     record_property: Callable[[str, object], None],

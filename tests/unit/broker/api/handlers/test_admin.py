@@ -123,14 +123,16 @@ async def test_a_brokers_configuration(client: WireClient) -> None:
         (99, "x", ErrorCode.INVALID_REQUEST),
     ],
 )
-async def test_what_has_no_configuration_here(client: WireClient, kind: int, name: str, code: ErrorCode) -> None:
+async def test_resources_without_a_configuration_on_this_node(
+    client: WireClient, kind: int, name: str, code: ErrorCode
+) -> None:
     result = await describe(client, kind, name)
     assert (result.error_code, result.configs) == (code, [])
     assert result.error_message
 
 
 @pytest.mark.usefixtures("server_level")
-async def test_levels_of_logs(client: WireClient) -> None:
+async def test_log_levels(client: WireClient) -> None:
     async def alter(name: str, operation: int, value: str | None, broker: str = "1") -> int:
         config = IncrementalAlterConfigsRequest.AlterableConfig(name=name, config_operation=operation, value=value)
         resource = IncrementalAlterConfigsRequest.AlterConfigsResource(
@@ -157,7 +159,7 @@ async def test_levels_of_logs(client: WireClient) -> None:
     assert logging.getLogger("broker.network.server").level == logging.ERROR
 
 
-async def test_forwarding(node: MiniNode, client: WireClient) -> None:
+async def test_requests_are_forwarded_to_the_controller(node: MiniNode, client: WireClient) -> None:
     topic = CreateTopicsRequest.CreatableTopic(name="made", num_partitions=3, replication_factor=1)
     response = await client.ask(CreateTopicsRequest(topics=[topic]), 7, CreateTopicsResponse)
     assert response.topics[0].error_code == ErrorCode.NONE

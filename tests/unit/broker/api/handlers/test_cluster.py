@@ -40,7 +40,7 @@ node = node_fixture(topics={"t": 2})
     ],
     ids=lambda value: type(value).__name__,
 )
-async def test_what_needs_authentication(client: WireClient, request_: Message, code: ErrorCode) -> None:
+async def test_requests_that_need_authentication(client: WireClient, request_: Message, code: ErrorCode) -> None:
     key = request_.SPEC.key
     assert key is not None
     for version in range(APIS[key].lowest, APIS[key].highest + 1):
@@ -64,7 +64,7 @@ async def test_acls_without_an_authorizer(client: WireClient, version: int) -> N
     assert (described.error_code, described.resources) == (ErrorCode.SECURITY_DISABLED, [])
 
 
-async def test_acls_of_no_kind_close_the_connection(client: WireClient) -> None:
+async def test_acls_of_an_unknown_type_close_the_connection(client: WireClient) -> None:
     client.send(acl_filter(kind=0), 3)
     assert await client.is_closed()
 
@@ -79,7 +79,7 @@ async def producers(client: WireClient, topic: str, *indexes: int) -> list[Descr
     )
 
 
-async def test_who_has_produced(client: WireClient) -> None:
+async def test_describe_producers_lists_the_producers(client: WireClient) -> None:
     await produce(client, "t", batch(b"a", b"b", producer_id=7, producer_epoch=3, base_sequence=0))
     await produce(client, "t", batch(b"c", producer_id=8, producer_epoch=0, base_sequence=0))
     await produce(client, "t", batch(b"d"))
@@ -118,7 +118,7 @@ async def listed(client: WireClient, version: int, *types: int) -> ListConfigRes
     )
 
 
-async def test_what_has_a_configuration(node: MiniNode, client: WireClient) -> None:
+async def test_resources_with_a_configuration_are_listed(node: MiniNode, client: WireClient) -> None:
     await node.publish(
         ConfigRecord(resource_type=GROUP, resource_name="g", name="consumer.session.timeout.ms", value="50000"),
         ConfigRecord(resource_type=CLIENT_METRICS, resource_name="m", name="interval.ms", value="1000"),

@@ -19,7 +19,9 @@ node = node_fixture()
 
 
 @pytest.mark.parametrize("at_once", [2, 100])
-async def test_one_answer_for_all(node: MiniNode, monkeypatch: pytest.MonkeyPatch, at_once: int) -> None:
+async def test_broker_and_controller_results_are_merged_into_one_response(
+    node: MiniNode, monkeypatch: pytest.MonkeyPatch, at_once: int
+) -> None:
     monkeypatch.setattr(config_changes, "RESOURCES_AT_ONCE", at_once)
     asked: list[list[str]] = []
     unknown = ErrorCode.UNKNOWN_TOPIC_OR_PARTITION

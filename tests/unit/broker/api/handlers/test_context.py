@@ -25,7 +25,7 @@ async def test_results_and_exceptions_pass_through() -> None:
         await then(first, lambda value: value // 0)
 
 
-async def test_cancelling_goes_both_ways() -> None:
+async def test_cancellation_propagates_in_both_directions() -> None:
     loop = asyncio.get_running_loop()
     inner: asyncio.Future[int] = loop.create_future()
     outer = then(inner, lambda value: value)

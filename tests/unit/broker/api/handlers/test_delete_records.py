@@ -69,7 +69,7 @@ def checkpointed(node: MiniNode) -> dict[TopicPartition, int]:
     return checkpoints.decode_offsets(Path(directory.file(checkpoints.LOG_START_OFFSET_CHECKPOINT)).read_bytes())
 
 
-async def test_what_was_before_is_served_no_more(node: MiniNode, client: WireClient) -> None:
+async def test_deleted_records_are_no_longer_served(node: MiniNode, client: WireClient) -> None:
     await fill(client, "t")
     assert await delete(client, "t", 4) == (ErrorCode.NONE, 4)
     assert (await fetch(client, "t", 3)).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
@@ -82,7 +82,7 @@ async def test_what_was_before_is_served_no_more(node: MiniNode, client: WireCli
     assert await delete(client, "missing", 0) == (ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, -1)
 
 
-async def test_the_beginning_is_on_disk_when_it_is_told(node: MiniNode, client: WireClient) -> None:
+async def test_the_log_start_offset_is_on_disk_before_the_response(node: MiniNode, client: WireClient) -> None:
     await fill(client, "t")
     for offset in (1, 2, 5):
         await delete(client, "t", offset)
@@ -97,7 +97,7 @@ async def test_the_beginning_is_on_disk_when_it_is_told(node: MiniNode, client: 
     assert checkpointed(node) == {TopicPartition("t", 0): 5, TopicPartition("u", 0): 4}
 
 
-async def test_segments_below_go_with_retention(node: MiniNode, client: WireClient) -> None:
+async def test_retention_removes_the_segments_below_the_log_start(node: MiniNode, client: WireClient) -> None:
     await node.create_topic("small", configs={"segment.bytes": "1048576"})
     await fill(client, "small", 3)
     log = node.replicas.replica("small", 0).log
@@ -144,7 +144,7 @@ async def followed(node: MiniNode, client: WireClient) -> MiniNode:
     return node
 
 
-async def test_it_waits_for_followers(followed: MiniNode, client: WireClient) -> None:
+async def test_the_response_waits_for_followers(followed: MiniNode, client: WireClient) -> None:
     async with connected(followed) as other:
         client.send(deletion("two", 4), VERSION)
         other.send(deletion("two", 2), VERSION)
@@ -162,13 +162,13 @@ async def _waiters(node: MiniNode, count: int) -> bool:
     return True
 
 
-async def test_it_waits_no_longer_than_it_may(followed: MiniNode, client: WireClient) -> None:
+async def test_the_wait_ends_at_the_timeout(followed: MiniNode, client: WireClient) -> None:
     assert await delete(client, "two", 4, timeout_ms=20) == (ErrorCode.REQUEST_TIMED_OUT, 0)
     assert len(followed.replicas.replica("two", 0).low_watermark_waiters) == 0
     assert (await fetch(client, "two", 3)).error_code == ErrorCode.OFFSET_OUT_OF_RANGE
 
 
-async def test_it_does_not_wait_for_the_dead(node: MiniNode, client: WireClient) -> None:
+async def test_the_response_does_not_wait_for_dead_followers(node: MiniNode, client: WireClient) -> None:
     await node.create_topic("two", **WITH_FOLLOWER)
     await fill(client, "two")
     assert await delete(client, "two", 4) == (ErrorCode.NONE, 4)
@@ -226,7 +226,9 @@ async def test_a_disk_that_fails(node: MiniNode, client: WireClient) -> None:
     assert node.fatal, "it was the last directory"
 
 
-async def test_no_room_to_store_it(node: MiniNode, client: WireClient, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_storing_the_log_start_offset_on_a_full_disk(
+    node: MiniNode, client: WireClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Success promises that the log start offset is on disk. The next checkpoint stores it."""
     await fill(client, "t")
 

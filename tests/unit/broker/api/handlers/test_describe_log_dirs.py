@@ -48,7 +48,7 @@ def partitions(results: dict[str, Result]) -> dict[TopicPartition, DescribeLogDi
     }
 
 
-async def test_all_or_those_that_are_named(client: WireClient) -> None:
+async def test_all_or_only_the_requested_partitions_are_described(client: WireClient) -> None:
     assert sorted(partitions(await described(client))) == [TopicPartition("t", index) for index in range(4)]
     found = await described(client, {"t": [1, 7], "missing": [0]})
     assert sorted(found) == ["data-0", "data-1"]
@@ -56,7 +56,7 @@ async def test_all_or_those_that_are_named(client: WireClient) -> None:
     assert partitions(await described(client, {})) == {}
 
 
-async def test_sizes(client: WireClient) -> None:
+async def test_partition_sizes_are_reported(client: WireClient) -> None:
     data = batch(b"x" * 1000)
     await produce(client, "t", data, partition=2)
     found = partitions(await described(client))
@@ -65,14 +65,14 @@ async def test_sizes(client: WireClient) -> None:
     assert {(each.offset_lag, each.is_future_key) for each in found.values()} == {(0, False)}
 
 
-async def test_room(client: WireClient) -> None:
+async def test_free_space_is_reported(client: WireClient) -> None:
     for result in (await described(client, version=4)).values():
         assert result.total_bytes >= result.usable_bytes > 0
     for result in (await described(client, version=3)).values():
         assert (result.total_bytes, result.usable_bytes) == (-1, -1)
 
 
-async def test_which_get_no_new_partitions(node: MiniNode, client: WireClient) -> None:
+async def test_cordoned_directories_are_reported(node: MiniNode, client: WireClient) -> None:
     level = FeatureLevelRecord(name="metadata.version", feature_level=30)
     assert not any(result.is_cordoned for result in (await described(client)).values()), "the level is too low"
     await node.publish(level)
@@ -80,7 +80,7 @@ async def test_which_get_no_new_partitions(node: MiniNode, client: WireClient) -
     assert cordoned == {"data-0": False, "data-1": True}
 
 
-async def test_one_that_has_failed(node: MiniNode, client: WireClient) -> None:
+async def test_a_failed_directory_is_reported(node: MiniNode, client: WireClient) -> None:
     path = next(path for path in node.directories.directories if path.endswith("data-0"))
     here = [name for name, log in node.directories.logs.items() if log.log_dir == path]
     node.replicas.storage_failed(StorageError(path, "as if"))

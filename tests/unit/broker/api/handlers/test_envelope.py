@@ -71,7 +71,7 @@ async def test_a_follower_sends_the_broker_to_the_active_controller(response: Me
     assert result.error_code == ErrorCode.NOT_CONTROLLER and result.response_data is None
 
 
-async def test_other_answers_are_for_the_client() -> None:
+async def test_other_responses_are_passed_to_the_client() -> None:
     response = DescribeQuorumResponse(error_code=ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
     result = await answered(response)
     assert result.error_code == ErrorCode.NONE
@@ -79,7 +79,7 @@ async def test_other_answers_are_for_the_client() -> None:
 
 
 @pytest.mark.parametrize("is_by_token", [False, True])
-async def test_who_came_with_a_token_gets_none(is_by_token: bool) -> None:
+async def test_a_client_authenticated_by_token_cannot_request_tokens(is_by_token: bool) -> None:
     """The forwarding broker may not have checked this."""
     request = RenewDelegationTokenRequest(hmac=b"x")
     origin = Origin(1, "client", "User:alice", "127.0.0.1", "CLIENTS", is_by_token=is_by_token)
@@ -91,7 +91,7 @@ async def test_who_came_with_a_token_gets_none(is_by_token: bool) -> None:
     assert run_to_completion(read_response(result, request, 2)) == expected
 
 
-async def test_tokens_for_others_need_a_right_at_the_controller() -> None:
+async def test_tokens_for_others_need_an_acl_at_the_controller() -> None:
     request = CreateDelegationTokenRequest(owner_principal_type="User", owner_principal_name="bob")
     envelope = wrap(request, 3, Origin(1, "client", "User:alice", "127.0.0.1", "CLIENTS"))
     authorizer = Authorizer(["User:admin"])

@@ -68,7 +68,7 @@ def leaves(value: Any, name: str) -> list[Any]:
 
 
 @pytest.mark.parametrize("request_", REPEATED, ids=lambda request: type(request).__name__)
-def test_the_code_stands_at_each_item(request_: Message) -> None:
+def test_the_error_code_is_set_on_each_item(request_: Message) -> None:
     assert leaves(refused(request_), "error_code").count(CODE) >= 2
 
 

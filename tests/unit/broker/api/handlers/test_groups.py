@@ -64,7 +64,7 @@ def topic_id_of(node: MiniNode) -> Uuid:
 
 
 @pytest.mark.parametrize("version", versions_of(10))
-async def test_coordinator_is_found_once_its_topic_is_there(node: MiniNode, client: WireClient, version: int) -> None:
+async def test_coordinator_is_found_once_its_topic_exists(node: MiniNode, client: WireClient, version: int) -> None:
     """The first response waits for the topic, because clients may take up to a second to retry."""
     response = await find(client, version)
     topic = node.metadata.image.topics.by_name["__consumer_offsets"]
@@ -133,7 +133,7 @@ def leave_request(member_id: str, version: int) -> LeaveGroupRequest:
 
 
 @pytest.mark.parametrize("version", versions_of(11))
-async def test_whole_way_of_a_member(groups: WireClient, version: int) -> None:
+async def test_lifecycle_of_a_member(groups: WireClient, version: int) -> None:
     joined = await join(groups, version)
     assert (joined.error_code, joined.generation_id, joined.protocol_name) == (0, 1, "range")
     assert [member.metadata for member in joined.members] == [b"m"]
@@ -164,7 +164,7 @@ async def test_whole_way_of_a_member(groups: WireClient, version: int) -> None:
 
 
 @pytest.mark.parametrize("version", versions_of(13))
-async def test_leaving_what_one_is_not_in(groups: WireClient, version: int) -> None:
+async def test_leaving_a_group_without_being_a_member(groups: WireClient, version: int) -> None:
     response = await groups.ask(leave_request("nobody", version), version, LeaveGroupResponse)
     if version < 3:
         assert (response.error_code, response.members) == (ErrorCode.UNKNOWN_MEMBER_ID, [])
@@ -215,7 +215,7 @@ def commit_codes(response: OffsetCommitResponse) -> dict[tuple[str | Uuid, int],
 
 
 @pytest.mark.parametrize("version", versions_of(8))
-async def test_committing(node: MiniNode, groups: WireClient, version: int) -> None:
+async def test_committing_offsets(node: MiniNode, groups: WireClient, version: int) -> None:
     known: str | Uuid = "t"
     unknown: str | Uuid = "x"
     if version >= 10:
@@ -242,7 +242,7 @@ async def test_committing(node: MiniNode, groups: WireClient, version: int) -> N
     assert len(response.topics) == 2, "one entry a topic"
 
 
-async def test_nothing_to_commit_is_told_without_the_group(groups: WireClient) -> None:
+async def test_an_empty_commit_is_answered_without_the_group(groups: WireClient) -> None:
     request = OffsetCommitRequest(
         group_id=GROUP, generation_id_or_member_epoch=7, member_id="nobody", topics=[commit_topic("x", 0, 1)]
     )
@@ -324,7 +324,7 @@ async def test_fetching_topics_that_are_gone(node: MiniNode, groups: WireClient)
     assert [each.error_code for each in topic.partitions] == [ErrorCode.UNKNOWN_TOPIC_ID] * 2
 
 
-async def test_offsets_go_with_their_topic(node: MiniNode, groups: WireClient) -> None:
+async def test_offsets_are_deleted_with_their_topic(node: MiniNode, groups: WireClient) -> None:
     await commit(groups)
     await node.delete_topic("t")
     of = OffsetFetchRequest.OffsetFetchRequestGroup
@@ -334,7 +334,7 @@ async def test_offsets_go_with_their_topic(node: MiniNode, groups: WireClient) -
             await asyncio.sleep(0.01)
 
 
-async def test_before_the_coordinator_is_there(client: WireClient) -> None:
+async def test_requests_before_the_coordinator_is_ready(client: WireClient) -> None:
     of = OffsetFetchRequest.OffsetFetchRequestGroup
     new = await client.ask(OffsetFetchRequest(groups=[of(group_id=GROUP)]), 8, OffsetFetchResponse)
     assert new.groups[0].error_code == ErrorCode.NOT_COORDINATOR
@@ -369,7 +369,7 @@ async def test_deleting_offsets(groups: WireClient) -> None:
 
 
 @pytest.mark.parametrize("version", versions_of(16))
-async def test_listing(groups: WireClient, version: int) -> None:
+async def test_listing_groups(groups: WireClient, version: int) -> None:
     await commit(groups)
     await join(groups, 3)
     request = ListGroupsRequest()
@@ -384,7 +384,7 @@ async def test_listing(groups: WireClient, version: int) -> None:
 
 
 @pytest.mark.parametrize("version", versions_of(15))
-async def test_describing(groups: WireClient, version: int) -> None:
+async def test_describing_groups(groups: WireClient, version: int) -> None:
     await commit(groups)
     request = DescribeGroupsRequest(groups=[GROUP, "nobody"])
     if version >= 3:
@@ -410,7 +410,7 @@ async def test_deleting_more_than_fits_into_a_batch(groups: WireClient) -> None:
 
 
 @pytest.mark.parametrize("version", versions_of(42))
-async def test_deleting(groups: WireClient, version: int) -> None:
+async def test_deleting_groups(groups: WireClient, version: int) -> None:
     await commit(groups)
     request = DeleteGroupsRequest(groups_names=[GROUP, "nobody", GROUP])
     response = await groups.ask(request, version, DeleteGroupsResponse)

@@ -22,7 +22,7 @@ ANY, LITERAL, TOPIC = 1, 3, 2
 node = node_fixture()
 
 
-async def test_quotas(node: MiniNode, client: WireClient) -> None:
+async def test_many_quotas_are_described_in_parts(node: MiniNode, client: WireClient) -> None:
     await node.publish(
         *(quota_record(KEY, number + 1.0, user=name) for number, name in enumerate(NAMES)),
         quota_record(KEY, 7.0, user="u3", client_id="c"),
@@ -40,7 +40,7 @@ async def test_quotas(node: MiniNode, client: WireClient) -> None:
         assert [(each.entity[-1].entity_name, each.values[0].value) for each in answer.entries] == found
 
 
-async def test_users(node: MiniNode, client: WireClient) -> None:
+async def test_many_users_are_described_in_parts(node: MiniNode, client: WireClient) -> None:
     await node.publish(
         *(
             UserScramCredentialRecord(
@@ -62,7 +62,7 @@ async def test_users(node: MiniNode, client: WireClient) -> None:
         assert (found["u1"], found["other"]) == ([(1, 4096), (2, 8192)], [(2, 8192)])
 
 
-async def test_acls(node: MiniNode, client: WireClient) -> None:
+async def test_many_acls_are_described_in_parts(node: MiniNode, client: WireClient) -> None:
     node.services.authorizer = Authorizer(["User:ANONYMOUS"])
     await node.publish(
         *(

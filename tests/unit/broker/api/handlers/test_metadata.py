@@ -97,7 +97,7 @@ async def test_an_empty_list_is_no_topic(client: WireClient) -> None:
     assert (await ask(client, 1, topics=[])).topics == []
 
 
-async def test_by_id(node: MiniNode, client: WireClient) -> None:
+async def test_topics_are_found_by_id(node: MiniNode, client: WireClient) -> None:
     topic_id, unknown = node.metadata.image.topics.by_name["b"].id, Uuid(b"u" * 16)
     topics = [MetadataRequest.MetadataRequestTopic(name=None, topic_id=each) for each in (topic_id, unknown)]
     found, missing = (await ask(client, topics=topics)).topics
@@ -124,7 +124,7 @@ async def test_authorized_operations(client: WireClient) -> None:
     assert response.topics[0].topic_authorized_operations == ALL_OPERATIONS[ResourceType.TOPIC] == 3576
 
 
-async def test_a_missing_topic_is_made_if_that_is_allowed(node: MiniNode, client: WireClient) -> None:
+async def test_a_missing_topic_is_auto_created_if_allowed(node: MiniNode, client: WireClient) -> None:
     (missing,) = (await ask(client, topics=named("new"), allow_auto_topic_creation=False)).topics
     assert missing.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
     await asyncio.sleep(0.01)
@@ -154,14 +154,14 @@ async def test_internal_topics_come_with_their_settings(node: MiniNode, client: 
     assert len(node.metadata.image.topics.by_name["__consumer_offsets"].partitions) == 50
 
 
-async def test_nothing_is_made_where_that_is_switched_off(tmp_path: Path) -> None:
+async def test_no_topic_is_created_if_auto_creation_is_disabled(tmp_path: Path) -> None:
     async with mini_node(tmp_path, {"auto.create.topics.enable": "false"}) as node, connected(node) as client:
         await ask(client, topics=named("new"))
         await asyncio.sleep(0.01)
         assert node.sent == []
 
 
-async def test_leaders_out_of_reach(node: MiniNode, client: WireClient) -> None:
+async def test_unreachable_leaders(node: MiniNode, client: WireClient) -> None:
     await node.create_topic("leaderless", replicas=[1, 2], isr=[2], leader=-1, directories=[bytes(16)] * 2)
     await node.create_topic("elsewhere", replicas=[1, 2], isr=[2], leader=2, directories=[bytes(16)] * 2)
     await node.publish(

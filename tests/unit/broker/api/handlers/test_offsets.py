@@ -40,7 +40,7 @@ async def look_up(
     ("timestamp", "offset"),
     [(LATEST, 6), (EARLIEST, 0), (LOCAL, 0), (TIERED, -1), (PENDING, -1), (0, 0), (1001, 2), (3000, 2), (3001, -1)],
 )
-async def test_offsets(client: WireClient, timestamp: int, offset: int) -> None:
+async def test_list_offsets_finds_the_offset_of_each_timestamp(client: WireClient, timestamp: int, offset: int) -> None:
     found = await look_up(client, timestamp)
     assert (found.error_code, found.offset) == (ErrorCode.NONE, offset)
 
@@ -53,7 +53,7 @@ async def test_the_largest_timestamp(client: WireClient) -> None:
 
 
 @pytest.mark.parametrize("version", range(1, 12))
-async def test_versions(client: WireClient, version: int) -> None:
+async def test_list_offsets_works_in_every_version(client: WireClient, version: int) -> None:
     assert (await look_up(client, LATEST, version)).offset == 6
     since = {MAX_TIMESTAMP: 7, LOCAL: 8, TIERED: 9, PENDING: 11, -7: 99}
     for timestamp, first in since.items():
@@ -97,7 +97,7 @@ async def test_consumers_see_no_further_than_the_high_watermark(node: MiniNode, 
         assert response.topics[0].partitions[0].offset == offset
 
 
-async def test_the_end_is_not_told_before_it_is_known(node: MiniNode, client: WireClient) -> None:
+async def test_the_end_offset_is_not_returned_before_it_is_known(node: MiniNode, client: WireClient) -> None:
     """KIP-207: a new leader's high watermark may lie behind what its predecessor announced."""
     topic_id = await node.create_topic("u", replicas=[1, 2], isr=[1, 2], directories=[bytes(16)] * 2)
     await produce(client, "u", batch(b"x", timestamp=5000), acks=1)
@@ -114,7 +114,7 @@ async def test_the_end_is_not_told_before_it_is_known(node: MiniNode, client: Wi
         assert response.topics[0].partitions[0].error_code == code
 
 
-async def test_errors(client: WireClient) -> None:
+async def test_list_offsets_reports_errors(client: WireClient) -> None:
     assert (await look_up(client, LATEST, current_leader_epoch=3)).error_code == ErrorCode.UNKNOWN_LEADER_EPOCH
     partition = ListOffsetsRequest.ListOffsetsPartition(timestamp=LATEST)
     topics = [
@@ -128,7 +128,7 @@ async def test_errors(client: WireClient) -> None:
 
 
 @pytest.mark.parametrize("version", range(2, 5))
-async def test_where_epochs_ended(node: MiniNode, client: WireClient, version: int) -> None:
+async def test_end_offsets_of_leader_epochs(node: MiniNode, client: WireClient, version: int) -> None:
     topic_id = node.metadata.image.topics.by_name["t"].id
     await node.publish(PartitionChangeRecord(topic_id=topic_id, partition_id=0, leader=1))
     await produce(client, "t", batch(b"x"))

@@ -40,7 +40,7 @@ node = node_fixture(topics={"t": 2})
 
 @pytest.mark.parametrize("acks", [1, -1])
 @pytest.mark.parametrize("version", range(3, 13))
-async def test_what_is_produced_is_fetched(client: WireClient, acks: int, version: int) -> None:
+async def test_produced_records_can_be_fetched(client: WireClient, acks: int, version: int) -> None:
     response = await produce(client, "t", batch(b"a", b"b"), acks=acks, version=version)
     assert (response.error_code, response.base_offset) == (0, 0)
     response = await produce(client, "t", batch(b"c"), acks=acks, version=version)
@@ -97,7 +97,7 @@ async def test_each_partition_has_its_own_outcome(client: WireClient) -> None:
             assert (each.base_offset == -1) == (each.error_code != 0)
 
 
-async def test_refusals(node: MiniNode, client: WireClient) -> None:
+async def test_invalid_produce_requests_are_refused(node: MiniNode, client: WireClient) -> None:
     assert (await produce(client, "t", batch(b"x"), acks=2)).error_code == ErrorCode.INVALID_REQUIRED_ACKS
     assert (await produce(client, "t", None)).error_code == ErrorCode.INVALID_RECORD
     corrupt = bytearray(batch(b"x"))
@@ -143,7 +143,7 @@ async def test_idempotent_producing(client: WireClient) -> None:
 
 
 @pytest.mark.parametrize("acks", [1, -1, 2])
-async def test_a_plain_batch_is_answered_as_by_all_the_steps(
+async def test_the_produce_fast_path_responds_like_the_general_path(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, acks: int
 ) -> None:
     def numbered(sequence: int, epoch: int = 0, **options: Any) -> bytes:
@@ -172,7 +172,7 @@ async def test_acks_0_is_not_answered_and_an_error_closes(client: WireClient, no
     assert await client.is_closed()
 
 
-async def test_a_follower_says_who_leads(node: MiniNode, client: WireClient) -> None:
+async def test_a_follower_names_the_leader(node: MiniNode, client: WireClient) -> None:
     await node.create_topic("other", replicas=[1, 2], isr=[1, 2], leader=2, leader_epoch=4, directories=[bytes(16)] * 2)
     response = await client.ask(produce_request({("other", 0): batch(b"x")}), 12, ProduceResponse)
     refused = response.responses[0].partition_responses[0]
@@ -184,7 +184,7 @@ async def test_a_follower_says_who_leads(node: MiniNode, client: WireClient) -> 
     assert old.responses[0].partitions[0].error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
-async def test_what_is_forbidden_is_refused_wherever_the_partition_is(node: MiniNode, client: WireClient) -> None:
+async def test_unauthorized_requests_are_refused_wherever_the_partition_is(node: MiniNode, client: WireClient) -> None:
     for name in ("elsewhere", "__consumer_offsets"):
         await node.create_topic(name, replicas=[9], isr=[9], leader=9)
     for name, acks, code in (
@@ -198,7 +198,7 @@ async def test_what_is_forbidden_is_refused_wherever_the_partition_is(node: Mini
     assert admin.error_code == ErrorCode.NOT_LEADER_OR_FOLLOWER
 
 
-async def test_too_few_in_sync(node: MiniNode, client: WireClient) -> None:
+async def test_too_few_in_sync_replicas(node: MiniNode, client: WireClient) -> None:
     configs = {"min.insync.replicas": "2"}
     await node.create_topic("two", replicas=[1, 2], isr=[1], directories=[bytes(16)] * 2, configs=configs)
     assert (await produce(client, "two", batch(b"x"))).error_code == ErrorCode.NOT_ENOUGH_REPLICAS
@@ -206,9 +206,7 @@ async def test_too_few_in_sync(node: MiniNode, client: WireClient) -> None:
     assert (await fetch(client, "two", 0)).high_watermark == 0, "it stands still below the minimum"
 
 
-async def test_what_follows_a_batch_that_was_refused_for_now_is_refused_likewise(
-    node: MiniNode, client: WireClient
-) -> None:
+async def test_batches_after_a_retriable_refusal_are_refused_too(node: MiniNode, client: WireClient) -> None:
     topic_id = await node.create_topic("two", configs={"min.insync.replicas": "2"}, replicas=[1, 2], isr=[1])
 
     async def code_of(sequence: int, acks: int = 1) -> int:
@@ -245,7 +243,7 @@ async def test_acks_all_waits_for_a_follower_and_for_no_longer_than_its_time(
     assert (await fetch(client, "two", 0)).high_watermark == 2
 
 
-async def test_losing_leadership_fails_what_waits(node: MiniNode, client: WireClient) -> None:
+async def test_losing_leadership_fails_waiting_requests(node: MiniNode, client: WireClient) -> None:
     topic_id = await node.create_topic("two", replicas=[1, 2], isr=[1, 2], directories=[bytes(16)] * 2)
     client.send(produce_request({("two", 0): batch(b"y")}), 12)
     async with connected(node) as reader:
@@ -258,7 +256,7 @@ async def test_losing_leadership_fails_what_waits(node: MiniNode, client: WireCl
         assert told.responses[0].partitions[0].error_code == ErrorCode.FENCED_LEADER_EPOCH
 
 
-async def test_deleting_a_topic_tells_who_waits(node: MiniNode, client: WireClient) -> None:
+async def test_deleting_a_topic_fails_waiting_requests(node: MiniNode, client: WireClient) -> None:
     client.send(fetch_request("t", 0, max_wait_ms=60_000), 12)
     await asyncio.sleep(0.05)
     await node.delete_topic("t")
@@ -293,7 +291,7 @@ async def test_fetches_that_waited_leave_no_cycles_behind(node: MiniNode, client
             gc.enable()
 
 
-async def test_a_fetch_waits_for_enough(node: MiniNode, client: WireClient) -> None:
+async def test_a_fetch_waits_for_min_bytes(node: MiniNode, client: WireClient) -> None:
     size = len(batch(b"x"))
     client.send(fetch_request("t", 0, max_wait_ms=60_000, min_bytes=3 * size), 12)
     async with connected(node) as producer:
@@ -321,7 +319,7 @@ async def test_epochs_of_clients(client: WireClient) -> None:
     assert (await fetch(client, "t", 0, current_leader_epoch=0)).error_code == ErrorCode.NONE
 
 
-async def test_logs_that_part_are_told_where(node: MiniNode, client: WireClient) -> None:
+async def test_a_diverging_log_gets_the_point_of_divergence(node: MiniNode, client: WireClient) -> None:
     topic = node.metadata.image.topics.by_name["t"]
     await produce(client, "t", batch(b"epoch 0"))
     await node.publish(PartitionChangeRecord(topic_id=topic.id, partition_id=0, leader=1))
@@ -333,7 +331,7 @@ async def test_logs_that_part_are_told_where(node: MiniNode, client: WireClient)
     assert (await fetch(client, "t", 1, last_fetched_epoch=0)).diverging_epoch.epoch == -1
 
 
-async def test_the_first_batch_comes_whatever_the_limits(client: WireClient) -> None:
+async def test_the_first_batch_is_returned_regardless_of_size_limits(client: WireClient) -> None:
     await produce(client, "t", batch(bytes(100_000)))
     await produce(client, "t", batch(b"second"))
     await produce(client, "t", batch(b"other"), partition=1)
@@ -353,7 +351,7 @@ async def test_large_answers_come_whole(client: WireClient) -> None:
     assert values_of(data) == [value] * 6
 
 
-async def test_sessions(client: WireClient) -> None:
+async def test_full_and_incremental_fetches_in_a_session(client: WireClient) -> None:
     await produce(client, "t", batch(b"a"))
     full = await client.ask(fetch_request("t", 0, session_epoch=0), 12, FetchResponse)
     assert full.session_id > 0
@@ -452,7 +450,7 @@ async def test_a_changed_configuration_counts_at_once(node: MiniNode, client: Wi
     assert (await produce(client, "t", batch(bytes(600)))).error_code == ErrorCode.MESSAGE_TOO_LARGE
 
 
-async def test_what_is_not_in_memory_is_looked_up_off_the_loop(
+async def test_uncached_data_is_looked_up_off_the_loop(
     node: MiniNode, client: WireClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for number in range(3):

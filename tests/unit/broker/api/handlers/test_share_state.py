@@ -37,7 +37,7 @@ async def ask(client: WireClient, key: SharePartitionKey, call: Call, version: i
 
 
 @pytest.mark.parametrize("version", [0, 1])
-async def test_the_life_of_a_state(node: MiniNode, client: WireClient, version: int) -> None:
+async def test_lifecycle_of_share_state(node: MiniNode, client: WireClient, version: int) -> None:
     key, batch = key_of(node), StateBatch(7, 9, 2, 1)
     request = FindCoordinatorRequest(key_type=2, coordinator_keys=[str(key)])
     (found,) = (await client.ask(request, 6, FindCoordinatorResponse)).coordinators

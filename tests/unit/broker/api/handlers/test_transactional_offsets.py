@@ -151,7 +151,7 @@ async def test_offsets_become_visible_with_the_end_of_the_transaction(
 
 
 @pytest.mark.parametrize("version", versions_of(28))
-async def test_what_is_part_of_no_transaction_is_refused(node: MiniNode, client: WireClient, version: int) -> None:
+async def test_offsets_outside_a_transaction_are_refused(node: MiniNode, client: WireClient, version: int) -> None:
     producer_id, epoch = await init(client)
     refused = (await commit(node, client, producer_id, epoch, version))["t", 0]
     if version >= 5:
@@ -163,7 +163,7 @@ async def test_what_is_part_of_no_transaction_is_refused(node: MiniNode, client:
 
 
 @pytest.mark.parametrize("version", [5, 6])
-async def test_partitions_that_are_not_there(node: MiniNode, client: WireClient, version: int) -> None:
+async def test_unknown_partitions(node: MiniNode, client: WireClient, version: int) -> None:
     producer_id, epoch = await init(client)
     codes = await commit(node, client, producer_id, epoch, version, ("t", 0), ("t", 1), ("nope", 0))
     unknown = ErrorCode.UNKNOWN_TOPIC_ID if version >= 6 else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION

@@ -105,7 +105,7 @@ async def until_state(client: WireClient, state: str) -> None:
 
 
 @pytest.mark.parametrize("version", versions_of(10)[1:])
-async def test_coordinator_is_found_once_its_topic_is_there(node: MiniNode, version: int) -> None:
+async def test_coordinator_is_found_once_its_topic_exists(node: MiniNode, version: int) -> None:
     async with connected(node) as client:
         response = await find(client, version)
         topic = node.metadata.image.topics.by_name["__transaction_state"]
@@ -208,7 +208,7 @@ async def test_offsets_are_a_partition(client: WireClient, version: int) -> None
 
 @pytest.mark.parametrize("version", versions_of(26))
 @pytest.mark.parametrize("is_commit", [True, False])
-async def test_ends(node: MiniNode, client: WireClient, version: int, is_commit: bool) -> None:
+async def test_ending_transactions(node: MiniNode, client: WireClient, version: int, is_commit: bool) -> None:
     _, producer_id, epoch = await init(client)
     assert set((await add(client, producer_id, epoch)).values()) == {NONE}
     fenced = FENCED if version >= 2 else OLD_FENCED
@@ -226,7 +226,7 @@ async def test_ends(node: MiniNode, client: WireClient, version: int, is_commit:
     )
 
 
-async def test_a_new_producer_aborts_what_the_one_before_left(client: WireClient) -> None:
+async def test_a_new_producer_aborts_the_transaction_of_its_predecessor(client: WireClient) -> None:
     _, producer_id, epoch = await init(client)
     await add(client, producer_id, epoch)
     assert (await init(client))[0] == ErrorCode.CONCURRENT_TRANSACTIONS
@@ -237,7 +237,7 @@ async def test_a_new_producer_aborts_what_the_one_before_left(client: WireClient
 # ---- describing and listing
 
 
-async def test_description(client: WireClient) -> None:
+async def test_describing_transactions(client: WireClient) -> None:
     _, producer_id, epoch = await init(client)
     await add(client, producer_id, epoch, 3, {"t": [1]})
     response = await client.ask(
@@ -252,7 +252,7 @@ async def test_description(client: WireClient) -> None:
 
 
 @pytest.mark.parametrize("version", versions_of(66))
-async def test_listing(client: WireClient, version: int) -> None:
+async def test_listing_transactions(client: WireClient, version: int) -> None:
     _, producer_id, epoch = await init(client)
     await init(client, transactional_id="idle")
     await add(client, producer_id, epoch)

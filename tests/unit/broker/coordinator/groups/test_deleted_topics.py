@@ -13,7 +13,7 @@ from tests.unit.broker.coordinator.groups.test_replay import put
 from tests.unit.broker.coordinator.groups.test_transactional_offsets import ask, end, request_of
 
 
-async def test_offsets_go_with_their_topic() -> None:
+async def test_offsets_are_deleted_with_their_topic() -> None:
     bench = await started()
     bench.commit({T0: 1, T1: 2, U0: 3})
     bench.commit({T0: 4}, group_id="other")
@@ -24,7 +24,7 @@ async def test_offsets_go_with_their_topic() -> None:
     bench.assert_log_says_the_same()
 
 
-async def test_topic_of_many_groups_goes_in_slices() -> None:
+async def test_offsets_of_many_groups_are_deleted_in_slices() -> None:
     bench = await started()
     for number in range(REMOVALS_PER_SLICE + 10):
         bench.commit({T0: number, T1: number, U0: number}, group_id=f"g{number}")

@@ -160,7 +160,7 @@ async def test_retention_goes_on_with_another_coordinator() -> None:
     assert bench.coordinator.offsets_count == 0
 
 
-async def test_that_a_group_is_empty_is_recorded_in_the_end() -> None:
+async def test_an_empty_group_is_eventually_recorded_as_empty() -> None:
     """Otherwise its members would be back after a restart, and its retention would begin when they are gone."""
     bench = await started()
     (member_id,), _ = bench.stable()
@@ -177,7 +177,7 @@ async def test_that_a_group_is_empty_is_recorded_in_the_end() -> None:
     assert len(bench.log.records(PARTITION)) == count
 
 
-async def test_nobody_records_that_a_group_is_empty_once_it_is_not() -> None:
+async def test_a_group_is_not_recorded_as_empty_after_a_member_has_joined() -> None:
     bench = await started()
     (member_id,), _ = bench.stable()
     bench.log.fail_with = ErrorCode.COORDINATOR_NOT_AVAILABLE

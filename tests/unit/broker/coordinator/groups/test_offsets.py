@@ -66,7 +66,7 @@ async def test_retention_time_of_old_clients_is_kept() -> None:
     assert bench.offsets() == {}
 
 
-async def test_metadata_goes_round() -> None:
+async def test_offset_metadata_round_trip() -> None:
     bench = await started()
     bench.commit({T0: 5}, metadata="höhere Gewalt", leader_epoch=9)
     bench.commit({T1: 6}, metadata=None)
@@ -111,7 +111,7 @@ async def test_commit_during_a_rebalance() -> None:
 
 
 @pytest.mark.parametrize(("version", "error"), [(8, ErrorCode.ILLEGAL_GENERATION), (9, ErrorCode.GROUP_ID_NOT_FOUND)])
-async def test_generation_of_a_group_that_is_not_there(version: int, error: ErrorCode) -> None:
+async def test_commit_with_a_generation_for_an_unknown_group(version: int, error: ErrorCode) -> None:
     bench = await started()
     assert bench.commit_error({T0: 1}, "m", 1, version=version) == error
     assert bench.shard.classic.groups == {}
@@ -339,7 +339,7 @@ async def test_describing_groups() -> None:
     assert [member.member_metadata for member in group.members] == [b"", b""]
 
 
-async def test_describing_what_is_not_there() -> None:
+async def test_describing_unknown_groups() -> None:
     bench = await started()
     (old,) = now(bench.describe("nobody", version=5))
     assert (old.error_code, old.group_state, old.group_id) == (0, "Dead", "nobody")

@@ -216,7 +216,7 @@ async def run(history: list[tuple[str, tuple[Any, ...]]], left: Sequence[Put] = 
 
 @settings(max_examples=60, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(histories, st.sampled_from(((), consumer_group("g1"), consumer_group("g1", members=2))))
-def test_log_and_state_stay_one(history: list[tuple[str, tuple[Any, ...]]], left: Sequence[Put]) -> None:
+def test_the_log_always_matches_the_state(history: list[tuple[str, tuple[Any, ...]]], left: Sequence[Put]) -> None:
     """`left` are the records of a group of the newer protocol that Apache Kafka has left, or none."""
     asyncio.run(run(history, left))
 

@@ -142,7 +142,7 @@ async def test_pending_offsets_hold_up_expiry_and_go_with_their_topic() -> None:
 # ---- topic ids, old versions
 
 
-async def test_topic_ids_that_kafka_recorded_are_minded() -> None:
+async def test_topic_ids_that_kafka_recorded_are_respected() -> None:
     bench = Bench()
     mine, other = bench.image.topics.by_name["t"].id, Uuid(b"o" * 16)
     put(bench, offset(5, topic_id=mine))

@@ -108,7 +108,7 @@ def stable(bench: Bench) -> list[tuple[int, ErrorCode]]:
     return [(each.committed_offset, ErrorCode(each.error_code)) for each in response.topics[0].partitions]
 
 
-async def test_only_the_sure_coordinator_tells_stable_positions() -> None:
+async def test_only_a_confirmed_coordinator_returns_stable_offsets() -> None:
     bench = await started()
     bench.log.is_cut_off = True
     fetched = bench.fetch({"t": [0]}, require_stable=True)
@@ -240,7 +240,7 @@ async def test_offsets_and_groups_with_something_pending_do_not_expire() -> None
     bench.assert_log_says_the_same()
 
 
-async def test_pending_offsets_go_with_their_topic() -> None:
+async def test_pending_offsets_are_deleted_with_their_topic() -> None:
     bench = await started()
     commit(bench, {T0: 5, ("u", 0): 6})
     bench.coordinator.on_topics_deleted([("t", Uuid(b"t" * 16))])
@@ -283,7 +283,7 @@ async def test_offsets_of_a_deleted_topic_go_though_a_transaction_has_later_ones
 # ---- validation of the committing member
 
 
-async def test_members_are_checked_by_what_they_tell() -> None:
+async def test_members_are_validated_by_the_fields_that_they_send() -> None:
     bench = await started()
     (member_id,), generation_id = bench.stable(protocols=consumer("t"))
     assert commit(bench, {T0: 1}, member_id, generation_id) == ErrorCode.NONE
@@ -312,7 +312,7 @@ async def test_rebalance_does_not_hold_up_transactions() -> None:
     assert bench.commit_error({T0: 1}, member_id, generation_id) == ErrorCode.NONE
 
 
-async def test_groups_that_are_not_there() -> None:
+async def test_unknown_groups() -> None:
     bench = await started()
     assert commit(bench, {T0: 1}, "m", 3) == ErrorCode.GROUP_ID_NOT_FOUND
     assert not bench.shard.classic.groups
@@ -359,7 +359,7 @@ async def test_errors_of_verification(error: str, told: str) -> None:
     assert not bench.shard.store.pending
 
 
-async def test_log_may_refuse_what_was_verified() -> None:
+async def test_log_may_refuse_a_verified_commit() -> None:
     bench = await started()
     bench.log.fail_with = ErrorCode.INVALID_TXN_STATE
     assert commit(bench, {T0: 5}) == ErrorCode.INVALID_TXN_STATE

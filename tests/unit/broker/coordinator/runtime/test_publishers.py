@@ -106,7 +106,7 @@ def test_resigning_comes_before_the_replicas_and_electing_after_them() -> None:
     assert told.publish(led_by(OWN, 1)) == ["replicas", ("elected", 1, 10)]
 
 
-def test_changes_that_are_no_election_are_none() -> None:
+def test_changes_without_an_election_trigger_none() -> None:
     told = Told()
     told.publish(*topic(TOPIC, TOPIC_ID, OWN))
     change = PartitionChangeRecord(partition_id=0, topic_id=TOPIC_ID, isr=[OWN])
@@ -127,7 +127,7 @@ def test_losing_the_replica_and_losing_the_topic() -> None:
     ]
 
 
-def test_other_topics_are_nobodys_business_until_they_are_deleted() -> None:
+def test_other_topics_are_ignored_until_they_are_deleted() -> None:
     told = Told()
     told.publish()
     assert told.created_offset == -1

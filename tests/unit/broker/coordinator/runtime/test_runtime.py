@@ -177,7 +177,7 @@ async def test_operations_wait_while_other_work_has_the_log() -> None:
     assert list(bench.results) == ["w1", "marker", "w2"]
 
 
-async def test_what_has_seen_everything_waits_for_everything() -> None:
+async def test_a_reply_without_read_dependencies_does_not_wait_and_others_do() -> None:
     bench = Bench()
     await bench.load()
     bench.log.is_held = True
@@ -232,7 +232,7 @@ async def test_log_that_has_gone_refuses_an_append(monkeypatch: pytest.MonkeyPat
     assert bench.shard.sums == {}
 
 
-async def test_failed_directory_is_told_as_a_storage_error(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_failed_directory_is_reported_as_a_storage_error(monkeypatch: pytest.MonkeyPatch) -> None:
     bench = Bench()
     await bench.load()
 
@@ -285,13 +285,13 @@ async def test_on_done_hears_of_the_commit_and_of_the_loss() -> None:
 # ---- leadership
 
 
-async def test_nobody_is_the_coordinator_of_what_is_not_led() -> None:
+async def test_a_partition_that_is_not_led_has_no_coordinator() -> None:
     bench = Bench()
     bench.add("w")
     assert bench.results == {"w": (ErrorCode.NOT_COORDINATOR, None)}
 
 
-async def test_what_comes_while_a_shard_loads_waits_for_it() -> None:
+async def test_requests_wait_while_a_shard_loads() -> None:
     bench = Bench()
     bench.runtime.elect(0, 0)
     bench.add("a")
@@ -329,7 +329,7 @@ async def test_few_shards_load_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     assert len(bench.runtime.active_shards()) == count - 2
 
 
-async def test_a_load_that_takes_long_is_told() -> None:
+async def test_a_slow_load_is_reported() -> None:
     bench = Bench()
     bench.runtime.elect(0, 0)
     bench.add("early")
@@ -342,7 +342,7 @@ async def test_a_load_that_takes_long_is_told() -> None:
     assert bench.shard.sums == {}
 
 
-async def test_who_waits_for_a_load_is_told_of_resigning_before_it_returns() -> None:
+async def test_resigning_fails_requests_that_wait_for_a_load_before_it_returns() -> None:
     bench = Bench()
     bench.runtime.elect(0, 0)
     bench.add("early")
@@ -350,7 +350,7 @@ async def test_who_waits_for_a_load_is_told_of_resigning_before_it_returns() -> 
     assert bench.results == {"early": (ErrorCode.NOT_COORDINATOR, None)}
 
 
-async def test_resigning_fails_what_is_parked_before_it_returns() -> None:
+async def test_resigning_fails_parked_requests_before_it_returns() -> None:
     bench = Bench()
     await bench.load()
     bench.log.is_held = True
@@ -403,7 +403,7 @@ async def test_renewed_leadership_keeps_the_state_and_the_promises() -> None:
     assert bench.shard.sums == {"a": 2}
 
 
-async def test_old_news_of_leadership_is_ignored() -> None:
+async def test_stale_leadership_notifications_are_ignored() -> None:
     bench = Bench()
     await bench.load(leader_epoch=4)
     bench.runtime.elect(0, 3)
@@ -442,7 +442,7 @@ async def test_renewal_during_a_load() -> None:
     assert bench.shard.sums == {"a": sum(range(20))}
 
 
-async def test_partitions_are_apart() -> None:
+async def test_partitions_are_independent() -> None:
     bench = Bench()
     await bench.load()
     bench.runtime.elect(1, 0)
@@ -456,7 +456,7 @@ async def test_partitions_are_apart() -> None:
 
 
 @pytest.mark.parametrize("compression", range(5))
-async def test_load_gives_what_was_written(compression: int) -> None:
+async def test_load_restores_the_written_state(compression: int) -> None:
     bench = Bench(compression)
     await bench.load()
     for number in range(100):
@@ -482,7 +482,7 @@ async def test_a_log_whose_last_records_are_compacted_away_loads() -> None:
     assert bench.results["read"] == (ErrorCode.NONE, 3)
 
 
-async def test_what_was_loaded_uncommitted_is_waited_for() -> None:
+async def test_replies_wait_for_uncommitted_records_that_were_loaded() -> None:
     bench = Bench()
     await bench.load()
     bench.log.is_held = True
@@ -496,7 +496,7 @@ async def test_what_was_loaded_uncommitted_is_waited_for() -> None:
     assert bench.results["r"] == (ErrorCode.NONE, 1)
 
 
-async def test_unknown_record_types_are_passed_over(caplog: pytest.LogCaptureFixture) -> None:
+async def test_unknown_record_types_are_skipped(caplog: pytest.LogCaptureFixture) -> None:
     bench = Bench()
     builder = RecordsBuilder(0)
     builder.append(0, b"\x00\x63something", b"new")
@@ -533,7 +533,7 @@ def batch_with(key: bytes | None, value: bytes | None) -> bytes:
     ],
     ids=["crc", "no key", "short key", "broken value", "unknown version"],
 )
-async def test_what_cannot_be_understood_fails_the_load_and_it_is_tried_again(batch: bytes) -> None:
+async def test_an_unreadable_record_fails_the_load_and_it_is_retried(batch: bytes) -> None:
     bench = Bench()
     bench.log.put(PARTITION, batch)
     await bench.load()
@@ -620,7 +620,7 @@ async def test_shard_whose_replay_failed_is_loaded_again() -> None:
     assert bench.shard.sums == {"a": 2, "poison": 1}
 
 
-async def test_record_of_somebody_else_makes_it_load_again() -> None:
+async def test_a_record_from_another_writer_triggers_a_reload() -> None:
     bench = Bench()
     await bench.load()
     bench.log.put(PARTITION, RecordBatch(memoryview(batch_with(b"\x00\x02\x00\x01z", None))).buffer.tobytes())
@@ -756,7 +756,7 @@ async def test_records_of_a_transaction_are_one_batch_of_the_producer() -> None:
     assert bench.shard.in_transaction == {9: ["a", "b", "c"]}
 
 
-async def test_what_a_marker_changes_is_shown_when_it_is_committed() -> None:
+async def test_the_changes_of_a_marker_are_visible_once_it_is_committed() -> None:
     bench = Bench()
     await bench.load()
     add_in_transaction(bench, "w", "a")

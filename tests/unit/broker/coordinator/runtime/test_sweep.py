@@ -57,7 +57,7 @@ class Swept:
         return self.looks - before, removed
 
 
-def test_a_slice_looks_at_so_many_and_what_was_found_is_removed_at_once() -> None:
+def test_a_slice_checks_a_limited_number_and_removes_its_finds_at_once() -> None:
     swept = Swept(2 * ENTRIES_PER_SLICE + 5, over := {3, ENTRIES_PER_SLICE, 2 * ENTRIES_PER_SLICE + 1})
     assert [swept.slice() for _ in range(2)] == [(ENTRIES_PER_SLICE, [])] * 2
     assert not swept.ends
@@ -65,7 +65,7 @@ def test_a_slice_looks_at_so_many_and_what_was_found_is_removed_at_once() -> Non
     assert swept.ends == [(ErrorCode.NONE, 3)]
 
 
-def test_a_slice_removes_so_many() -> None:
+def test_a_slice_removes_a_limited_number() -> None:
     count = 2 * REMOVALS_PER_SLICE
     swept = Swept(count, set(range(count)))
     assert [swept.slice() for _ in range(3)] == [
@@ -76,7 +76,7 @@ def test_a_slice_removes_so_many() -> None:
     assert swept.ends == [(ErrorCode.NONE, count)]
 
 
-def test_what_is_not_over_any_more_stays() -> None:
+def test_an_entry_that_is_no_longer_expired_stays() -> None:
     swept = Swept(ENTRIES_PER_SLICE + 1, {1, 2})
     swept.slice()
     swept.over.remove(1)
@@ -84,7 +84,7 @@ def test_what_is_not_over_any_more_stays() -> None:
     assert swept.ends == [(ErrorCode.NONE, 1)]
 
 
-def test_an_error_ends_it() -> None:
+def test_an_error_ends_the_sweep() -> None:
     count = 3 * REMOVALS_PER_SLICE
     swept = Swept(count, set(range(count)))
     swept.slice()

@@ -23,7 +23,7 @@ def test_the_higher_count_wins_and_then_the_higher_state() -> None:
     assert combine_batches(batches, 1) == [(1, 2, 2, 1), (3, 4, 0, 2), (5, 9, 2, 1), (10, 14, 0, 1)]
 
 
-def test_drawn_batches_become_the_fewest_that_say_the_same() -> None:
+def test_random_batches_combine_into_the_fewest_equivalent_ones() -> None:
     draw = random.Random(1)
     for _ in range(2000):
         firsts = [draw.randrange(30) for _ in range(draw.randrange(8))]

@@ -131,7 +131,7 @@ async def test_a_call_waits_for_a_coordinator_but_not_forever(leader: int | None
     assert late.result() == StateResult(state_epoch=1, start_offset=0, batches=[])
 
 
-async def test_errors_that_will_not_pass_come_at_once() -> None:
+async def test_permanent_errors_are_returned_at_once() -> None:
     brokers = await started(THERE)
     unknown = await brokers.persister.call(KEY._replace(partition=2), ReadSummary())
     assert unknown.error == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION

@@ -112,7 +112,7 @@ def image(leader: int) -> MetadataImage:
     return delta.apply(MetadataProvenance(2, 1, 0, True))
 
 
-async def test_one_request_is_on_its_way_and_the_next_takes_what_has_gathered() -> None:
+async def test_one_request_is_in_flight_and_the_next_batches_the_waiting_ones() -> None:
     bench = Bench()
     first = await bench.ask("a", T0, T1)
     others = [await bench.ask("b", operation=VERIFY), await bench.ask("c", T1)]
@@ -129,7 +129,7 @@ async def test_one_request_is_on_its_way_and_the_next_takes_what_has_gathered() 
     assert [(each.transactional_id, each.verify_only) for each in two.transactions] == [("b", True), ("c", False)]
 
 
-async def test_of_two_questions_that_wait_for_one_transaction_one_gives_way() -> None:
+async def test_one_of_two_waiting_requests_for_a_transaction_is_superseded() -> None:
     bench = Bench()
     await bench.ask("other")
     given_up = await bench.ask(epoch=1)
@@ -154,7 +154,7 @@ async def test_of_two_questions_that_wait_for_one_transaction_one_gives_way() ->
         ("CONCURRENT_TRANSACTIONS", "CONCURRENT_TRANSACTIONS", "CONCURRENT_TRANSACTIONS"),
     ],
 )
-async def test_errors_in_words_of_the_producer(answered: str, told_new: str, told_old: str) -> None:
+async def test_errors_are_translated_for_the_producer(answered: str, told_new: str, told_old: str) -> None:
     bench = Bench()
     for operation, told in ((ADD, told_new), (VERIFY, told_old)):
         asked = await bench.ask(operation=operation)
@@ -195,7 +195,7 @@ async def test_requests_that_fail_as_a_whole(
     assert await waiting == {}, "the next is asked all the same"
 
 
-async def test_transactions_that_are_passed_over_in_the_answer() -> None:
+async def test_transactions_that_are_missing_from_the_response() -> None:
     bench = Bench()
     asked = await bench.ask()
     bench.link.answer(without="id")

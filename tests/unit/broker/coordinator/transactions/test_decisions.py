@@ -101,7 +101,7 @@ def test_a_producer_begins_in_the_next_epoch(state: TransactionState) -> None:
 
 
 @pytest.mark.parametrize("state", AT_REST)
-def test_a_producer_that_says_who_it_is(state: TransactionState) -> None:
+def test_a_producer_that_sends_its_id_and_epoch(state: TransactionState) -> None:
     present = transaction(state, last_epoch=4, previous_producer_id=PREVIOUS_ID)
     bumped = changed(begin(present, (ID, 5)))
     assert (bumped.epoch, bumped.last_epoch) == (6, 5)
@@ -115,14 +115,14 @@ def test_a_producer_that_says_who_it_is(state: TransactionState) -> None:
 
 
 @pytest.mark.parametrize("state", PREPARED)
-def test_a_producer_waits_for_what_is_decided(state: TransactionState) -> None:
+def test_a_producer_waits_for_a_decided_transaction_to_complete(state: TransactionState) -> None:
     assert begin(transaction(state)) == CONCURRENT
     assert begin(transaction(state), (ID, 5)) == CONCURRENT
     assert begin(transaction(state), (OTHER_ID, 5)) == FENCED
 
 
 @pytest.mark.parametrize("version", [0, 1, 2])
-def test_a_producer_that_begins_aborts_what_is_ongoing(version: int) -> None:
+def test_a_new_producer_aborts_the_ongoing_transaction(version: int) -> None:
     aborted = changed(begin(transaction(ONGOING, last_epoch=4), version=version))
     assert (aborted.state, aborted.producer_id, aborted.epoch) == (PREPARE_ABORT, ID, 6)
     assert aborted.last_epoch == (5 if version == 2 else -1)
@@ -252,7 +252,7 @@ def end(
     ("version", "state", "is_commit", "epoch", "outcome"),
     [*((0, *row) for row in BEFORE_VERSION_2), *((2, *row) for row in VERSION_2)],
 )
-def test_ends(
+def test_ending_a_transaction_in_each_state(
     version: int, state: TransactionState, is_commit: bool, epoch: int, outcome: ErrorCode | TransactionState
 ) -> None:
     present = transaction(state, client_version=version)
@@ -271,19 +271,21 @@ def test_ends(
 
 @pytest.mark.parametrize("state", [*PREPARED, COMPLETE_COMMIT, COMPLETE_ABORT])
 @pytest.mark.parametrize("is_commit", [False, True])
-def test_who_was_replaced_by_an_older_client_does_not_get_its_epoch(state: TransactionState, is_commit: bool) -> None:
+def test_a_producer_replaced_by_an_older_client_does_not_get_its_epoch(
+    state: TransactionState, is_commit: bool
+) -> None:
     """Its transaction was ended in the epoch that it began with: no retry can come from the one before."""
     assert end(transaction(state, epoch=5, client_version=0), (ID, 4), is_commit, 2) == FENCED
 
 
 @pytest.mark.parametrize("version", [0, 2])
-def test_the_end_of_what_nobody_knows(version: int) -> None:
+def test_ending_an_unknown_transaction(version: int) -> None:
     assert end(None, (ID, 5), True, version) == MAPPING
 
 
 @pytest.mark.parametrize("version", [0, 2])
 @pytest.mark.parametrize("is_commit", [True, False])
-def test_completion(version: int, is_commit: bool) -> None:
+def test_completion_sets_the_final_state(version: int, is_commit: bool) -> None:
     decided = changed(end(transaction(ONGOING), (ID, 5), is_commit, version))
     complete = complete_end(decided, NOW + 1)
     assert complete.state is (COMPLETE_COMMIT if is_commit else COMPLETE_ABORT)
@@ -345,7 +347,7 @@ def test_an_abort_in_the_last_epoch(epoch: int) -> None:
     assert new.epoch == EPOCH_MAX and identity_when_complete(new) == (NEXT_ID, 0)
 
 
-def test_what_takes_too_long_and_what_is_forgotten() -> None:
+def test_transaction_timeouts_and_id_expiry() -> None:
     present = transaction(ONGOING)
     end_ms = BEFORE + present.timeout_ms
     assert not present.has_timed_out(end_ms) and present.has_timed_out(end_ms + 1)

@@ -161,7 +161,7 @@ class Bench:
         await self.run_tasks()
 
 
-async def test_each_leader_gets_its_own() -> None:
+async def test_each_leader_gets_its_own_markers() -> None:
     bench = Bench(OWN, OTHER, THIRD, OTHER)
     bench.decide(7, 0, 1, 2, 3)
     await bench.run_tasks()
@@ -179,7 +179,7 @@ async def test_each_leader_gets_its_own() -> None:
     assert bench.written == [7]
 
 
-async def test_what_gathers_while_a_request_is_on_its_way_shares_the_next() -> None:
+async def test_markers_queued_during_a_request_share_the_next_one() -> None:
     bench = Bench(OTHER, OTHER, OTHER)
     bench.decide(7, 0)
     await bench.run_tasks()
@@ -196,7 +196,7 @@ async def test_what_gathers_while_a_request_is_on_its_way_shares_the_next() -> N
     assert bench.written == [7, 8, 9]
 
 
-async def test_errors_that_pass() -> None:
+async def test_retriable_errors() -> None:
     bench = Bench(OWN, OTHER)
     bench.decide(7, 0, 1)
     await bench.run_tasks()
@@ -236,7 +236,7 @@ async def test_a_lost_connection_and_another_leader() -> None:
     assert bench.written == [7]
 
 
-async def test_a_broker_that_hangs_does_not_keep_what_others_lead_by_now() -> None:
+async def test_a_hung_broker_does_not_hold_markers_of_partitions_with_new_leaders() -> None:
     bench = Bench(OTHER, OTHER)
     bench.decide(7, 0)
     await bench.run_tasks()
@@ -280,7 +280,7 @@ async def test_a_partition_that_is_gone_needs_none() -> None:
     assert bench.written == [7, 8]
 
 
-async def test_a_broker_that_is_elsewhere_now() -> None:
+async def test_a_broker_with_a_new_address() -> None:
     bench = Bench(OTHER)
     bench.decide(7, 0)
     await bench.run_tasks()
@@ -295,7 +295,7 @@ async def test_a_broker_that_is_elsewhere_now() -> None:
     assert bench.remote[94].partitions() == [[(7, [0])]]
 
 
-async def test_a_broker_nobody_knows_where() -> None:
+async def test_a_broker_with_an_unknown_address() -> None:
     bench = Bench(9)
     bench.decide(7, 0)
     await bench.run_tasks()
@@ -305,7 +305,7 @@ async def test_a_broker_nobody_knows_where() -> None:
     assert bench.remote[99].partitions() == [[(7, [0])]]
 
 
-async def test_a_later_epoch_is_the_end_of_it_unless_it_is_our_own() -> None:
+async def test_a_fenced_marker_is_cancelled_unless_our_own_epoch_has_risen() -> None:
     bench = Bench(OTHER)
     pending = bench.decide(7, 0)
     await bench.run_tasks()
@@ -320,7 +320,7 @@ async def test_a_later_epoch_is_the_end_of_it_unless_it_is_our_own() -> None:
     assert pending.is_cancelled and not bench.remote[92].asked and bench.written == []
 
 
-async def test_what_is_cancelled_goes_nowhere() -> None:
+async def test_cancelled_markers_are_not_sent() -> None:
     bench = Bench(OTHER, OWN)
     first, second = bench.decide(7, 0), bench.decide(8, 0, 1)
     second.cancel()
@@ -360,7 +360,7 @@ async def test_large_transactions_go_in_parts() -> None:
     assert bench.written == [7]
 
 
-async def test_closing() -> None:
+async def test_closing_cancels_pending_markers() -> None:
     bench = Bench(OTHER, OWN, -1)
     bench.decide(7, 0, 1, 2)
     await bench.run_tasks()

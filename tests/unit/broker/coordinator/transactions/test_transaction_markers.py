@@ -83,7 +83,7 @@ async def test_older_producer_epochs_are_refused(node: MiniNode) -> None:
     assert log_of(node).log.last_stable_offset == 2
 
 
-async def test_coordinators_of_before_are_refused(node: MiniNode) -> None:
+async def test_older_coordinator_epochs_are_refused(node: MiniNode) -> None:
     append(node, b"a")
     assert await write_one(node, coordinator_epoch=5) == ErrorCode.NONE
     append(node, b"b", sequence=1)
@@ -140,7 +140,7 @@ async def test_answer_waits_for_the_high_watermark(node: MiniNode) -> None:
     assert codes == {"two": ErrorCode.NONE, "t": ErrorCode.NONE}
 
 
-async def test_who_does_not_lead_says_so(node: MiniNode) -> None:
+async def test_a_non_leader_refuses_markers(node: MiniNode) -> None:
     topic_id = log_of(node).topic_id
     await node.publish(
         PartitionChangeRecord(topic_id=topic_id, partition_id=0, leader=2, isr=[2], replicas=[NODE_ID, 2])

@@ -99,7 +99,7 @@ async def test_an_abort_without_partitions_needs_no_markers() -> None:
 
 
 @pytest.mark.parametrize("timeout_ms", [0, -1, 900_001])
-async def test_timeouts_that_cannot_be(timeout_ms: int) -> None:
+async def test_invalid_timeouts(timeout_ms: int) -> None:
     bench = await started()
     assert now(bench.init(timeout_ms=timeout_ms)).error == ErrorCode.INVALID_TRANSACTION_TIMEOUT
     assert now(bench.init(timeout_ms=900_000)).error == now(bench.init(timeout_ms=1)).error == ErrorCode.NONE
@@ -158,7 +158,7 @@ async def test_while_there_is_no_producer_id() -> None:
         (ErrorCode.MESSAGE_TOO_LARGE, ErrorCode.UNKNOWN_SERVER_ERROR),
     ],
 )
-async def test_what_is_not_in_the_log_has_not_been(error: ErrorCode, told: ErrorCode) -> None:
+async def test_a_change_that_is_not_in_the_log_has_no_effect(error: ErrorCode, told: ErrorCode) -> None:
     """KAFKA-19367, KAFKA-9666: however often a bump fails, it is one bump once it succeeds."""
     bench = await started()
     bench.begun(A)
@@ -223,7 +223,7 @@ async def test_a_completion_that_cannot_be_recorded_is_tried_again() -> None:
     assert bench.coordinator.counters.committed == 1
 
 
-async def test_losing_leadership_fails_what_waits_and_cancels_markers() -> None:
+async def test_losing_leadership_fails_waiting_requests_and_cancels_markers() -> None:
     bench = await started()
     who = bench.begun(A)
     other = bench.begun(A, transactional_id="y")
@@ -254,7 +254,7 @@ async def test_leading_on_in_another_epoch_changes_that_of_the_markers() -> None
 
 
 @pytest.mark.parametrize("is_commit", [True, False])
-async def test_another_coordinator_completes_what_is_decided(is_commit: bool) -> None:
+async def test_another_coordinator_completes_a_decided_transaction(is_commit: bool) -> None:
     bench = await started()
     who = bench.begun(A, B)
     bench.end(who, is_commit)
@@ -269,7 +269,7 @@ async def test_another_coordinator_completes_what_is_decided(is_commit: bool) ->
     bench.assert_log_says_the_same()
 
 
-async def test_what_is_decided_and_not_committed_is_not_carried_out_by_another_coordinator() -> None:
+async def test_another_coordinator_does_not_carry_out_an_uncommitted_decision() -> None:
     bench = await started()
     who = bench.begun(A)
     bench.log.is_held = True
@@ -282,7 +282,7 @@ async def test_what_is_decided_and_not_committed_is_not_carried_out_by_another_c
     assert len(bench.markers.sent) == 1
 
 
-async def test_what_was_truncated_has_not_been() -> None:
+async def test_a_truncated_change_has_no_effect() -> None:
     bench = await started()
     who = bench.begun(A)
     bench.log.is_held = True
@@ -330,7 +330,7 @@ async def test_a_repeated_epoch_bump_is_recognized_after_a_failover() -> None:
 
 
 @pytest.mark.parametrize("version", [0, 2])
-async def test_what_takes_too_long_is_aborted_and_its_producer_fenced(version: int) -> None:
+async def test_a_timed_out_transaction_is_aborted_and_its_producer_fenced(version: int) -> None:
     bench = await started(transaction_version=version)
     who = bench.begun(A)
     bench.time.pass_ms(60_000)
@@ -348,7 +348,7 @@ async def test_what_takes_too_long_is_aborted_and_its_producer_fenced(version: i
     bench.assert_log_says_the_same()
 
 
-async def test_many_that_take_too_long() -> None:
+async def test_many_transactions_time_out() -> None:
     bench = await started()
     bench.log.size_max = 3_000
     for count in range(450):
@@ -389,7 +389,7 @@ async def test_ids_that_nobody_uses_are_forgotten() -> None:
 # ---- describing and listing
 
 
-async def test_description() -> None:
+async def test_describing_transactions() -> None:
     bench = await started()
     bench.begun(B, A, TopicPartition("s", 7))
     described = now(bench.coordinator.describe(ID))
@@ -405,7 +405,7 @@ async def test_description() -> None:
     assert [(topic.topic, topic.partitions) for topic in described.topics] == [("s", [7]), ("t", [1])]
 
 
-async def test_listing() -> None:
+async def test_listing_transactions() -> None:
     bench = await started()
     bench.begun(A, transactional_id="old")
     bench.time.pass_ms(5_000)
@@ -434,7 +434,7 @@ async def test_listing() -> None:
     assert (await answer).error_code == ErrorCode.COORDINATOR_LOAD_IN_PROGRESS
 
 
-def test_words_of_a_filter_of_states() -> None:
+def test_state_names_in_a_filter() -> None:
     assert states_of([]) == (None, [])
     assert states_of(["Ongoing", "ongoing", "Dead", "?", "?"]) == (frozenset({ONGOING}), ["ongoing", "?"])
     assert states_of(["Dead"]) == (frozenset(), [])

@@ -89,7 +89,7 @@ async def test_a_refused_request_closes_behind_the_answers_due() -> None:
         assert b"anever" not in harness.toy.started
 
 
-async def test_an_error_of_ours_closes_only_its_connection() -> None:
+async def test_an_internal_error_closes_only_its_connection() -> None:
     async with serving() as harness:
         bad, good = await harness.connect(), await harness.connect()
         bad.send(b"b")
@@ -99,7 +99,7 @@ async def test_an_error_of_ours_closes_only_its_connection() -> None:
 
 
 @pytest.mark.parametrize("size", [-1, -(2**31), 101, 2**31 - 1])
-async def test_a_size_out_of_range_closes_after_what_came_before(size: int) -> None:
+async def test_a_size_out_of_range_closes_after_the_earlier_responses(size: int) -> None:
     async with serving(ServerLimits(max_frame_bytes=100)) as harness:
         client = await harness.connect()
         client.writer.write(frame(b"aone") + struct.pack(">i", size) + b"x" * 10)
@@ -315,7 +315,7 @@ async def test_a_connection_above_the_limit_waits_until_another_has_gone() -> No
         assert sorted(harness.toy.started) == [b"a0", b"a1", b"a3"]  # The first two may come in any order.
 
 
-async def test_who_waits_may_send_no_end_of_requests() -> None:
+async def test_a_waiting_connection_cannot_send_unlimited_requests() -> None:
     async with serving(ServerLimits(connections=ConnectionLimits(max_connections=1))) as harness:
         first, second = await harness.connect(), await harness.connect()
         await until(lambda: harness.server.quota.waiting == 1)

@@ -17,7 +17,7 @@ class Client:
         self.is_turned_away = True
 
 
-async def test_who_has_begun_goes_first_and_a_turn_has_an_end() -> None:
+async def test_started_handshakes_go_first_and_a_turn_is_limited() -> None:
     now_s = 0.0
     done: list[str] = []
     handshakes = HandshakeQueue(asyncio.get_running_loop(), lambda: now_s)

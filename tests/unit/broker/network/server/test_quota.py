@@ -43,7 +43,7 @@ def test_connections_above_the_limit_wait_for_a_place_in_order() -> None:
     assert list(quota.admitted()) == [peers[4]]
 
 
-def test_no_more_wait_than_may() -> None:
+def test_the_number_of_waiting_connections_is_limited() -> None:
     quota: ConnectionQuota[Peer] = ConnectionQuota(ConnectionLimits(0, max_waiting=2))
     arrived(quota, "PLAINTEXT", "PLAINTEXT")
     assert "max.connections" in (quota.refusal("2.2.2.2") or "")
@@ -104,7 +104,7 @@ def test_turns_come_at_a_rate() -> None:
     assert [pace.delay_s(4, 200.0) for _ in range(5)] == [0.0, 0.0, 0.0, 0.0, 0.25]
 
 
-def test_who_would_wait_for_too_long_takes_no_turn() -> None:
+def test_a_connection_that_would_wait_too_long_takes_no_turn() -> None:
     """Otherwise a client that keeps connecting and disconnecting would lock all others out for hours."""
     pace = RateLimiter()
     delays = [pace.delay_s(10, 100.0) for _ in range(10_000)]

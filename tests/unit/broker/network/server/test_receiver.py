@@ -16,7 +16,7 @@ from broker.network.server.receiver import Receiver
         (b"\xff\xff\xff\xff", "a request of -1 bytes, the limit is 1000"),
     ],
 )
-def test_what_is_no_request_is_named(sent: bytes, reason: str) -> None:
+def test_bytes_that_are_not_a_request_are_identified(sent: bytes, reason: str) -> None:
     receiver = Receiver(memoryview(bytearray(8192)), 1000)
     receiver.buffer()[: len(sent)] = sent
     assert receiver.received(len(sent)) == []

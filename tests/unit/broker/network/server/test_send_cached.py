@@ -40,7 +40,9 @@ def send(ours: socket.socket, head: bytes, file: int, offset: int, size: int) ->
 
 
 @pytest.mark.parametrize(("offset", "size"), [(0, 10), (0, 0), (4095, 2), (4096, 4096), (5000, 60_000)])
-def test_head_and_stretch(pair: tuple[socket.socket, socket.socket], file: int, offset: int, size: int) -> None:
+def test_header_and_file_range_are_sent(
+    pair: tuple[socket.socket, socket.socket], file: int, offset: int, size: int
+) -> None:
     ours, theirs = pair
     assert send(ours, b"head", file, offset, size) == 4 + size
     ours.close()
@@ -76,7 +78,7 @@ def is_cached(file: int) -> bool:
     return bool(state.raw[0] & 1)
 
 
-def test_what_is_not_cached_is_left(pair: tuple[socket.socket, socket.socket], file: int) -> None:
+def test_uncached_data_is_not_sent(pair: tuple[socket.socket, socket.socket], file: int) -> None:
     ours, _ = pair
     assert is_cached(file)
     forget_cached(file)
@@ -91,7 +93,7 @@ def test_a_peer_that_is_gone_takes_nothing(pair: tuple[socket.socket, socket.soc
     assert send(ours, b"", file, 0, 10) == 0
 
 
-def test_what_makes_no_sense(pair: tuple[socket.socket, socket.socket], file: int) -> None:
+def test_invalid_arguments(pair: tuple[socket.socket, socket.socket], file: int) -> None:
     ours, _ = pair
     with pytest.raises(ValueError, match="negative"):
         send(ours, b"", file, -1, 10)

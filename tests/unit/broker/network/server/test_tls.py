@@ -64,7 +64,7 @@ async def test_a_client_that_does_not_read_is_waited_for() -> None:
             assert (await client.receive()).endswith(b"end")
 
 
-async def test_a_client_is_who_its_certificate_names() -> None:
+async def test_a_client_is_identified_by_its_certificate() -> None:
     rules = {"ssl.principal.mapping.rules": "RULE:^CN=([^,]+),.*$/$1/L"}
     async with serving(security=ListenerSecurity("SSL", {**MUTUAL, **rules})) as harness:
         known = Outgoing("SSL", {**AUTHORITY.trust, **AUTHORITY.identity("x@y", common_name="Billing")})
@@ -86,7 +86,9 @@ async def test_a_client_is_who_its_certificate_names() -> None:
         (Outgoing("SSL", {**AUTHORITY.trust, "ssl.enabled.protocols": "TLSv1.2"}), "no TLS version"),
     ],
 )
-async def test_why_a_handshake_failed_is_told(client: Outgoing, cause: str, caplog: pytest.LogCaptureFixture) -> None:
+async def test_the_cause_of_a_failed_handshake_is_reported(
+    client: Outgoing, cause: str, caplog: pytest.LogCaptureFixture
+) -> None:
     caplog.set_level(logging.INFO)
     async with serving(security=ListenerSecurity("SSL", {**MUTUAL, "ssl.enabled.protocols": "TLSv1.3"})) as harness:
         await asyncio.to_thread(_fail_to_connect, harness.port, client)
@@ -137,7 +139,7 @@ def _fail_to_connect(port: int, security: Outgoing) -> None:
         secured.recv(1)
 
 
-async def test_plain_text_on_a_port_of_tls_is_told(caplog: pytest.LogCaptureFixture) -> None:
+async def test_plain_text_on_a_tls_port_is_reported(caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.INFO)
     async with serving(security=ListenerSecurity("SSL", SERVER)) as harness:
         client = await harness.connect()
@@ -146,7 +148,7 @@ async def test_plain_text_on_a_port_of_tls_is_told(caplog: pytest.LogCaptureFixt
         assert "it sent plaintext to a TLS listener" in caplog.text
 
 
-async def test_who_only_looks_whether_somebody_listens_is_no_failure() -> None:
+async def test_a_port_probe_is_not_a_failure() -> None:
     async with serving(security=ListenerSecurity("SSL", SERVER)) as harness:
         client = await harness.connect()
         client.writer.close()
@@ -214,7 +216,7 @@ async def test_a_client_that_the_rules_have_no_name_for_is_refused(caplog: pytes
         assert harness.toy.started == []
 
 
-async def test_a_failure_that_comes_again_and_again_is_told_once(caplog: pytest.LogCaptureFixture) -> None:
+async def test_a_repeated_failure_is_reported_once(caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.INFO)
     async with serving(security=ListenerSecurity("SSL", SERVER)) as harness:
         for _ in range(3):

@@ -49,7 +49,7 @@ def test_a_log_that_was_never_compacted_is_dirty_up_to_its_active_segment() -> N
         ({"recovery_point": 19, "last_stable_offset": 8}, 0),
     ],
 )
-def test_what_is_open_not_committed_or_not_synced_stays(changes: dict[str, int], end_offset: int) -> None:
+def test_open_uncommitted_and_unsynced_records_are_not_compacted(changes: dict[str, int], end_offset: int) -> None:
     what = cleanable(log(**changes), NOW)
     assert (what.end_offset, what.dirty_bytes) == (end_offset, 10 * end_offset)
     assert what.is_worthwhile == (end_offset > 0)
@@ -58,7 +58,7 @@ def test_what_is_open_not_committed_or_not_synced_stays(changes: dict[str, int],
 @pytest.mark.parametrize(
     ("first_dirty_offset", "ratio", "is_worthwhile"), [(10, 2 / 3, True), (20, 1 / 3, False), (30, 0, False)]
 )
-def test_enough_has_to_be_dirty(first_dirty_offset: int, ratio: float, is_worthwhile: bool) -> None:
+def test_the_dirty_ratio_must_be_reached(first_dirty_offset: int, ratio: float, is_worthwhile: bool) -> None:
     what = cleanable(log(first_dirty_offset=first_dirty_offset), NOW)
     assert what.dirty_ratio == pytest.approx(ratio)
     assert what.is_worthwhile == is_worthwhile
@@ -78,7 +78,7 @@ def test_young_records_are_left_alone() -> None:
     assert cleanable(facts._replace(segments=young), NOW + 1000).end_offset == 30
 
 
-def test_what_has_waited_for_too_long_makes_a_pass_worthwhile() -> None:
+def test_overdue_records_make_a_pass_worthwhile() -> None:
     facts = log(first_dirty_offset=20)
     assert not cleanable(facts, NOW).is_worthwhile
     what = cleanable(facts._replace(max_compaction_lag_ms=49_000), NOW)

@@ -99,7 +99,7 @@ async def test_the_dirtiest_log_comes_first(cleans: Cleaning, node: MiniNode, cl
     assert cleans.compactors.made == 1, "one after the other"
 
 
-async def test_a_busy_log_may_have_grown_since_the_look(node: MiniNode, client: WireClient) -> None:
+async def test_a_busy_log_may_have_grown_since_it_was_selected(node: MiniNode, client: WireClient) -> None:
     """Truncation is different, even if it removes only the end of the last segment that was to be read."""
     await fill(client, "t")
     replica, now_ms = replica_of(node, "t"), node.clock.wall_ms()
@@ -280,7 +280,7 @@ async def test_the_directory_fails(cleans: Cleaning, node: MiniNode, client: Wir
     assert not cleans.cleaner.uncleanable
 
 
-async def test_the_log_is_cut_back(cleans: Cleaning, node: MiniNode, client: WireClient) -> None:
+async def test_the_log_is_truncated(cleans: Cleaning, node: MiniNode, client: WireClient) -> None:
     """The log is truncated like a follower's. The compacted part stays clean, and new records after it are dirty."""
     await fill(client, "t")
     cleans.cleaner.start()
@@ -313,7 +313,7 @@ async def test_a_stop_leaves_nothing_half_done(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("turns", range(5))
-async def test_it_can_be_stopped_when_it_has_just_got_news(cleans: Cleaning, turns: int) -> None:
+async def test_the_cleaner_can_be_stopped_right_after_a_notification(cleans: Cleaning, turns: int) -> None:
     cleans.cleaner.start()
     await until(lambda: cleans.cleaner._has_news._waiters)
     cleans.cleaner._has_news.set()
@@ -376,7 +376,9 @@ async def test_a_corrupt_batch(
     assert node.failed_directories == [] and log.failure is None
 
 
-async def test_nobody_to_compact(cleans: Cleaning, client: WireClient, caplog: pytest.LogCaptureFixture) -> None:
+async def test_no_compactor_is_available(
+    cleans: Cleaning, client: WireClient, caplog: pytest.LogCaptureFixture
+) -> None:
     """No log is to blame for this failure."""
     await fill(client, "t")
     cleans.compactors.failures["t"] = CompactorUnavailableError("no processes are left")
@@ -444,7 +446,7 @@ async def test_a_compactor_that_is_killed_while_it_waits(cleans: Cleaning, clien
     assert cleans.compactors.made == 2 and not cleans.cleaner.uncleanable
 
 
-async def test_it_can_be_switched_off(tmp_path: Path) -> None:
+async def test_the_cleaner_can_be_disabled(tmp_path: Path) -> None:
     async with cleaning(tmp_path, {"log.cleaner.enable": "false"}) as cleans:
         cleans.cleaner.start()
         assert cleans.cleaner._task is None

@@ -116,7 +116,7 @@ async def test_a_partition_moves(node: MiniNode, client: WireClient, version: in
     assert await all_values(client) == [b"0", b"1", b"2", b"3", b"4", b"i", b"6"]
 
 
-async def test_while_it_is_written_and_read(
+async def test_a_partition_moves_while_it_is_written_and_read(
     node: MiniNode, client: WireClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(directory_moves, "COPY_BYTES", 500)
@@ -143,7 +143,7 @@ async def test_several_segments(node: MiniNode, client: WireClient) -> None:
     assert stored(node) == before
 
 
-async def test_from_where_it_begins(node: MiniNode, client: WireClient) -> None:
+async def test_a_copy_starts_at_the_log_start(node: MiniNode, client: WireClient) -> None:
     """In the middle of a batch."""
     await produce(client, "t", batch(b"0", b"1", b"2"))
     await produce(client, "t", batch(b"3", b"4", b"5"))
@@ -167,7 +167,7 @@ async def test_an_empty_partition(node: MiniNode, client: WireClient) -> None:
     assert await all_values(client) == [b"0", b"1"]
 
 
-async def test_what_was_synced_is_synced(node: MiniNode, client: WireClient) -> None:
+async def test_synced_records_are_synced_in_the_new_directory(node: MiniNode, client: WireClient) -> None:
     await node.publish(ConfigRecord(resource_type=2, resource_name="t", name="flush.messages", value="1"))
     count = 0
     assert await ask(client, elsewhere(node)[0]) == ErrorCode.NONE
@@ -240,7 +240,7 @@ async def test_the_directory_that_a_partition_leaves_fails_last(
 
 
 @pytest.mark.parametrize("what", ["no room", "target fails", "deleted"])
-async def test_the_last_step_comes_to_nothing(
+async def test_the_last_step_is_abandoned(
     node: MiniNode, client: WireClient, sync_of_names: SyncOfNames, what: str
 ) -> None:
     await fill(client)
@@ -307,7 +307,7 @@ async def begun(node: MiniNode, client: WireClient, held: Held, target: str) -> 
     await until(lambda: held.copies > before + 1)
 
 
-async def test_turned_elsewhere_and_back(node: MiniNode, client: WireClient, held: Held) -> None:
+async def test_a_move_is_redirected_and_reversed(node: MiniNode, client: WireClient, held: Held) -> None:
     await fill(client)
     first, second = elsewhere(node)
     await begun(node, client, held, first)
@@ -335,7 +335,7 @@ async def test_the_topic_is_deleted_meanwhile(node: MiniNode, client: WireClient
     await fill(client, 1)
 
 
-async def test_the_log_is_cut_back_meanwhile(node: MiniNode, client: WireClient, held: Held) -> None:
+async def test_the_log_is_truncated_meanwhile(node: MiniNode, client: WireClient, held: Held) -> None:
     """The log is truncated like a follower's, which invalidates the copy."""
     await fill(client)
     await begun(node, client, held, elsewhere(node)[0])
@@ -379,7 +379,7 @@ async def test_a_directory_fails_meanwhile(node: MiniNode, client: WireClient, h
 # Refusals.
 
 
-async def test_what_cannot_be(node: MiniNode, client: WireClient) -> None:
+async def test_impossible_moves_are_refused(node: MiniNode, client: WireClient) -> None:
     target = elsewhere(node)[0]
     assert await ask(client, "/nowhere") == ErrorCode.LOG_DIR_NOT_FOUND
     assert await ask(client, target, "missing") == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
@@ -389,7 +389,7 @@ async def test_what_cannot_be(node: MiniNode, client: WireClient) -> None:
     assert await ask(client, target, "far") == ErrorCode.REPLICA_NOT_AVAILABLE
 
 
-async def test_a_partition_to_come_is_made_where_it_was_asked_for(node: MiniNode, client: WireClient) -> None:
+async def test_a_future_partition_is_created_in_the_requested_directory(node: MiniNode, client: WireClient) -> None:
     for path in node.directories.directories:
         name = f"new-{Path(path).name}"
         assert await ask(client, path, name) == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
@@ -405,7 +405,7 @@ async def test_cordoned_directories_take_nothing(tmp_path: Path) -> None:
         assert await ask(client, str(tmp_path / "data-1")) == ErrorCode.INVALID_REPLICA_ASSIGNMENT
 
 
-def test_only_so_many_wishes_are_remembered(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_number_of_remembered_directory_requests_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(directory_moves, "PREFERRED_MAX", 2)
 
     class Manager:
@@ -451,7 +451,7 @@ async def interrupted(tmp_path: Path, held: Held) -> tuple[str, list[TopicRecord
         return target, known(node)
 
 
-async def test_it_goes_on_after_a_restart(tmp_path: Path, held: Held) -> None:
+async def test_a_move_resumes_after_a_restart(tmp_path: Path, held: Held) -> None:
     target, metadata = await interrupted(tmp_path, held)
     held.is_held = False
     async with mini_node(tmp_path, log_dirs=2, known=metadata) as node, connected(node) as client:
@@ -512,7 +512,7 @@ async def test_a_rename_that_fails_leaves_the_partition_as_it_was(node: MiniNode
     assert await all_values(client) == [b"0", b"1", b"2", b"3", b"4", b"5"]
 
 
-async def test_asking_is_refused_with_a_reason(node: MiniNode) -> None:
+async def test_a_move_request_is_refused_with_a_reason(node: MiniNode) -> None:
     with pytest.raises(ApiError) as refused:
         node.replicas.moves.move(T0, "/nowhere")
     assert refused.value.code == ErrorCode.LOG_DIR_NOT_FOUND
@@ -612,7 +612,7 @@ async def test_records_that_were_deleted_meanwhile_are_gone_for_good(
     assert await all_values(client, 3) == [b"3", b"4"]
 
 
-async def test_a_topic_made_anew_can_be_moved_where_the_old_one_was_on_its_way(
+async def test_a_recreated_topic_can_be_moved_to_the_destination_of_the_old_one(
     node: MiniNode, client: WireClient, held: Held
 ) -> None:
     target = elsewhere(node)[0]
@@ -649,7 +649,7 @@ async def test_a_sync_of_the_log_before_that_fails_leaves_nobody_waiting(
     assert requested == [replica]
 
 
-async def test_what_was_to_be_copied_is_deleted_on_the_way_to_it(
+async def test_records_are_deleted_just_before_they_are_copied(
     node: MiniNode, client: WireClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await fill(client)

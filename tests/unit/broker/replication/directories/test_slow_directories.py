@@ -73,7 +73,9 @@ def thread(times: Times, hops: Hops, slow: SlowDirectories) -> DirectoryThread:
     return DirectoryThread("d", hops, times, slow, lambda: 0.0)
 
 
-async def test_one_hop_does_what_came_in_one_turn(thread: DirectoryThread, hops: Hops, slow: SlowDirectories) -> None:
+async def test_jobs_from_one_loop_iteration_share_one_thread_hop(
+    thread: DirectoryThread, hops: Hops, slow: SlowDirectories
+) -> None:
     order: list[str] = []
 
     def work(number: int) -> None:
@@ -87,7 +89,7 @@ async def test_one_hop_does_what_came_in_one_turn(thread: DirectoryThread, hops:
     assert not slow.slow
 
 
-async def test_what_takes_long_is_told_before_the_rest_is_done(
+async def test_a_slow_job_is_reported_before_the_rest_is_done(
     thread: DirectoryThread, hops: Hops, times: Times, slow: SlowDirectories
 ) -> None:
     order: list[str] = []
@@ -111,7 +113,7 @@ async def test_what_takes_long_is_told_before_the_rest_is_done(
     assert slow.is_slow("d")
 
 
-async def test_an_error_is_that_of_its_own_work(thread: DirectoryThread) -> None:
+async def test_an_error_affects_only_its_own_job(thread: DirectoryThread) -> None:
     outcomes: list[WorkResult | None] = []
 
     def fail() -> Any:
@@ -127,7 +129,7 @@ async def test_an_error_is_that_of_its_own_work(thread: DirectoryThread) -> None
     ]
 
 
-async def test_who_is_not_served_any_more_is_told(thread: DirectoryThread, hops: Hops) -> None:
+async def test_jobs_that_will_not_run_are_notified(thread: DirectoryThread, hops: Hops) -> None:
     outcomes: list[WorkResult | None] = []
     hops.close()
     thread.run(lambda: 1, outcomes.append)

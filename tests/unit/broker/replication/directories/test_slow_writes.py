@@ -134,7 +134,7 @@ async def test_order_is_kept_and_others_are_not_held_up(node: MiniNode, disk: Sl
         assert values_of(await fetch(client, "slow", 0)) == [b"%d" % number for number in range(12)]
 
 
-async def test_it_recovers(node: MiniNode, disk: SlowDisk, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_slow_directory_recovers(node: MiniNode, disk: SlowDisk, monkeypatch: pytest.MonkeyPatch) -> None:
     disk.seconds = 0.03
     replica = node.replicas.replica("slow", 0)
     async with connected(node) as client:
@@ -255,7 +255,7 @@ async def test_followers_hear_of_a_write_that_other_work_follows(node: MiniNode,
         assert values_of(answer.responses[0].partitions[0]) == [b"y"]
 
 
-async def test_what_followers_have_counts_after_other_work(node: MiniNode) -> None:
+async def test_follower_progress_counts_after_other_work(node: MiniNode) -> None:
     async with connected(node) as client:
         await produce(client, "fast", batch(b"x"))
     replica = node.replicas.replica("fast", 0)

@@ -55,7 +55,7 @@ async def write(client: WireClient, topic: str, *values: bytes, acks: int = -1, 
     assert answer.error_code == ErrorCode.NONE
 
 
-async def test_what_all_in_sync_replicas_have_is_acknowledged_and_equal(cluster: MiniCluster) -> None:
+async def test_records_on_all_in_sync_replicas_are_acknowledged_and_equal(cluster: MiniCluster) -> None:
     await cluster.create_topic("t")
     async with connected(cluster.nodes[1]) as client:
         for number in range(20):
@@ -123,7 +123,7 @@ async def test_in_sync_replicas_shrink_and_expand(brisk: MiniCluster) -> None:
     assert equal(cluster, "t")
 
 
-async def test_a_new_leader_goes_on_and_the_old_one_drops_what_nobody_else_had(cluster: MiniCluster) -> None:
+async def test_a_new_leader_continues_and_the_old_one_drops_unreplicated_records(cluster: MiniCluster) -> None:
     await cluster.create_topic("t")
     async with connected(cluster.nodes[1]) as first, connected(cluster.nodes[2]) as second:
         await write(first, "t", b"everywhere")
@@ -157,7 +157,7 @@ async def test_leaders_that_took_turns_without_records_in_common(cluster: MiniCl
     assert epochs[0] == epochs[1] == epochs[2]
 
 
-async def test_logs_that_part_only_in_an_epoch_without_records_are_not_called_truncated(
+async def test_logs_that_diverge_only_in_an_empty_epoch_are_not_reported_as_truncated(
     cluster: MiniCluster, caplog: pytest.LogCaptureFixture
 ) -> None:
     await cluster.create_topic("t")
@@ -232,7 +232,7 @@ async def test_partitions_that_come_to_be_followed_do_not_wait_with_a_fetch_unde
         await write(client, "new", b"y")
 
 
-async def test_a_leader_that_has_not_heard_of_it_yet(cluster: MiniCluster) -> None:
+async def test_a_leader_that_does_not_know_of_its_leadership_yet(cluster: MiniCluster) -> None:
     await cluster.create_topic("t")
     for epoch in range(1, 6):
         leader, follower = (2, 1) if epoch % 2 else (1, 2)
@@ -403,7 +403,7 @@ async def test_a_follower_goes_offline(cluster: MiniCluster) -> None:
     assert not len(cluster.nodes[2].replicas.fetchers)
 
 
-async def test_a_leader_is_sure_while_all_that_are_in_sync_fetch(brisk: MiniCluster) -> None:
+async def test_leadership_is_confirmed_while_all_in_sync_replicas_fetch(brisk: MiniCluster) -> None:
     await brisk.create_topic("t")
     leader = brisk.replica(1, "t")
     await until(leader.is_certainly_leader, "both have fetched")
@@ -414,7 +414,7 @@ async def test_a_leader_is_sure_while_all_that_are_in_sync_fetch(brisk: MiniClus
     assert not brisk.replica(2, "t").is_certainly_leader()
 
 
-async def test_a_leader_is_not_sure_of_whom_it_has_proposed(brisk: MiniCluster) -> None:
+async def test_a_proposed_replica_keeps_leadership_unconfirmed(brisk: MiniCluster) -> None:
     """The controller may have agreed while its response is still in flight, and then that replica may become leader."""
     brisk.commits_proposals = False
     await brisk.create_topic("t", isr=[1])
@@ -424,7 +424,7 @@ async def test_a_leader_is_not_sure_of_whom_it_has_proposed(brisk: MiniCluster) 
     await until(lambda: not leader.is_certainly_leader(), "the other may lead by now")
 
 
-async def test_a_leader_is_not_sure_while_others_are_eligible(brisk: MiniCluster) -> None:
+async def test_leadership_is_unconfirmed_while_others_are_eligible(brisk: MiniCluster) -> None:
     await brisk.create_topic("t", replicas=(1, 2), isr=[1, 2])
     brisk.cut_off = {2}
     leader = brisk.replica(1, "t")
@@ -537,7 +537,7 @@ async def test_consumers_read_in_their_rack(tmp_path: Path) -> None:
             assert await ask(leader, "b") == (-1, [b"x"]), "it is not in sync"
 
 
-async def test_followers_of_partitions_where_nothing_happens_stay_in_sync(brisk: MiniCluster) -> None:
+async def test_followers_of_idle_partitions_stay_in_sync(brisk: MiniCluster) -> None:
     """Not every fetch checks these partitions, but they still count as caught up."""
     await brisk.create_topic("t", 3)
     leader = brisk.replica(1, "t")

@@ -29,7 +29,7 @@ def compact(directory: Path, *rest: bytes) -> None:
 
 @pytest.mark.parametrize("rest", [[EMPTY], []], ids=["emptied", "gone"])
 @pytest.mark.parametrize("is_clean", [True, False])
-async def test_all_get_to_the_end(tmp_path: Path, rest: list[bytes], is_clean: bool) -> None:
+async def test_all_replicas_reach_the_log_end(tmp_path: Path, rest: list[bytes], is_clean: bool) -> None:
     """The third broker has lost all of its log."""
     async with mini_cluster(tmp_path, properties={"replica.fetch.wait.max.ms": "100"}) as cluster:
         await cluster.create_topic("t", configs={"min.insync.replicas": "3", "cleanup.policy": "compact"})

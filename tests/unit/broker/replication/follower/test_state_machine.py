@@ -175,7 +175,7 @@ def test_without_a_session_all_are_named_each_time(monkeypatch: pytest.MonkeyPat
     assert not fetcher.has_news
 
 
-def test_the_first_request_names_everything_and_later_ones_what_has_changed() -> None:
+def test_the_first_request_names_all_partitions_and_later_ones_only_changes() -> None:
     one, two = FakeReplica(1, 1, 3), FakeReplica(partition=1)
     fetcher = made(one, two)
     first = fetcher.next_fetch(0.0)
@@ -200,7 +200,7 @@ def test_the_first_request_names_everything_and_later_ones_what_has_changed() ->
     assert third is not None and not third.topics and third.session_epoch == 2
 
 
-def test_a_log_start_that_moved_is_told() -> None:
+def test_a_changed_log_start_is_sent() -> None:
     replica = FakeReplica(1, 1, 1)
     fetcher = made(replica)
     fetcher.next_fetch(0.0)
@@ -210,7 +210,7 @@ def test_a_log_start_that_moved_is_told() -> None:
     assert asked(fetcher.next_fetch(0.0))[replica.key].log_start_offset == 2
 
 
-def test_a_log_start_is_told_once_it_is_on_disk() -> None:
+def test_a_log_start_is_sent_once_it_is_on_disk() -> None:
     replica = FakeReplica(1, 1, 1)
     fetcher = made(replica)
     fetcher.next_fetch(0.0)
@@ -232,7 +232,7 @@ def test_no_more_is_asked_for_than_a_segment_holds() -> None:
     assert asked(made(replica).next_fetch(0.0))[replica.key].partition_max_bytes == 1000
 
 
-def test_a_partition_that_is_removed_is_forgotten_and_its_answer_is_nobodys() -> None:
+def test_a_removed_partition_is_forgotten_and_its_response_ignored() -> None:
     one, two = FakeReplica(1), FakeReplica(1, partition=1)
     fetcher = made(one, two)
     fetcher.next_fetch(0.0)
@@ -245,7 +245,7 @@ def test_a_partition_that_is_removed_is_forgotten_and_its_answer_is_nobodys() ->
     assert not len(fetcher)
 
 
-def test_an_answer_to_what_was_before_counts_no_more() -> None:
+def test_a_response_to_a_stale_request_is_ignored() -> None:
     replica = FakeReplica(1)
     fetcher = made(replica)
     fetcher.next_fetch(0.0)
@@ -256,7 +256,7 @@ def test_an_answer_to_what_was_before_counts_no_more() -> None:
     assert asked(fetcher.next_fetch(0.0))[replica.key].current_leader_epoch == 6
 
 
-def test_what_is_not_synced_is_not_fetched_past() -> None:
+def test_fetching_does_not_pass_unsynced_records() -> None:
     one, two = FakeReplica(1), FakeReplica(1, partition=1)
     fetcher = made(one, two)
     one.synced = 0
@@ -284,7 +284,7 @@ def test_what_is_not_synced_is_not_fetched_past() -> None:
         (ErrorCode.UNKNOWN_SERVER_ERROR, 7),
     ],
 )
-def test_after_an_error_of_the_session_all_is_asked_anew(code: ErrorCode, session_id: int) -> None:
+def test_a_session_error_leads_to_a_full_fetch(code: ErrorCode, session_id: int) -> None:
     replica = FakeReplica(1)
     fetcher = made(replica)
     fetcher.next_fetch(0.0)
@@ -296,7 +296,7 @@ def test_after_an_error_of_the_session_all_is_asked_anew(code: ErrorCode, sessio
     assert set(asked(request)) == {replica.key}
 
 
-def test_without_an_answer_all_is_asked_anew_and_the_old_session_given_up() -> None:
+def test_a_lost_response_leads_to_a_full_fetch_and_a_new_session() -> None:
     replica = FakeReplica(1)
     fetcher = made(replica)
     fetcher.next_fetch(0.0)
@@ -432,7 +432,7 @@ def test_beyond_the_leaders_end_the_rest_is_dropped() -> None:
     assert asked(fetcher.next_fetch(0.0))[replica.key].fetch_offset == 2
 
 
-def test_in_range_by_now() -> None:
+def test_an_offset_that_is_back_in_range() -> None:
     replica = FakeReplica(1, 1)
     fetcher, state = out_of_range(replica)
     fetcher.looked_up(state, 0, 9, 0.0)
@@ -470,7 +470,7 @@ def test_look_ups_that_fail() -> None:
         ((3, 3), (-1, -1), None),
     ],
 )
-def test_where_logs_part(epochs: tuple[int, ...], told: tuple[int, int], cut: Truncation | None) -> None:
+def test_truncation_of_diverging_logs(epochs: tuple[int, ...], told: tuple[int, int], cut: Truncation | None) -> None:
     replica = FakeReplica(*epochs)
     fetcher = made(replica)
     fetcher.next_fetch(0.0)
@@ -578,7 +578,7 @@ class FakeThrottle:
         return topic_partition in self.throttled
 
 
-def test_what_lags_and_is_throttled_is_left_out_until_the_quota_has_room() -> None:
+def test_a_lagging_throttled_partition_is_skipped_until_the_quota_allows_it() -> None:
     lagging, in_sync, free = FakeReplica(1), FakeReplica(1, partition=1), FakeReplica(1, partition=2)
     throttle = FakeThrottle(lagging, in_sync)
     fetcher = FetcherStateMachine(MAX_BYTES, BACKOFF_MAX_S, throttle)

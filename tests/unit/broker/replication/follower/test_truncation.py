@@ -20,7 +20,7 @@ from broker.replication.follower.state_machine import Truncation, _truncation_fo
         (25, 3, 22, 20),
     ],
 )
-def test_it_keeps_all_that_may_match_the_leader(leaders_end, own_epoch, own_end, offset):
+def test_truncation_keeps_all_records_that_may_match_the_leader(leaders_end, own_epoch, own_end, offset):
     own = SimpleNamespace(epoch=own_epoch, offset=own_end)
     log = SimpleNamespace(high_watermark=7, log_end_offset=20, end_offset_for_epoch=lambda _: own)
     assert _truncation_for(log, 3, leaders_end) == Truncation(offset)

@@ -39,7 +39,7 @@ def all_rest(cluster: MiniCluster) -> bool:
     return all(len(replica.resting) == FOLLOWERS for replica in led(cluster))
 
 
-async def test_only_what_has_changed_is_looked_at(cluster: MiniCluster) -> None:
+async def test_only_changed_partitions_are_checked(cluster: MiniCluster) -> None:
     looked_at: set[int] = set()
     read = fetch_reader._read
 
@@ -71,7 +71,7 @@ async def test_followers_hear_of_deleted_records(cluster: MiniCluster) -> None:
     assert answer.topics[0].partitions[0].low_watermark == 1, "which is known when all followers have said so"
 
 
-async def test_a_broker_that_registers_anew_is_looked_at_until_it_says_so(cluster: MiniCluster) -> None:
+async def test_a_reregistered_broker_is_checked_until_it_sends_its_new_epoch(cluster: MiniCluster) -> None:
     """Its fetches with the old epoch are refused, and those with the new one determine the proposals to the
     controller."""
     node = cluster.nodes[2]
@@ -114,7 +114,7 @@ async def test_a_session_of_which_the_follower_never_heard_does_not_count(cluste
     assert all(follower.last_caught_up_s >= then for follower, then in zip(followers, before, strict=True))
 
 
-async def test_a_follower_whom_the_controller_refuses_is_looked_at(cluster: MiniCluster) -> None:
+async def test_a_follower_that_the_controller_refuses_is_checked(cluster: MiniCluster) -> None:
     """Nobody else would propose it again. The refusal may come while a fetch of it waits."""
     replica = led(cluster)[0]
     caught_up = next(each for each in replica.resting if each.follower.broker_id == 2)

@@ -56,7 +56,7 @@ async def test_time_runs_out() -> None:
     assert outcomes.codes == [ErrorCode.NONE, ErrorCode.REQUEST_TIMED_OUT]
 
 
-async def test_who_comes_later_may_wait_for_less() -> None:
+async def test_a_later_waiter_may_wait_for_a_lower_offset() -> None:
     queue, outcomes = OffsetQueue(), Outcomes()
     produces = {offset: DelayedProduce(asyncio.get_running_loop(), 60) for offset in (10, 3, 7, 12)}
     for offset, produce in produces.items():

@@ -116,7 +116,7 @@ def test_changes_and_forgotten_partitions() -> None:
         {"diverging_epoch": FetchResponse.EpochEndOffset(epoch=1, end_offset=2)},
     ],
 )
-def test_only_news_is_sent(news: dict[str, object]) -> None:
+def test_only_changes_are_sent(news: dict[str, object]) -> None:
     made, _ = sessions()
     session_id = start(made, {("a", 0): 1, ("a", 1): 2})
     context = open_session(made, request(session_id, 1))
@@ -126,7 +126,7 @@ def test_only_news_is_sent(news: dict[str, object]) -> None:
     assert [asked.partition for asked, _ in sent] == [1]
 
 
-def test_a_partition_is_told_again_after_an_error() -> None:
+def test_a_partition_is_sent_again_after_an_error() -> None:
     made, _ = sessions()
     session_id = start(made, {("a", 0): 1})
     context = open_session(made, request(session_id, 1))
@@ -138,7 +138,7 @@ def test_a_partition_is_told_again_after_an_error() -> None:
 
 
 @pytest.mark.parametrize("is_full", [False, True])
-def test_a_partition_is_told_again_after_a_divergence(is_full: bool) -> None:
+def test_a_partition_is_sent_again_after_a_divergence(is_full: bool) -> None:
     made, _ = sessions()
     first = request(0, 0, {("a", 0): 1}) if is_full else request(start(made, {("a", 0): 1}), 1)
     context = open_session(made, first)
@@ -160,7 +160,7 @@ def test_partitions_with_records_go_to_the_end() -> None:
     assert [each.partition for each in context.partitions] == [1, 2, 0]
 
 
-def test_epochs() -> None:
+def test_a_wrong_session_epoch_is_refused() -> None:
     made, _ = sessions()
     session_id = start(made, {("a", 0): 0})
     assert open_session(made, request(session_id, 2)).error == ErrorCode.INVALID_FETCH_SESSION_EPOCH

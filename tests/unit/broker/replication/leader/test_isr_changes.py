@@ -108,7 +108,7 @@ class Bench:
         await until(lambda: self.changes._task is None)
 
 
-async def test_very_many_are_asked_for_in_turn(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_very_many_proposals_are_sent_in_several_requests(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(isr_changes, "SENT_AT_ONCE", 2)
     bench = Bench()
     bench.controller.answers = [refused(ErrorCode.NOT_CONTROLLER)]
@@ -121,7 +121,7 @@ async def test_very_many_are_asked_for_in_turn(monkeypatch: pytest.MonkeyPatch) 
     assert all(replica.state.isr == (1, 2) for replica in replicas)
 
 
-async def test_what_is_proposed_together_is_asked_for_together() -> None:
+async def test_simultaneous_proposals_share_a_request() -> None:
     bench = Bench()
     replicas = [FakeReplica(7, 0), FakeReplica(7, 1), FakeReplica(8, 0)]
     for replica in replicas:
@@ -139,7 +139,7 @@ async def test_what_is_proposed_together_is_asked_for_together() -> None:
         assert (replica.state.isr, replica.state.partition_epoch, replica.advances) == ((1, 2), 5, 1)
 
 
-async def test_without_an_answer_it_is_asked_again() -> None:
+async def test_an_unanswered_proposal_is_sent_again() -> None:
     bench, replica = Bench(), FakeReplica()
     bench.controller.answers = [ErrorCode.REQUEST_TIMED_OUT, refused(ErrorCode.UNKNOWN_SERVER_ERROR)]
     bench.propose(replica, 1, 2)
@@ -147,7 +147,7 @@ async def test_without_an_answer_it_is_asked_again() -> None:
     assert len(bench.controller.requests) == 3 and replica.state.isr == (1, 2)
 
 
-async def test_no_refusal_is_answered_by_asking_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_refusal_is_never_retried_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     bench, replica = Bench(), FakeReplica()
     bench.controller.answers = [ErrorCode.STALE_BROKER_EPOCH, *[refused(ErrorCode.NOT_CONTROLLER)] * 3]
     causes: list[str] = []
@@ -163,7 +163,7 @@ async def test_no_refusal_is_answered_by_asking_at_once(monkeypatch: pytest.Monk
 
 
 @pytest.mark.parametrize("code", [ErrorCode.INELIGIBLE_REPLICA, ErrorCode.OPERATION_NOT_ATTEMPTED])
-async def test_what_the_controller_does_not_want_is_taken_back(code: ErrorCode) -> None:
+async def test_a_rejected_proposal_is_withdrawn(code: ErrorCode) -> None:
     bench, replica = Bench(), FakeReplica()
     replica.lead(5, (1, 2))
     bench.controller.answers = [refused(code)]
@@ -175,7 +175,7 @@ async def test_what_the_controller_does_not_want_is_taken_back(code: ErrorCode) 
 
 
 @pytest.mark.parametrize("code", [ErrorCode.FENCED_LEADER_EPOCH, ErrorCode.INVALID_UPDATE_VERSION])
-async def test_what_is_overtaken_stands_until_the_metadata_comes(code: ErrorCode) -> None:
+async def test_a_superseded_proposal_stands_until_the_metadata_arrives(code: ErrorCode) -> None:
     bench, replica = Bench(), FakeReplica()
     replica.lead(5, (1, 2))
     bench.controller.answers = [refused(code)]
@@ -186,7 +186,7 @@ async def test_what_is_overtaken_stands_until_the_metadata_comes(code: ErrorCode
     assert replica.is_in_sync_at_most(1, 2)
 
 
-async def test_what_the_metadata_has_settled_is_not_asked_again() -> None:
+async def test_a_proposal_settled_by_the_metadata_is_not_sent_again() -> None:
     bench, replica = Bench(), FakeReplica()
     bench.controller.answers = [ErrorCode.REQUEST_TIMED_OUT]
     bench.propose(replica, 1, 2)

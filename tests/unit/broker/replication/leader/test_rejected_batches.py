@@ -44,7 +44,7 @@ async def codes_of(client: WireClient, *sequences: int, epoch: int = 0) -> list[
     ]
 
 
-async def test_a_new_producer_begins_with_what_was_refused(node: MiniNode, client: WireClient) -> None:
+async def test_a_new_producer_must_start_with_the_refused_batch(node: MiniNode, client: WireClient) -> None:
     """The log does not know the producer yet, and would accept any first sequence. librdkafka would then treat the
     earlier batches as written."""
     refused = ErrorCode.NOT_LEADER_OR_FOLLOWER
@@ -79,7 +79,7 @@ async def test_the_topic_was_not_known_yet_by_its_id(node: MiniNode, client: Wir
     assert [await code_of(each) for each in (1, 0, 1)] == [ErrorCode.NOT_LEADER_OR_FOLLOWER, 0, 0]
 
 
-async def test_another_epoch_and_what_was_refused_for_good_do_not_count(node: MiniNode, client: WireClient) -> None:
+async def test_another_epoch_and_permanent_refusals_do_not_count(node: MiniNode, client: WireClient) -> None:
     topic_id = await node.create_topic("t", replicas=[1, 2], isr=[1, 2], leader=2)
     await codes_of(client, 0, epoch=3)
     await node.publish(PartitionChangeRecord(topic_id=topic_id, partition_id=0, leader=1, isr=[1]))
@@ -98,7 +98,9 @@ async def test_sequences_begin_again_after_the_last_one(node: MiniNode, client: 
     assert await codes_of(client, 0, last, 0) == [ErrorCode.NOT_LEADER_OR_FOLLOWER, ErrorCode.NONE, ErrorCode.NONE]
 
 
-async def test_it_is_forgotten_in_time(node: MiniNode, client: WireClient, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_refusal_is_eventually_forgotten(
+    node: MiniNode, client: WireClient, monkeypatch: pytest.MonkeyPatch
+) -> None:
     topic_id = await node.create_topic("t", replicas=[1, 2], isr=[1, 2], leader=2)
     await codes_of(client, 0)
     await node.publish(PartitionChangeRecord(topic_id=topic_id, partition_id=0, leader=1, isr=[1]))
@@ -130,7 +132,7 @@ async def test_a_producer_that_is_known_gives_up_a_batch(node: MiniNode, client:
     assert await codes_of(client, 0, 1, epoch=1) == [ErrorCode.NONE] * 2
 
 
-async def test_what_was_refused_was_written_to_a_topic_that_is_gone(node: MiniNode, client: WireClient) -> None:
+async def test_the_refused_batch_was_for_a_deleted_topic(node: MiniNode, client: WireClient) -> None:
     """The producer sends several batches at once to the recreated topic. At first they look like successors of the
     refused batch."""
     topic_id = await node.create_topic("t", replicas=[1, 2], isr=[1, 2], leader=2)
@@ -144,7 +146,7 @@ async def test_what_was_refused_was_written_to_a_topic_that_is_gone(node: MiniNo
     assert codes == [ErrorCode.NONE] * 2
 
 
-async def test_who_begins_with_the_first_again_and_again_has_not_given_it_up(
+async def test_a_producer_that_keeps_resending_the_first_batch_has_not_given_it_up(
     node: MiniNode, client: WireClient
 ) -> None:
     refused = ErrorCode.NOT_LEADER_OR_FOLLOWER

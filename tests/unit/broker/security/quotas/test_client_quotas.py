@@ -44,7 +44,7 @@ def test_each_client_has_its_own_limit() -> None:
     assert made.most_at_once("u", "fast") == 100_000
 
 
-def test_a_new_limit_holds_for_what_was_used_before() -> None:
+def test_a_new_limit_applies_to_earlier_usage() -> None:
     made = quota(ManualClock(), c=1000)
     assert made.record("u", "c", 10_000) == 0
     set_limits(made, BYTES, c=500)
@@ -53,13 +53,13 @@ def test_a_new_limit_holds_for_what_was_used_before() -> None:
     assert made.record("u", "c", 10**9) == 0
 
 
-def test_a_pause_may_have_an_end() -> None:
+def test_the_throttle_time_can_be_capped() -> None:
     made = Quota(BYTES, ManualClock(), Windows(), throttle_max_ms=1000)
     set_limits(made, BYTES, c=1)
     assert made.record("u", "c", 10**9) == 1000
 
 
-def test_only_so_many_clients_are_remembered(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_number_of_tracked_clients_is_limited(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(client_quotas, "TRACKED_MAX", 3)
     made = quota(ManualClock(), default=1)
     for name in ("a", "b", "c", "a", "d"):
@@ -67,7 +67,7 @@ def test_only_so_many_clients_are_remembered(monkeypatch: pytest.MonkeyPatch) ->
     assert [share.client_id for share, _ in made.usages()] == ["c", "a", "d"]
 
 
-def test_who_is_idle_is_forgotten() -> None:
+def test_idle_clients_are_forgotten() -> None:
     clock = ManualClock()
     made = quota(clock, default=1)
     made.record("u", "a", 1)
@@ -102,7 +102,7 @@ def test_a_strict_charge_is_refused_once_the_quota_is_used_up() -> None:
     made.charge("u", "c", is_strict=True).take(1)
 
 
-def test_who_cannot_be_refused_has_to_pause() -> None:
+def test_a_client_that_cannot_be_refused_is_throttled() -> None:
     charge = mutations(ManualClock(), 2).charge("u", "c", is_strict=False)
     charge.take(30)
     assert charge.throttle_ms == 4000
@@ -110,7 +110,7 @@ def test_who_cannot_be_refused_has_to_pause() -> None:
     assert charge.throttle_ms == 5000
 
 
-def test_who_has_no_limit_is_not_charged() -> None:
+def test_a_client_without_a_limit_is_not_charged() -> None:
     made = mutations(ManualClock(), 2)
     charge = made.charge("u", "other", is_strict=True)
     for _ in range(10):

@@ -81,7 +81,7 @@ def test_a_client_without_an_id_has_the_quota_of_its_user() -> None:
     assert limits_of({entity("", None): {KEY: 3.0}}).of("u", "") == (QuotaKey("", ""), None)
 
 
-def test_others_are_counted_as_those_who_have_a_limit() -> None:
+def test_clients_without_a_limit_get_the_same_kind_of_quota_key() -> None:
     assert limits_of({entity("a"): {KEY: 1.0}}).of("b", "c") == (QuotaKey("b", ""), None)
     assert limits_of({entity("a", "a"): {KEY: 1.0}}).of("b", "c") == (QuotaKey("b", "c"), None)
     assert limits_of({entity("a"): {KEY: 1.0}, entity("", "a"): {KEY: 1.0}}).of("b", "c") == (QuotaKey("", "c"), None)

@@ -80,7 +80,7 @@ def test_rates_and_pauses_are_kafkas(windows: Windows, uses: list[tuple[int, int
 
 @settings(max_examples=25)
 @given(st.integers(10_000, 1_000_000))
-def test_who_keeps_its_pauses_keeps_its_quota_within_a_twentieth(size: int) -> None:
+def test_a_client_that_honours_throttling_stays_within_5_percent_of_its_quota(size: int) -> None:
     rate, now_ms, bound, used = Rate(Windows()), BEGIN_MS, 1_000_000, 0
     settled_ms = BEGIN_MS + 20_000
     while now_ms < settled_ms + 400_000:
@@ -90,7 +90,7 @@ def test_who_keeps_its_pauses_keeps_its_quota_within_a_twentieth(size: int) -> N
     assert used / (now_ms - settled_ms) * 1000 == pytest.approx(bound, rel=0.05)
 
 
-def test_a_client_that_begins_may_use_what_all_windows_allow() -> None:
+def test_a_new_client_may_use_the_quota_of_all_windows() -> None:
     rate = Rate(Windows(11, 1000))
     rate.record(10_000, BEGIN_MS)
     assert rate.throttle_ms(1000, BEGIN_MS) == 0
@@ -98,13 +98,13 @@ def test_a_client_that_begins_may_use_what_all_windows_allow() -> None:
     assert rate.throttle_ms(1000, BEGIN_MS) == 2000
 
 
-def test_a_pause_is_never_longer_than_an_answer_can_tell() -> None:
+def test_a_throttle_time_always_fits_into_a_response() -> None:
     rate = Rate(Windows())
     rate.record(10**12, BEGIN_MS)
     assert rate.throttle_ms(1, BEGIN_MS) == THROTTLE_MAX_MS
 
 
-def test_what_is_taken_back_leaves_nothing() -> None:
+def test_a_refunded_charge_leaves_no_trace() -> None:
     rate = Rate(Windows())
     rate.record(0.1, BEGIN_MS)
     rate.record(0.2, BEGIN_MS)

@@ -124,7 +124,7 @@ class Page:
         return {name: of_topic for name, of_topic in found.items() if of_topic}
 
 
-async def test_only_leaders_are_asked_of_whose_partitions_nothing_is_known_here() -> None:
+async def test_leaders_are_asked_only_for_partitions_that_are_unknown_here() -> None:
     leaders = Leaders()
     leaders.here = {("t", 0): 7, ("t", 1): 50, ("t", 2): 3}
     page = Page(
@@ -163,7 +163,9 @@ async def test_a_leader_is_asked_once_in_a_while_and_for_so_many_at_once(monkeyp
     assert leaders.asked[6:] == [(2, 1)], "for what is not known yet"
 
 
-async def test_a_silent_leader_holds_up_one_page_and_what_it_leads_is_left_out(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_silent_leader_delays_one_scrape_and_its_partitions_are_omitted(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(end_offsets, "WAIT_S", 0.01)
     leaders = Leaders()
     page = Page(leaders, image_of(t=[(2, [2], [2]), (3, [3], [3])]))
@@ -179,7 +181,7 @@ async def test_a_silent_leader_holds_up_one_page_and_what_it_leads_is_left_out(m
     assert await page.ask() == {"t": {0: 100, 1: 101}}
 
 
-async def test_what_a_leader_does_not_know_or_refuses_is_asked_again_with_the_next_page() -> None:
+async def test_an_unknown_or_refused_offset_is_requested_again_at_the_next_scrape() -> None:
     leaders = Leaders()
     leaders.refusing, leaders.unsure = {2}, {("t", 2)}
     page = Page(leaders, image_of(t=[(2, [2], [2]), (3, [3], [3]), (3, [3], [3])]))

@@ -57,12 +57,12 @@ def test_a_counter_without_labels_and_with() -> None:
     assert [(each.name, each.labels, each.value) for each in found] == [(name, {}, 5.0), (name, {"topic": "t"}, 3.0)]
 
 
-def test_what_the_table_does_not_know_cannot_be_said() -> None:
+def test_a_metric_that_is_not_in_the_table_cannot_be_written() -> None:
     with pytest.raises(KeyError):
         Samples().add("kafka_something_else", 1)
 
 
-def test_a_page_has_an_end() -> None:
+def test_the_size_of_a_page_is_limited() -> None:
     samples = Samples(free_bytes=100_000)
     for partition in range(10_000):
         samples.add(SIZE, 1, "a-topic", str(partition))
@@ -132,7 +132,7 @@ def test_a_metric_has_the_same_lines_under_each_of_its_names() -> None:
         assert {each.type for each in of_name} == {kind}
 
 
-async def test_what_others_do_while_the_page_waits_is_no_work_of_it() -> None:
+async def test_other_work_during_a_pause_does_not_count_for_the_page() -> None:
     cpu_s = 0.0
 
     async def others() -> str:

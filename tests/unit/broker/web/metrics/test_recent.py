@@ -39,7 +39,7 @@ def test_quantiles_of_nothing_and_beyond_the_last_bound() -> None:
     assert quantile_of(durations.counts, 0.99) == BOUNDS_S[-1]
 
 
-def test_quantiles_forget_what_was_before_the_window() -> None:
+def test_quantiles_forget_samples_from_before_the_window() -> None:
     durations, recent = DurationHistogram(), RecentDurations()
     for _ in range(1000):
         durations.add(1.0)

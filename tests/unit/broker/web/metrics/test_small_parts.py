@@ -36,7 +36,7 @@ def test_the_table_names_types_as_prometheus_does() -> None:
         assert ("quantile" in metric.labels) == (f"{metric.name}_count" in METRICS), metric.name
 
 
-async def test_the_watch_sees_how_late_and_how_busy_the_loop_is(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_the_monitor_measures_loop_lag_and_utilization(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(loop_monitor, "INTERVAL_S", 0.001)
     clock, cpu_s = ManualClock(), 0.0
     watch = LoopMonitor(clock, lambda: cpu_s)
@@ -133,7 +133,7 @@ async def test_a_disk_that_hangs_is_left_out_and_not_asked_again(monkeypatch: py
         executor.close()
 
 
-async def test_the_room_of_a_real_directory(tmp_path: Path) -> None:
+async def test_free_space_of_a_real_directory(tmp_path: Path) -> None:
     from storage.directory import LogDirectories
     from storage.files import DiskFiles
 

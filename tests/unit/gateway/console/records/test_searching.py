@@ -60,7 +60,7 @@ def test_a_field_does_not_fit(condition: str) -> None:
 
 
 @pytest.mark.parametrize("value", [None, b"", b"text", b"\xff\x00", b"[" * 100_000])
-def test_what_is_no_json_has_no_fields(value: bytes | None) -> None:
+def test_non_json_data_has_no_fields(value: bytes | None) -> None:
     assert not finds("total>1", Record(0, 0, None, value), "field")
 
 
@@ -116,7 +116,7 @@ def test_numbers_are_compared_exactly_even_in_strings(value: str, condition: str
         *("a[-1]=1", "a[0=1", "a..b=1", "len(a)>1", 'a="x', 'a="x" b', r'a="\d"', "a={", "(" * 20 + "a=1" + ")" * 20),
     ],
 )
-def test_a_condition_that_is_none_is_explained(condition: str) -> None:
+def test_an_invalid_condition_is_explained(condition: str) -> None:
     with pytest.raises(ClientError):
         search_of(condition, "field")
 

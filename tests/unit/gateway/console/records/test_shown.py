@@ -20,7 +20,7 @@ from gateway.console.records.shown import Preview, shown
         (b"\xff\xfe", Preview("binary", r"\xff\xfe", 2)),
     ],
 )
-def test_a_line(data: bytes | None, expected: Preview) -> None:
+def test_data_is_shown_as_one_line(data: bytes | None, expected: Preview) -> None:
     assert shown(data) == expected
 
 

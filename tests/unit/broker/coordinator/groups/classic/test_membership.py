@@ -28,7 +28,7 @@ from tests.unit.broker.coordinator.groups.bench import (
 # ---- the lifecycle of one member
 
 
-async def test_new_member_is_first_told_its_id() -> None:
+async def test_new_member_first_receives_its_id() -> None:
     bench = await started()
     response = now(bench.join(client_id="app"))
     assert response.error_code == ErrorCode.MEMBER_ID_REQUIRED
@@ -56,7 +56,7 @@ async def test_version_0_has_one_timeout() -> None:
     assert (member.session_timeout_ms, member.rebalance_timeout_ms) == (7000, 7000)
 
 
-async def test_whole_way_of_a_group_of_one() -> None:
+async def test_lifecycle_of_a_group_of_one() -> None:
     bench = await started()
     member_id, answer = bench.join_known()
     assert is_parked(answer)
@@ -158,7 +158,7 @@ async def test_missing_protocol_name_is_null_where_it_may_be(version: int, name:
     assert now(bench.join("nobody", version=version)).protocol_name == name
 
 
-async def test_id_of_a_group_that_is_not_there() -> None:
+async def test_member_id_for_an_unknown_group() -> None:
     bench = await started()
     response = now(bench.join("stranger"))
     assert (response.error_code, response.member_id) == (ErrorCode.UNKNOWN_MEMBER_ID, "stranger")
@@ -295,7 +295,7 @@ async def test_pending_member_holds_up_a_rebalance_until_it_times_out() -> None:
     assert not bench.group().pending_join_members
 
 
-async def test_who_does_not_rejoin_in_time_is_out() -> None:
+async def test_member_that_does_not_rejoin_in_time_is_removed() -> None:
     bench = await started()
     ids, _ = bench.stable(3, rebalance_ms=30_000)
     first = bench.join(ids[0], rebalance_ms=30_000)
@@ -321,7 +321,7 @@ async def test_leader_that_does_not_rejoin_is_replaced() -> None:
     assert ids[0] not in bench.group().members
 
 
-async def test_rebalance_nobody_came_to_empties_the_group() -> None:
+async def test_rebalance_without_any_rejoin_empties_the_group() -> None:
     bench = await started()
     ids, _ = bench.stable(2)
     now(bench.leave((ids[0], None)))
@@ -331,7 +331,7 @@ async def test_rebalance_nobody_came_to_empties_the_group() -> None:
     bench.assert_log_says_the_same()
 
 
-async def test_unchanged_follower_is_told_the_generation_again() -> None:
+async def test_unchanged_follower_gets_the_same_generation_again() -> None:
     bench = await started()
     ids, _ = bench.stable(2)
     response = now(bench.join(ids[1]))
@@ -339,7 +339,7 @@ async def test_unchanged_follower_is_told_the_generation_again() -> None:
     assert bench.group().state is GroupState.STABLE
 
 
-async def test_unchanged_member_is_told_again_while_the_group_completes() -> None:
+async def test_unchanged_member_gets_its_response_again_while_the_group_completes() -> None:
     bench = await started()
     member_id, answer = bench.join_known()
     bench.time.pass_ms(DELAY_MS)
@@ -373,7 +373,7 @@ async def test_change_while_the_group_completes_begins_anew() -> None:
     assert is_parked(answer)
 
 
-async def test_second_request_of_a_member_lets_the_first_go() -> None:
+async def test_second_request_of_a_member_releases_the_first() -> None:
     bench = await started()
     ids, _ = bench.stable(2)
     first = bench.join(ids[0])
@@ -413,7 +413,7 @@ class Vote:
         Vote((("cooperative-sticky", "range"), ("range", "cooperative-sticky")), "range"),
     ],
 )
-async def test_protocol_is_what_most_prefer_of_what_all_have(vote: Vote) -> None:
+async def test_protocol_is_the_most_preferred_one_that_all_members_support(vote: Vote) -> None:
     bench = await started()
     answers = [bench.join_known(protocols=[(name, b"") for name in names])[1] for names in vote.members]
     bench.time.pass_ms(20 * DELAY_MS)
@@ -465,7 +465,7 @@ async def test_members_that_the_leader_forgets_get_nothing() -> None:
     bench.assert_log_says_the_same()
 
 
-async def test_assignment_is_told_when_it_is_committed() -> None:
+async def test_assignment_is_sent_once_it_is_committed() -> None:
     bench = await started()
     ids = [bench.join_known()[0] for _ in range(2)]
     bench.time.pass_ms(2 * DELAY_MS)
@@ -532,7 +532,7 @@ async def test_commit_of_an_assignment_that_came_too_late_changes_nothing() -> N
     assert is_parked(rejoining)
 
 
-async def test_who_does_not_sync_in_time_is_out() -> None:
+async def test_member_that_does_not_sync_in_time_is_removed() -> None:
     bench = await started()
     ids = [bench.join_known(rebalance_ms=30_000)[0] for _ in range(3)]
     bench.time.pass_ms(2 * DELAY_MS)
@@ -586,7 +586,7 @@ async def test_heartbeats_never_wait() -> None:
     assert bench.heartbeat(member_id, 1) == ErrorCode.NONE
 
 
-async def test_silent_member_is_out() -> None:
+async def test_silent_member_is_removed() -> None:
     bench = await started()
     ids, _ = bench.stable(2)
     for _ in range(3):
@@ -692,7 +692,7 @@ async def test_all_leave_in_one_request() -> None:
     assert stored is not None and stored.members == []
 
 
-async def test_leaving_is_told_when_it_is_committed() -> None:
+async def test_leaving_is_answered_once_it_is_committed() -> None:
     bench = await started()
     (member_id,), _ = bench.stable()
     bench.log.is_held = True
@@ -769,7 +769,7 @@ async def test_failover_during_a_rebalance_goes_back_to_the_last_generation() ->
     bench.assert_log_says_the_same()
 
 
-async def test_who_caused_the_last_rebalance_is_remembered() -> None:
+async def test_the_member_that_caused_the_last_rebalance_is_remembered() -> None:
     bench = await started()
     (first, second), _ = bench.stable(2)
     begun_ms, _ = bench.group().last_rebalance or (0, "")

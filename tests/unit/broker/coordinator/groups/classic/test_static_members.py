@@ -186,7 +186,7 @@ async def test_rebalance_waits_on_while_only_absent_static_members_are_left() ->
     assert now(answer).generation_id == 2
 
 
-async def test_absent_static_member_is_out_when_its_session_ends() -> None:
+async def test_absent_static_member_is_removed_when_its_session_ends() -> None:
     bench = await started()
     ids, _ = bench.stable(2, static=True)
     for _ in range(2):
@@ -198,7 +198,7 @@ async def test_absent_static_member_is_out_when_its_session_ends() -> None:
 # ---- the replacement is not committed
 
 
-async def test_replacement_is_told_when_it_is_committed() -> None:
+async def test_replacement_is_answered_once_it_is_committed() -> None:
     bench = await started()
     bench.stable(2, static=True)
     bench.log.is_held = True

@@ -127,7 +127,7 @@ async def test_partitions_without_an_epoch_count_from_that_of_the_member() -> No
 
 
 @pytest.mark.parametrize("is_classic", [False, True])
-async def test_an_old_epoch_may_commit_what_the_member_has_had_since_then(is_classic: bool) -> None:
+async def test_an_old_epoch_may_commit_partitions_that_the_member_has_had_since_then(is_classic: bool) -> None:
     bench, _ = await started(*consumer_group(members=1, is_classic=is_classic))
     group = bench.shard.consumer.groups[NEW]
     topic_id = bench.image.topics.by_name["t"].id

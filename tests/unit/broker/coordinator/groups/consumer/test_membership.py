@@ -101,7 +101,7 @@ async def test_a_removal_that_cannot_be_recorded_is_tried_again() -> None:
     assert described(bench).members == []
 
 
-async def test_a_member_that_gives_nothing_up_is_removed() -> None:
+async def test_a_member_that_does_not_revoke_in_time_is_removed() -> None:
     bench = await started()
     first, second = Member(bench, "a", "t"), Member(bench, "b", "t")
     first.heartbeat()
@@ -141,7 +141,7 @@ async def test_the_next_member_of_an_empty_group_has_partitions_at_once() -> Non
     bench.assert_log_says_the_same()
 
 
-async def test_an_old_epoch_is_good_for_an_answer_that_was_lost() -> None:
+async def test_an_old_epoch_is_accepted_after_a_lost_response() -> None:
     bench = await started()
     member = Member(bench, "a", "t")
     member.heartbeat()
@@ -237,7 +237,7 @@ async def test_a_full_group_takes_nobody_else() -> None:
         ),
     ],
 )
-async def test_requests_that_make_no_sense(epoch: int, fields: dict[str, Any], message: str) -> None:
+async def test_invalid_requests_are_refused(epoch: int, fields: dict[str, Any], message: str) -> None:
     bench = await started()
     response = now(heartbeat(bench, **{"member_id": "a", "epoch": epoch, **fields}))
     assert (response.error_code, response.error_message) == (ErrorCode.INVALID_REQUEST, message)

@@ -104,7 +104,7 @@ async def test_a_classic_group_that_has_to_stay_one(settings: dict[str, int], re
     assert await bench.list() == CLASSIC
 
 
-async def test_a_group_that_is_none_of_consumers_stays_what_it_is() -> None:
+async def test_a_group_of_non_consumers_keeps_its_type() -> None:
     bench = await started()
     bench.stable(protocol_type="connect")
     assert now(Member(bench, "a", "t").ask()).error_message == (

@@ -82,7 +82,7 @@ async def test_nothing_of_a_pattern_is_left_when_its_last_member_has_gone() -> N
     bench.assert_log_says_the_same()
 
 
-async def test_a_pattern_that_makes_no_sense_is_refused() -> None:
+async def test_an_invalid_pattern_is_refused() -> None:
     bench = await started()
     response = now(Member(bench, "a", pattern="t[").ask())
     assert response.error_code == ErrorCode.INVALID_REGULAR_EXPRESSION

@@ -44,7 +44,7 @@ def test_a_new_member_takes_only_its_own_part() -> None:
 
 
 @pytest.mark.parametrize("is_alike", [True, False])
-def test_drawn_histories(is_alike: bool) -> None:
+def test_random_assignment_histories(is_alike: bool) -> None:
     draw = random.Random(2)
     result: dict[str, Partitions] = {}
     for _ in range(500):

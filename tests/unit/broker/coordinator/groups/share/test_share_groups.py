@@ -133,7 +133,7 @@ async def test_a_topic_that_is_given_up_goes_at_once() -> None:
     assert worker.assigned == {"u": [0, 1, 2]}
 
 
-async def test_only_the_present_and_the_previous_epoch_are_good() -> None:
+async def test_only_the_current_and_the_previous_epoch_are_accepted() -> None:
     worker = await Worker(await started()).settle("t")
     errors = [worker.send(member_epoch=epoch).error_code for epoch in (1, 2, 3, 4)]
     assert errors == [ErrorCode.FENCED_MEMBER_EPOCH, 0, 0, ErrorCode.FENCED_MEMBER_EPOCH]
@@ -144,7 +144,7 @@ async def test_only_the_present_and_the_previous_epoch_are_good() -> None:
     "fields",
     [{"member_id": ""}, {"member_id": "m" * 37}, {"group_id": " "}, {"rack_id": ""}, {"member_epoch": -2}, {}],
 )
-async def test_requests_that_make_no_sense(fields: dict[str, Any]) -> None:
+async def test_invalid_requests_are_refused(fields: dict[str, Any]) -> None:
     worker = Worker(await started())
     assert worker.send(*("t",) if fields else (), **fields).error_code == ErrorCode.INVALID_REQUEST
     assert await worker.bench.list() == []
@@ -280,7 +280,7 @@ async def test_a_deletion_does_not_overtake_an_initialization() -> None:
 
 
 @pytest.mark.parametrize("seed", range(4))
-async def test_drawn_histories(seed: int) -> None:
+async def test_random_histories(seed: int) -> None:
     draw, bench = random.Random(seed), await started()
     workers = [Worker(bench, name) for name in "abcd"]
     for _ in range(80):

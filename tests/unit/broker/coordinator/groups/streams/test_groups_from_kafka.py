@@ -69,7 +69,7 @@ async def test_a_classic_member_makes_an_empty_group_a_classic_one() -> None:
     assert bench.offsets(NEW) == {T0: 6}
 
 
-async def test_a_group_stays_what_it_is_if_nobody_joins_in_the_end() -> None:
+async def test_a_group_keeps_its_type_if_no_join_succeeds() -> None:
     """Apache Kafka removes the group, and with it the offsets, when a member comes with an id from before."""
     bench, count = await started(*streams_group(), offset(5, group=NEW))
     assert now(bench.join("of-old", group_id=NEW)).error_code == ErrorCode.UNKNOWN_MEMBER_ID

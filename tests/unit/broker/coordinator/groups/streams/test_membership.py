@@ -310,7 +310,7 @@ OFFSET = Request.TaskOffset(subtopology_id="0")
         (False, {"task_offsets": [OFFSET, OFFSET]}, "duplicate"),
     ],
 )
-async def test_a_senseless_request_is_refused(is_joining: bool, fields: dict[str, Any], words: str) -> None:
+async def test_an_invalid_request_is_refused(is_joining: bool, fields: dict[str, Any], words: str) -> None:
     bench = await started()
     member = Member(bench, "a")
     if not is_joining:
