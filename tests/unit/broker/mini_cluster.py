@@ -29,7 +29,7 @@ class MiniCluster:
         self._told: list[Message] = []
         self.commits_proposals = True
         self.cut_off: set[int] = set()
-        """Brokers that nobody can fetch from, and that fetch from nobody."""
+        """Brokers that can neither fetch nor be fetched from."""
         self._tasks: set[asyncio.Task[None]] = set()
         self._turn = asyncio.Lock()
 
@@ -61,7 +61,7 @@ class MiniCluster:
         await self.nodes.pop(node_id).stop()
 
     async def restart(self, node_id: int) -> MiniNode:
-        """After `stop_node`: from its disk, and with all metadata at once."""
+        """Starts the node after `stop_node`, from its disk and with all metadata at once."""
         node = await self._start(node_id, {})
         node.broker_epoch = len(self._told)
         async with self._turn:
@@ -110,14 +110,14 @@ class MiniCluster:
         return topic_id
 
     async def change(self, topic: str, partition: int = 0, *, order: tuple[int, ...] = (), **fields: Any) -> None:
-        """Leader, ISR, replicas: as the controller would change them."""
+        """Changes the leader, the ISR or the replicas, as the controller would."""
         topic_id = next(iter(self.nodes.values())).metadata.topic_id(topic)
         assert topic_id is not None
         await self.publish(PartitionChangeRecord(topic_id=topic_id, partition_id=partition, **fields), order=order)
 
     def _propose(self, replica: Replica, isr: tuple[int, ...]) -> None:
         if self.cut_off.intersection(isr).difference(replica.state.isr):
-            return  # Its fetch was on the way when it was cut off.
+            return  # Its fetch was in flight when it was cut off.
         replica.state.propose_isr(isr)
         if self.commits_proposals:
             epoch = replica.state.partition_epoch
@@ -143,7 +143,7 @@ class MiniCluster:
         }
 
     def content(self, node_id: int, topic: str, partition: int = 0) -> bytes:
-        """All bytes from the log's start to its end."""
+        """Returns all bytes from the log's start to its end."""
         log = self.replica(node_id, topic, partition).log
         return b"".join(segment.file().pread(segment.size, 0) for segment in log.segments)
 

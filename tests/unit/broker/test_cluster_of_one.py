@@ -1,4 +1,4 @@
-"""Raft, loader, controller, registration and snapshots of one node together, over a log in memory: up and down."""
+"""Startup and shutdown of one node's Raft, loader, controller, registration and snapshots, on a log in memory."""
 
 from __future__ import annotations
 

@@ -43,7 +43,7 @@ RESTART = Counter(
 
 
 def syncs_until_ready(machine: Machine) -> Counter[str]:
-    """How often each path is synced in one life of the node, until it is ready."""
+    """Returns how often each path is synced from the node's start until it is ready."""
     syncs: Counter[str] = Counter()
 
     def count(operation: str, path: str) -> None:

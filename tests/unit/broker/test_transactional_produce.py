@@ -1,4 +1,4 @@
-"""Produce in transactions over sockets, with a coordinator that answers as the test wants."""
+"""Transactional produce requests over sockets, with a scripted coordinator."""
 
 from __future__ import annotations
 

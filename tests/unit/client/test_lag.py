@@ -1,4 +1,4 @@
-"""How far a group is behind, also where it has committed nothing."""
+"""The lag of a group, including partitions without commits."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Keys go where Java's producers put them."""
+"""Keys map to the same partitions as with Java's producers."""
 
 from __future__ import annotations
 

@@ -36,7 +36,7 @@ OFFSET_FOR_LEADER_EPOCH = 23
 APIS = {FETCH: 12, LIST_OFFSETS: 5, METADATA: 9, FIND_COORDINATOR: 3, OFFSET_FOR_LEADER_EPOCH: 4}
 A, B = TopicPartition("t", 0), TopicPartition("t", 1)
 ENDLESS_S = 20.0
-"""A test that waits for so long has failed."""
+"""A test that waits this long has failed."""
 
 
 class Cluster:
@@ -276,7 +276,7 @@ def test_a_lost_broker_is_reported_and_retried(cluster: Cluster) -> None:
 
 @pytest.fixture
 def signals() -> Iterator[None]:
-    """The commands take Ctrl-C for themselves; it is given back to the tests."""
+    """The commands install a Ctrl-C handler, so the tests' handler is restored."""
     numbers = (signal.SIGINT, signal.SIGTERM)
     before = [signal.getsignal(each) for each in numbers]
     yield
@@ -295,7 +295,7 @@ def signals() -> Iterator[None]:
 def test_reading_without_a_group_requests_no_coordinator(
     cluster: Cluster, command: str, capfdbinary: pytest.CaptureFixture[bytes]
 ) -> None:
-    """A cluster makes `__consumer_offsets` when it is asked for one."""
+    """A cluster creates `__consumer_offsets` when it is asked for a coordinator."""
     words = [*command.split(), str(cluster.address)]
     assert (main if words[0] == "consume" else kafka_main)(words) == 0
     printed = capfdbinary.readouterr().out

@@ -1,4 +1,4 @@
-"""Which transactions hang."""
+"""The detection of hanging transactions."""
 
 from __future__ import annotations
 

@@ -49,7 +49,7 @@ def test_every_refusal_has_a_reason() -> None:
     assert not any(key.reason for key in ALL_KEYS if key.effect is not Effect.REFUSE)
 
 
-# They choose among parts of a Java runtime that do the same.
+# They choose among equivalent components of a Java runtime.
 HARMLESS = {
     "sasl.kerberos.kinit.cmd",
     "sasl.kerberos.min.time.before.relogin",

@@ -1,4 +1,4 @@
-"""Forms in which people save a properties file: each reads as the clean one, or is refused with the cause."""
+"""Each form in which users save a properties file reads like the clean one, or is refused with the cause."""
 
 from __future__ import annotations
 

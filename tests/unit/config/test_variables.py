@@ -45,7 +45,7 @@ def test_the_variables_of_bitnami_are_keys() -> None:
     assert config.node_id == 2 and config.process_roles == {"broker", "controller"}
     assert [voter.id for voter in config.controller_quorum_voters] == [1, 2, 3]
     assert told(config) == (["PLAINTEXT://:9092"], ["PLAINTEXT://kafka-2:9092"])
-    # That image begins with a file that says so, and a lone node could not serve groups otherwise.
+    # That image starts from a file with this setting, and a single node could not serve groups otherwise.
     assert config.offsets_topic_replication_factor == config.transaction_state_log_min_isr == 1
     assert cluster_id_for_new_directories(BITNAMI) == "MkU3OEVBNTcwNTJENDM2Qg"
 
@@ -93,7 +93,7 @@ def test_a_node_of_both_roles_that_names_no_quorum_is_the_quorum() -> None:
             ["PLAINTEXT://:9092"],
             ["PLAINTEXT://kafka:9092"],
         ),
-        # An empty variable is what compose makes of `${LISTENERS}`; some tools leave a comma where they add nothing.
+        # Compose turns `${LISTENERS}` into an empty variable. Some tools leave a comma where they add nothing.
         ({"KAFKA_LISTENERS": "", "KAFKA_PROCESS_ROLES": ""}, ["PLAINTEXT://127.0.0.1:9092"], None),
         ({"KAFKA_ADVERTISED_LISTENERS": "PLAINTEXT://a:1,"}, ["PLAINTEXT://0.0.0.0:1"], ["PLAINTEXT://a:1"]),
     ],

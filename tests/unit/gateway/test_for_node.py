@@ -1,4 +1,4 @@
-"""When the process of a node's gateway ends, and when its services are made."""
+"""When a node's gateway process exits, and when its services are created."""
 
 from __future__ import annotations
 

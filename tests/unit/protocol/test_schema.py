@@ -1,4 +1,4 @@
-"""The codec on chosen examples: layouts by hand, and each way in which a message can be wrong."""
+"""The codec on selected examples: handwritten layouts, and each kind of invalid message."""
 
 from __future__ import annotations
 

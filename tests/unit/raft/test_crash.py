@@ -82,8 +82,8 @@ class Process:
         return bool(self.faults) or (files.crash_at_step is not None and files.steps >= files.crash_at_step)
 
     async def append(self, *names: str) -> None:
-        """Append names. They count as committed once the high watermark has passed them, and until then nobody
-        knows."""
+        """Append names. They count as committed once the high watermark has passed them, and are undecided until
+        then."""
         epoch = self.driver.leader_and_epoch.epoch
         try:
             offset = self.driver.schedule_append(

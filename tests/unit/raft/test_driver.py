@@ -299,8 +299,7 @@ async def test_late_listener_gets_the_snapshot_and_the_later_records() -> None:
 
 
 async def test_the_log_start_is_not_a_high_watermark() -> None:
-    """A state machine that took the state as of the snapshot for the present one would miss everything that came
-    since."""
+    """A state machine that mistook the snapshot's state for the current one would miss all later records."""
     disk = formatted_disk()
     async with running(disk) as node:
         for name in "abc":
@@ -488,7 +487,7 @@ async def expect_snapshot_error(node: Node, snapshot_id: OffsetAndEpoch, positio
 
 
 async def test_vote_for_another_makes_it_lose_leadership() -> None:
-    """Nobody can outvote a voter set of one, but a newer epoch ends its leadership, and it stands again at once."""
+    """A single voter cannot be outvoted, but a newer epoch ends its leadership, and it starts an election at once."""
     async with running() as node:
         listener = Recorder()
         node.driver.register(listener)

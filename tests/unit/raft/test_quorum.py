@@ -321,7 +321,7 @@ def test_observer_never_becomes_a_candidate() -> None:
 
 
 def test_a_node_whose_id_is_taken_ends_once_the_leader_itself_says_so(caplog: pytest.LogCaptureFixture) -> None:
-    """The others may still mean this node, as it was before it lost its disk."""
+    """The others may still address this node as it was before it lost its disk."""
     machine = Machine(bootstrap_servers=(Address("node2", 9002),))
     with caplog.at_level(logging.INFO):
         for error in (ErrorCode.FENCED_LEADER_EPOCH, *[ErrorCode.NOT_LEADER_OR_FOLLOWER] * 20):
@@ -936,7 +936,7 @@ def test_follower_of_a_leader_whose_process_is_gone_stands_for_election_at_once(
 
 @pytest.mark.parametrize(("own_id", "leader_id", "turn"), [(1, 2, 0), (1, 3, 0), (2, 1, 0), (2, 3, 1), (3, 1, 1)])
 def test_survivors_of_a_leader_stand_for_election_in_turn(own_id: int, leader_id: int, turn: int) -> None:
-    """If two stand at once, each votes for itself, and nobody is elected for a whole timeout."""
+    """If two become candidates at once, each votes for itself, and there is no leader for a whole timeout."""
     machine = following(leader_id=leader_id if leader_id != 1 else 2)
     machine.quorum.config = msgspec.structs.replace(machine.quorum.config, node_id=own_id)
     timeout_ms = machine.quorum.config.election_timeout_ms

@@ -1,4 +1,4 @@
-"""Bad input meets a limit that its refusal names. Large input that users really have stays below the limits."""
+"""Bad input hits a limit that the error names. Realistic large input stays below the limits."""
 
 from __future__ import annotations
 

@@ -150,7 +150,7 @@ SCENARIOS: list[Callable[[Scenario], None]] = [appends_and_rolls, truncations, r
 
 
 def crash(run: Callable[[Scenario], None], step: int, seed: int | None) -> Scenario | None:
-    """Run the scenario until the crash at `step`, and return it; None if it came to its end before."""
+    """Run the scenario until the crash at `step`, and return it. Returns None if it finished earlier."""
     files = MemoryFiles(seed=seed)
     files.make_dirs("/data")
     files.sync_dir("/")

@@ -1,4 +1,5 @@
-"""A crash at every step of a directory's life: creating, checkpointing, deleting and recreating logs, a clean stop."""
+"""A crash at every step of a directory's lifecycle: creating, checkpointing, deleting and recreating logs, and a clean
+stop."""
 
 from __future__ import annotations
 

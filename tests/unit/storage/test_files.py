@@ -342,7 +342,8 @@ def test_a_file_system_that_cannot_read_without_waiting(tmp_path: Path, monkeypa
 def test_a_python_that_cannot_read_without_waiting(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, platform: str, read: bytes | None
 ) -> None:
-    """As those of conda-forge: without the C extension, threads read everything. On macOS the loop waits."""
+    """Like conda-forge's builds of Python. Without the C extension, threads read everything. On macOS the loop
+    waits."""
     monkeypatch.setattr("storage.files.sys.platform", platform)
     monkeypatch.delattr(os, "RWF_NOWAIT", raising=False)
     monkeypatch.setattr("storage.files.read_cached", read_cached_pure)

@@ -127,7 +127,8 @@ class TestTransactionIndex:
             transaction_index.decode(100, data)
 
     def test_a_last_stable_offset_beyond_the_marker(self) -> None:
-        """As a follower of Apache Kafka writes it that appends 1's next transaction and 2's with the marker."""
+        """An Apache Kafka follower writes this when it appends producer 1's next transaction and producer 2's with the
+        marker."""
         entries = [AbortedTransaction(1, 0, 2, 5), AbortedTransaction(1, 3, 7, 5)]
         assert transaction_index.collect(entries, 3, 5) == (entries[1:], True)
 

@@ -23,7 +23,7 @@ class Written(NamedTuple):
     last_offset: int
     epoch: int
     timestamp: int
-    """Of the first record; each next one is a millisecond later."""
+    """The timestamp of the first record. Each further record is a millisecond later."""
 
 
 class LogMachine(MachineOfOneLog):

@@ -1,4 +1,4 @@
-"""A segment that was deleted, emptied or shortened from outside must not pass for a gap that compaction has left."""
+"""A segment that was deleted, emptied or shortened externally must not be mistaken for a compaction gap."""
 
 from __future__ import annotations
 

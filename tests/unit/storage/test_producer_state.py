@@ -160,7 +160,7 @@ class TestDuplicates:
         assert append(state, data_batch(2, 0, epoch=1), origin=REPLICATION).duplicate is None
 
     def test_a_sequence_of_an_ended_transaction_is_none(self, state: ProducerState) -> None:
-        """When librdkafka aborts, it gives the sequences of batches that it got no answer for to other records."""
+        """When librdkafka aborts, it reuses the sequences of unanswered batches for other records."""
         append(state, data_batch(0, 0, transactional=True))
         assert append(state, data_batch(1, 0, transactional=True)).duplicate is not None
         append(state, marker_batch(1, commit=False))

@@ -84,7 +84,7 @@ def begun(log: Log) -> Iterator[SegmentReplacement]:
 
 
 def steps(log: Log) -> Iterator[Wait | None]:
-    """Take the steps one by one. Yields before and after what each has to wait for."""
+    """Run the steps one by one. Yields before and after each step's wait."""
     for replacement in begun(log):
         while (wait := replacement.advance(NOW)) is not None:
             yield wait

@@ -34,7 +34,7 @@ def impatient(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @contextmanager
 def server(serve: Callable[[socket.socket], None]) -> Iterator[Address]:
-    """Has `serve` answer each connection, on a thread of its own."""
+    """Runs `serve` for each connection, on its own thread."""
     listener = socket.create_server((HOST, 0))
 
     def accept() -> None:

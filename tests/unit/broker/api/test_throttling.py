@@ -106,7 +106,7 @@ async def test_a_throttled_consumer_gets_no_records_and_later_the_same_ones(node
 async def test_answers_are_measured_only_for_a_quota_of_fetched_bytes(
     node: MiniNode, client: WireClient, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """That takes as long as encoding them."""
+    """Measuring them takes as long as encoding them."""
     measured: list[object] = []
 
     def size(answers: object, version: int) -> int:

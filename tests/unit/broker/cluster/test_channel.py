@@ -38,7 +38,7 @@ ORIGIN = Origin(77, "a-client", "User:ANONYMOUS", "127.0.0.1", "PLAINTEXT")
 
 
 class RemoteController:
-    """A controller behind a listener, over a quorum that commits when told to."""
+    """A controller behind a listener, on a quorum that commits on request."""
 
     def __init__(self, node_id: int) -> None:
         self.node = Node()

@@ -1,5 +1,5 @@
-"""Brokers whose connection breaks are fenced at once if their listener refuses, and keep their session if anything
-shows that they live."""
+"""A broker whose connection breaks is fenced at once if its listener refuses connections, and keeps its session if
+there is any sign of life."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The controller as it runs: activation, speculation, answers, lost leadership, timers; and the channel to it."""
+"""The running controller (activation, speculation, responses, lost leadership, timers), and the channel to it."""
 
 from __future__ import annotations
 

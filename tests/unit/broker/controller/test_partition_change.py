@@ -99,7 +99,7 @@ def test_before_3_6_a_shrinking_isr_bumps_the_leader_epoch() -> None:
         # The leader is gone: the first live member of the ISR, in the order of replicas.
         (partition_record([1, 2, 3]), (2, 3), ElectionType.ONLINE, 2, None, -1),
         (partition_record([1, 2, 3], isr=[3, 1], leader=1), (2, 3), ElectionType.ONLINE, 3, None, -1),
-        # Nobody in sync is alive.
+        # No in-sync replica is alive.
         (partition_record([1, 2, 3], isr=[1]), (2, 3), ElectionType.ONLINE, NO_LEADER, None, -1),
         (partition_record([1, 2, 3], isr=[1]), (2, 3), ElectionType.UNCLEAN, 2, [2], RECOVERING),
         (partition_record([1, 2, 3], isr=[1], recovery_state=RECOVERING), (3,), ElectionType.UNCLEAN, 3, [3], -1),

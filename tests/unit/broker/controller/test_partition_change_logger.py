@@ -68,7 +68,7 @@ async def test_unclean_elections_are_warnings(bench: Bench, caplog: pytest.LogCa
 
 
 async def test_the_last_leader_is_back(bench: Bench, caplog: pytest.LogCaptureFixture) -> None:
-    """With eligible leader replicas it is elected where none in sync has stopped cleanly."""
+    """With eligible leader replicas, the last leader is elected if no in-sync replica has stopped cleanly."""
     again: dict[str, Any] = {"leader": 1, "isr": [1], "leader_recovery_state": 1}
     bench.change(leader=-1, isr=[], last_known_elr=[1])
     [line] = bench.change(**again)

@@ -55,7 +55,7 @@ def filled_log(directory: Path, batches: int = 100, records: int = 10, keys: int
 
 
 async def do(compactor: CompactorProcess, job: CompactionJob) -> tuple[list[Replacement], CompactionResult]:
-    """Does a whole pass."""
+    """Runs a whole pass."""
     await compactor.begin(job)
     replacements = []
     while isinstance(report := await compactor.report(), Replacement):

@@ -1,4 +1,4 @@
-"""A name that DNS does not answer affects only the connections to that name."""
+"""A name that DNS does not resolve in time affects only the connections to that name."""
 
 import asyncio
 import socket

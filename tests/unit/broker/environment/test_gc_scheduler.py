@@ -15,7 +15,7 @@ from tests.support.waiting import until
 
 
 class Node:
-    """One of two that refer to each other."""
+    """One of two objects that refer to each other."""
 
     def __init__(self) -> None:
         self.other: Node | None = None
@@ -60,7 +60,7 @@ async def test_many_old_objects_are_scanned_only_once(monkeypatch: pytest.Monkey
 
 
 async def left_alone(collection: GcScheduler, monkeypatch: pytest.MonkeyPatch) -> weakref.ref[Node]:
-    """Returns garbage that the collector does not look at."""
+    """Returns garbage that the collector does not scan."""
     monkeypatch.setattr(gc_scheduler, "OLD", 0)
     kept, before = ring(), gc.get_freeze_count()
     frozen = weakref.ref(kept)

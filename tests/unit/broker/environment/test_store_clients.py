@@ -1,4 +1,4 @@
-"""The node's I/O process: passing files, lanes, cancellation, and its death."""
+"""The node's I/O process: passing files, lanes, cancellation, and crashes."""
 
 import asyncio
 import os

@@ -98,7 +98,7 @@ def _create_topic(draw: Draw, model: Model) -> list[VersionedRecord]:
     name = draw(NAMES)
     if any(name == existing for existing, _ in model.topics.values()):
         return []
-    # An id stands for one name for ever.
+    # An id always refers to the same name.
     number, count = model.number() * 10 + "abcd".index(name), draw(st.integers(1, 3))
     model.topics[number] = (name, count)
     records: list[VersionedRecord] = [(TopicRecord(name=name, topic_id=uuid(number)), 0)]

@@ -62,7 +62,8 @@ def test_a_snapshot_replaces_any_image(before: list[VersionedRecord], after: lis
     target = apply(EMPTY_IMAGE, after)
     loaded = apply(apply(EMPTY_IMAGE, before), list(image_records(target)), is_snapshot=True)
     if target.producer_ids.next_producer_id < 0:
-        # A snapshot without producer ids leaves them: ids were never given, or are not to be given again.
+        # A snapshot without producer ids keeps the current ones: ids were never allocated, or must not be allocated
+        # again.
         target = apply(target, [record for record in before if type(record[0]).__name__ == "ProducerIdsRecord"])
     assert loaded == target
 

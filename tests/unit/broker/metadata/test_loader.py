@@ -1,4 +1,4 @@
-"""The loader: batches in, publishes out; whole transactions, fixed order, slices, snapshots, faults."""
+"""The metadata loader: whole transactions, a fixed order of publishers, time slices, snapshots and faults."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Metadata that stops the node: levels that are not served, access control lists that nobody would enforce."""
+"""Metadata that stops the node: unsupported feature levels, and ACLs that no authorizer would enforce."""
 
 from __future__ import annotations
 

@@ -41,7 +41,7 @@ class Bench:
         )
 
     async def cause(self, port: int, settings: PeerSettings = SETTINGS) -> str:
-        """Why the peer at the port cannot be reached."""
+        """Returns why the peer at the port cannot be reached."""
         random = SystemRandom()
         peer = Peer("127.0.0.1", port, settings, SystemClock(), random, self.reachability.attempted)
         try:
@@ -57,7 +57,7 @@ class Bench:
 
 @asynccontextmanager
 async def listener(answer: bytes | None) -> AsyncIterator[int]:
-    """Answers the first bytes with these; closes the connection if there are none, hangs if None."""
+    """Responds to the first bytes with these. Closes the connection if they are empty, and hangs if they are None."""
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.read(1)

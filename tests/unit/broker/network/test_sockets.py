@@ -124,8 +124,8 @@ def test_a_free_port_is_free_at_all_addresses(
 
 @pytest.mark.parametrize(("host", "other"), [("127.0.0.1", "0.0.0.0"), ("0.0.0.0", "127.0.0.1")])
 def test_a_port_beside_another_programs(monkeypatch: pytest.MonkeyPatch, host: str, other: str) -> None:
-    """macOS gives it away, as Linux does with SO_REUSEPORT. Clients of the other program would come here, or ours go
-    there."""
+    """macOS hands out such a port, as Linux does with SO_REUSEPORT. The other program's clients would reach us, or ours
+    would reach it."""
     monkeypatch.setattr(socket, "SO_REUSEADDR", socket.SO_REUSEPORT)
     monkeypatch.setattr("broker.network.sockets.sys.platform", "darwin")
     with socket.socket() as taken:

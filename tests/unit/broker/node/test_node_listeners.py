@@ -186,7 +186,7 @@ def test_a_start_on_a_port_that_is_taken_names_the_key(name: str) -> None:
 
 
 async def test_a_port_that_another_takes_during_the_start_names_the_key() -> None:
-    """Both have bound it, and the other listens first."""
+    """Both have bound the port, and the other program listens first."""
     needs_linux("other systems bind no address twice")
     layers = ConfigLayers(load_node_config(overrides=STATIC).config)
     listeners, executor = NodeListeners(layers.static), ThreadExecutor()

@@ -1,4 +1,4 @@
-"""Nodes under one process: when they are started again, and how they are stopped."""
+"""Nodes under one parent process: restarts and shutdown."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ CLUSTER_ID = "4L6g3nShT-eMCtK--X86sw"
 
 
 class Ended(NodeProcess):
-    """One that has ended."""
+    """A process that has exited."""
 
     def __init__(self, code: int, *, ran_s: float = 0.0, has_served: bool = True) -> None:
         super().__init__(1, [])

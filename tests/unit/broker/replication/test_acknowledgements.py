@@ -49,8 +49,8 @@ async def receive_three(client: WireClient) -> list[int]:
 
 
 async def test_a_batch_behind_a_pending_append_gets_no_sequence_gap_error(cluster: MiniCluster) -> None:
-    """Told NOT_ENOUGH_REPLICAS for the second batch and of a gap for the third, librdkafka starts anew, and sends the
-    first again, which has been appended. Kafka does not look at the second before the first is answered."""
+    """If it gets NOT_ENOUGH_REPLICAS for the second batch and a gap error for the third, librdkafka starts over, and
+    sends the first again, which has been appended. Kafka does not process the second before the first is answered."""
     async with connected(cluster.nodes[1]) as client:
         await send_three(cluster, client)
         cluster.cut_off = set()
@@ -69,9 +69,9 @@ async def test_appends_waiting_at_a_deposed_leader_get_not_leader_or_follower(cl
 async def test_in_sync_replicas_that_go_while_the_rest_of_a_request_is_written(
     cluster: MiniCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """All replicas have the first batch, and then there are too few of them before anybody has looked whether it may be
-    acknowledged. Only then does Kafka say NOT_ENOUGH_REPLICAS_AFTER_APPEND: the high watermark passes nothing while
-    there are too few."""
+    """All replicas have the first batch, and then there are too few of them before the leader has checked whether it
+    may be acknowledged. Only then does Kafka say NOT_ENOUGH_REPLICAS_AFTER_APPEND: the high watermark passes nothing
+    while there are too few."""
     await cluster.create_topic("t", 2, configs={"min.insync.replicas": "2"})
     first, second = (cluster.replica(1, "t", partition) for partition in range(2))
     go_on, pwritev = threading.Event(), DiskFile.pwritev

@@ -43,7 +43,7 @@ def aborted(log: Log) -> list[tuple[int, int, int]]:
 
 
 def follows(cluster: MiniCluster, topic: str = "t") -> bool:
-    """Both have the same, and know that they do."""
+    """Both have the same records, and know that they do."""
     one, two = (cluster.replica(each, topic).log for each in (1, 2))
     return one.log_end_offset == two.log_end_offset == one.high_watermark == two.high_watermark
 
@@ -102,7 +102,7 @@ async def test_new_leader_ends_what_the_old_one_began(cluster: MiniCluster) -> N
     await until(lambda: follows(cluster), "the follower has it")
     assert [offsets(cluster.replica(each, "t")) for each in (1, 2)] == [(0, 1, 1)] * 2
     await cluster.change("t", leader=2)
-    # It goes on without being verified once more: the log says that it is open.
+    # It continues without another verification, because the log shows that it is open.
     append(cluster.nodes[2], b"b", sequence=1)
     assert await write(cluster.nodes[2], marker(("t", 0), is_commit=False)) == DONE
     await until(lambda: follows(cluster), "the old leader follows")

@@ -179,7 +179,7 @@ async def test_a_log_that_went_and_came_back_is_not_created_again(
 async def test_leftovers_of_a_failed_creation_do_not_block_the_next(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """There was room for the topic's id, and none for the log; then the topic was deleted, and created anew."""
+    """There was space for the topic's id, but not for the log. Then the topic was deleted and recreated."""
     opened = DiskFiles.open
 
     def has_no_room(self: DiskFiles, path: str, *, create: bool = False, exclusive: bool = False) -> File:

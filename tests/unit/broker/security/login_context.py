@@ -1,4 +1,4 @@
-"""A node around a SASL listener: time and metadata that a test sets."""
+"""A minimal node for a SASL listener, with time and metadata that a test sets."""
 
 from __future__ import annotations
 

@@ -158,7 +158,7 @@ def check(steps: list[Any], default: bool) -> None:
             earlier = cluster.image
         cluster.step(step)
     check_answers(cluster, default)
-    cluster.load(earlier)  # as a node does that was away for long
+    cluster.load(earlier)  # like a node that was down for a long time
     check_answers(cluster, default)
 
 
@@ -228,7 +228,7 @@ class IgnoresHosts(AclStore):
 
 
 class ForgetsLengths(AclStore):
-    """After a prefixed pattern has gone, others of its length are not looked for."""
+    """After a prefixed pattern is removed, other patterns of its length are not searched."""
 
     def remove(self, acl: Acl) -> None:
         super().remove(acl)

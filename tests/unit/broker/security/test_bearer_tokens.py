@@ -174,7 +174,7 @@ async def test_a_new_key_is_read_at_once_and_not_too_often() -> None:
 
 @pytest.mark.parametrize("key_id", ["one", "another", None])
 async def test_a_new_key_under_the_name_of_the_old_one(key_id: str | None) -> None:
-    """Issuers of test environments do so with each start, and a set may name no key at all."""
+    """Issuers in test environments do this on each start, and a key set may have no key ids at all."""
     issuer, new_key = Issuer(), rsa.generate_private_key(public_exponent=65537, key_size=2048)
     issuer.keys = [without(public(RSA_KEY, "one"), *(["kid"] if key_id is None else []))]
     await issuer.judge(issuer.token())

@@ -174,7 +174,7 @@ def test_passwords_in_a_jaas_file() -> None:
     properties = {
         "sasl.enabled.mechanisms": "PLAIN",
         "java.security.auth.login.config": "/etc/jaas.conf",
-        # As in Kafka, this one counts for no listener.
+        # As in Kafka, this one applies to no listener.
         "sasl.jaas.config": PASSWORDS,
     }
     bench.demands = SaslListenerConfig("EXTERNAL", properties, bench.read, surroundings(bench.clock))

@@ -133,7 +133,7 @@ def test_plain_authentication() -> None:
 
 def test_plain_outside_ascii() -> None:
     """Java reads property files as ISO-8859-1, others read UTF-8, and all of them have the same file."""
-    passwords = {"alice": "p\u00e4ssword", "eve": "\udce4"}  # The last is of a variable that is no UTF-8.
+    passwords = {"alice": "p\u00e4ssword", "eve": "\udce4"}  # The last one comes from a variable that is not UTF-8.
     for password in ("p\u00e4ssword", "p\u00c3\u00a4ssword"):
         assert log_in(PlainClient("alice", password), PlainServer(passwords)) == Identity("alice")
     assert log_in(PlainClient("eve", "\u00e4"), PlainServer(passwords)) == Identity("eve")

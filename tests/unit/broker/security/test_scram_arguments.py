@@ -1,4 +1,4 @@
-"""Users as `format --add-scram` takes them."""
+"""The user definitions that `format --add-scram` accepts."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A member of a share group that sends its requests by hand, to a node whose group coordinator the test plays."""
+"""A member of a share group that sends hand-built requests to a node whose group coordinator the test simulates."""
 
 from __future__ import annotations
 

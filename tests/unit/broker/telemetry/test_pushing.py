@@ -33,7 +33,7 @@ BOMB_BYTES = 16 * MEGABYTE
 async def test_librdkafka_gets_an_id_with_the_first_subscription(
     tmp_path: Path, name: str, version: str, has_id: bool
 ) -> None:
-    """It tells its user of each id that it gets."""
+    """librdkafka notifies its user of each id that it gets."""
     async with mini_node(tmp_path) as node, connected(node) as client:
         hello = ApiVersionsRequest(client_software_name=name, client_software_version=version)
         await client.ask(hello, 3, ApiVersionsResponse)

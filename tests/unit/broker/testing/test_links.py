@@ -35,7 +35,7 @@ class Link(asyncio.BufferedProtocol):
 
 
 class Network:
-    """A listener, and those that were connected to it."""
+    """A listener, and its connections."""
 
     def __init__(self) -> None:
         self.accepted: list[Link] = []

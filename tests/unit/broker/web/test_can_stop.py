@@ -38,7 +38,7 @@ def test_one_node_can_stop_while_the_others_run():
         both = await ask(cluster, first, nodes="2,3")
         assert both.status == 503 and "1 of 3 voters" in both.text and "orders-0" in both.text
 
-        third.end(with_power=True)  # Nothing tells the others, so it stays in the ISR.
+        third.end(with_power=True)  # The others are not notified, so it stays in the ISR.
         refused = await ask(cluster, first)
         assert refused.status == 503 and "controller 3 is down" in refused.text and "broker 3" in refused.text
         assert (await ask(cluster, first, nodes="3")).status == 200

@@ -1,4 +1,4 @@
-"""Java's names of cipher suites: those that OpenSSL has are found."""
+"""Java's names of cipher suites are mapped to those that OpenSSL supports."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A client with several keys presents the one that the server can verify, and takes Java's default stores."""
+"""A client with several keys presents the one that the server can verify, and uses Java's default stores."""
 
 import ssl
 from contextlib import suppress

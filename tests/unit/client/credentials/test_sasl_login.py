@@ -148,7 +148,7 @@ def test_tokens_of_a_file_are_read_again_in_time() -> None:
     assert second == a_token(1200).decode().strip()
     files.clear()
     now[0] = 1_199_000
-    assert source.token() == second  # It counts until its end if there is no other.
+    assert source.token() == second  # The token is used until it expires if there is no other.
     now[0] = 1_200_000
     with pytest.raises(AuthenticationError, match="no token to log in with"):
         source.token()

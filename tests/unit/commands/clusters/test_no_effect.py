@@ -1,4 +1,4 @@
-"""A command that changes nothing, or not the thing that the user meant, says so."""
+"""A command reports when it changes nothing, or something other than the user meant."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""Where the login of a command comes from."""
+"""The sources of a command's credentials."""
 
 from __future__ import annotations
 

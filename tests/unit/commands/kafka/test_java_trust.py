@@ -27,7 +27,7 @@ OWN, OTHER = text(BROKER.cert_chain_pems[0]), text(ELSEWHERE.cert_chain_pems[0])
 
 
 def is_trusted(trusted: str, shown: trustme.LeafCert, **more: str) -> bool:
-    """Whether a producer ends the handshake with a server that shows a certificate."""
+    """Whether a producer completes the handshake with a server that presents a certificate."""
     needs(bool(java_trust_settings(confluent_kafka, [])), "the C extension: tools/build_native.py")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     shown.configure_cert(context)

@@ -1,4 +1,4 @@
-"""Reading records for an output that somebody reads."""
+"""Reading records while the output has a reader."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Input that is typed, and input that does not have its format."""
+"""Typed input, and input that does not match its format."""
 
 from __future__ import annotations
 

@@ -48,7 +48,7 @@ def beside(segment: str, suffix: str) -> str:
 
 
 class Case(NamedTuple):
-    """A damage to a directory whose node was stopped cleanly, and where it is to be found."""
+    """Damage to the directory of a cleanly stopped node, and where the check must find it."""
 
     name: str
     damage: Callable[[MemoryFiles], object]
@@ -92,7 +92,7 @@ def signed(segment: str, number: int, position: int, data: bytes) -> Callable[[M
 
 
 def swap_snapshots(files: MemoryFiles) -> None:
-    """Both are sound, but for another offset."""
+    """Both are valid, but for another offset."""
     first, second = (f"{DATA}/{beside(segment, '.snapshot')}" for segment in (SECOND, THIRD))
     files.write_bytes(second, files.read_bytes(first))
 

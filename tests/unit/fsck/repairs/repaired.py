@@ -64,7 +64,7 @@ def _written(*, is_clean: bool) -> MemoryFiles:
 
 
 def settled(files: MemoryFiles, seed: int) -> MemoryFiles:
-    """Returns a disk with the same files, all of which outlast a power cut."""
+    """Returns a disk with the same files, all of which survive a power cut."""
     copied = MemoryFiles(seed=seed)
 
     def copy(path: str) -> None:

@@ -1,4 +1,4 @@
-"""Slow work holds up only work with its own key."""
+"""Slow work delays only work with the same key."""
 
 import asyncio
 import threading

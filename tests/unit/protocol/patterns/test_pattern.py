@@ -1,4 +1,4 @@
-"""Regular expressions of clients give the same answers as Python's engine, and never take as long as it can."""
+"""Clients' regular expressions match like Python's engine, but never have its worst-case run time."""
 
 from __future__ import annotations
 

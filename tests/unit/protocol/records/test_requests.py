@@ -1,4 +1,4 @@
-"""Requests at which the C extension gives up, because the general decoder has to refuse them."""
+"""Requests that the C extension leaves to the general decoder, which has to refuse them."""
 
 from __future__ import annotations
 

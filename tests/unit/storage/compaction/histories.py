@@ -41,7 +41,7 @@ CONFIG: Final = LogConfig(
 )
 
 PLAIN, IDEMPOTENT = 0, 3
-"""Producers that write without transactions; 1 and 2 write in them."""
+"""Non-transactional producers. Producers 1 and 2 use transactions."""
 
 
 class Write(NamedTuple):
@@ -74,8 +74,8 @@ class Wait(NamedTuple):
 
 
 class Compact(NamedTuple):
-    """A pass. If it `rolls`, a new segment is begun first. A map for few keys makes it end early; `anew` is one that
-    does not know of the passes before."""
+    """A pass. If it `rolls`, a new segment is started first. A small key map makes it end early. With `anew`, it
+    ignores earlier passes."""
 
     keys_max: int = 1000
     rolls: bool = True
@@ -424,8 +424,8 @@ def check(world: World) -> None:
 
 
 def forget_old_tombstones(world: World, found: dict[int, Written]) -> None:
-    """The old formats have no horizon. Kafka tells by the age of files when their tombstones go; here it is enough that
-    none goes too early."""
+    """The old formats have no delete horizon. Kafka removes their tombstones by the age of files. Here it is enough
+    that none is removed too early."""
     for offset, written_ms in world.old_tombstones.items():
         if offset not in found and world.now_ms - written_ms >= RETENTION_MS:
             world.left.pop(offset, None)

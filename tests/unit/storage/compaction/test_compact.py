@@ -43,7 +43,7 @@ def write(
 
 
 def reopen(log: Log) -> Log:
-    """Load the log as a node does that starts after a clean stop."""
+    """Load the log as a node does after a clean stop."""
     log.close(NOW)
     return open_log(log.files, log.config, clean_shutdown=True)
 
@@ -58,7 +58,7 @@ def contents(log: Log) -> list[tuple[int, str, str | None]]:
 
 
 def compacted(log: Log, **changes: object) -> Log:
-    """Compact the log, and load it as a node does that starts after a clean stop."""
+    """Compact the log, and load it as a node does after a clean stop."""
     log.roll(NOW)
     log.update_high_watermark(FAR)
     run(log, job_of(log, **changes))

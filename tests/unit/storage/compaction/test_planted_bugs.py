@@ -1,4 +1,4 @@
-"""Mistakes that a cleaner can make, planted one at a time: the histories have to notice each of them."""
+"""Cleaner bugs, planted one at a time. The histories must detect each of them."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ _filter_batch, _put, _new_batch = RecordFilter._filter_batch, KeyMap._put, key_m
 
 
 def changed(patch: Patch, kind: type, change: Callable[[Any], None]) -> None:
-    """Have `change` done to every new object of a class."""
+    """Apply `change` to every new object of a class."""
     init: Callable[..., None] = kind.__init__  # type: ignore[misc]
 
     def changed_init(self: object, *arguments: Any, **options: Any) -> None:

@@ -11,7 +11,7 @@ from storage.compaction.throttle import Throttle
 
 
 class Hours:
-    """A clock that only sleep moves."""
+    """A clock that advances only during sleeps."""
 
     def __init__(self) -> None:
         self.now_s = 100.0

@@ -30,7 +30,7 @@ class BridgeKilledError(BaseException):
 
 
 class Mortal:
-    """Ends a bridge after so many changes, on either side."""
+    """Kills a bridge after this many changes on either side."""
 
     left = 1 << 30
 
@@ -51,7 +51,7 @@ class MortalClient(MemoryClient):
 
 
 class Cluster(ModelCluster):
-    """May end a bridge right after a request was served, and before its answer is heard."""
+    """May kill a bridge after a request was served, but before its response arrives."""
 
     def __init__(self, mortal: Mortal) -> None:
         super().__init__()

@@ -154,7 +154,7 @@ def test_one_cluster_begins(ids: tuple[int, ...]) -> None:
         identity, outcome = going_on.disk.identity(), going_on.outcome
         assert identity is not None and isinstance(outcome, JoinCluster)
         assert outcome.roster.voters == {identity.node_id: identity.directory}, seed
-        # Without a delay, a node without an id takes a founder for lost as soon as its session has ended.
+        # Without a delay, a node without an id considers a founder lost as soon as its session has ended.
         assert len(founders) == 1 or ids[0] == -1, seed
         refounded += outcome.roster.replaces is not None
     assert refounded

@@ -19,7 +19,7 @@ BROKER = b'{"endpoints":["PLAINTEXT://127.0.0.1:9092"],"port":9092,"host":"127.0
 
 
 class Cluster:
-    """Two brokers, at ports that are kept from others."""
+    """Two brokers, on reserved ports."""
 
     def __init__(self, server: MemoryZooKeeper, directory: Path) -> None:
         self.server = server

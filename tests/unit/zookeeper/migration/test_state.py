@@ -1,4 +1,4 @@
-"""Clusters that must not be taken over as they stand, each with the reason."""
+"""Clusters that must not be migrated in their current state, each with the reason."""
 
 from __future__ import annotations
 

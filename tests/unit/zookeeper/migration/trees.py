@@ -21,7 +21,7 @@ def recorded(version: str) -> Tree:
 
 
 def changed(tree: Tree, changes: Iterable[Change]) -> Tree:
-    """Returns the tree after the changes, each of which must be possible as ZooKeeper has it."""
+    """Returns the tree after the changes, each of which must be valid in ZooKeeper."""
     nodes = dict(tree.nodes)
     for change in changes:
         parent = change.path.rpartition("/")[0]

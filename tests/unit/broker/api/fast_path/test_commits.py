@@ -65,7 +65,7 @@ async def history(directory, codec, use_general_path):
     }
     async with mini_node(directory, properties) as node, connected(node) as client:
         for name, partitions in ("a", 3), ("b", 3), (GROUP_METADATA_TOPIC, 1):
-            node.random.uuid = lambda name=name: Uuid(name.encode()[:16].ljust(16))  # The records have the ids.
+            node.random.uuid = lambda name=name: Uuid(name.encode()[:16].ljust(16))  # The records contain the ids.
             await node.create_topic(name, partitions)
         groups, replica = node.services.groups, node.replicas.find(GROUP_METADATA_TOPIC, 0)
         while not groups.active_shards():

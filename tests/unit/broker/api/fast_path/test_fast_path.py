@@ -25,7 +25,7 @@ from tests.unit.broker.api.fast_path.random_requests import FETCH_VERSIONS, PROD
 from tests.unit.broker.api.fast_path.twins import NOW_MS, TRANSACTIONAL_ID, Time, Twin, twins
 
 REQUESTS = 600
-"""For each pair of nodes."""
+"""The number for each pair of nodes."""
 WAITING_EVERY = 6
 """Once in this many requests, a fetch waits while a produce request arrives."""
 STATE_EVERY = 60
@@ -60,7 +60,7 @@ async def ask_both(short: Twin, general: Twin, generator: Requests, number: int)
         request, version = generator.fetch(), generator.random.choice(FETCH_VERSIONS)
     data, refuses = frame(request, version, number), generator.random.random() < 0.02
     answer, expected = await short.ask(data, refuses=refuses), await general.ask(data, refuses=refuses)
-    if answer != expected:  # Messages show better than bytes where they differ.
+    if answer != expected:  # Differences are easier to see in messages than in bytes.
         assert told(answer, request, version) == told(expected, request, version), (number, version, request)
     assert answer == expected, (number, version, request)
     generator.learn(general, request, expected, version)

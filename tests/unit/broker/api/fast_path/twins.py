@@ -89,7 +89,7 @@ class Time:
 
 
 class Line:
-    """A connection for which no socket is needed."""
+    """A connection without a socket."""
 
     def __init__(self, node: MiniNode) -> None:
         self.answers = Answers()
@@ -240,7 +240,7 @@ async def twins(
     directory: Path, patch: pytest.MonkeyPatch, time: Time, *, is_secured: bool
 ) -> AsyncIterator[tuple[Twin, Twin]]:
     """The first of the two nodes uses the fast path."""
-    # Before the nodes are made: some of their parts keep the function.
+    # This comes before the nodes are created, because some of their components keep a reference to the function.
     patch.setattr(SystemClock, "monotonic", time.monotonic)
     patch.setattr(SystemClock, "wall_ms", lambda _: NOW_MS)
     patch.setattr(ThreadExecutor, "run", _run_in_next_turn)

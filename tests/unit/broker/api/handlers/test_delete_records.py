@@ -136,7 +136,7 @@ async def follower_fetches(node: MiniNode, topic: str, offset: int, log_start_of
 
 @pytest.fixture
 async def followed(node: MiniNode, client: WireClient) -> MiniNode:
-    """With a topic whose follower is alive and has six records."""
+    """The node has a topic whose follower is alive and has six records."""
     await node.publish(RegisterBrokerRecord(broker_id=2, broker_epoch=5, fenced=False))
     await node.create_topic("two", **WITH_FOLLOWER)
     await fill(client, "two")

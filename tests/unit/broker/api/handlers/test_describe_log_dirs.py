@@ -27,7 +27,7 @@ async def node(tmp_path: Path) -> AsyncIterator[MiniNode]:
 async def described(
     client: WireClient, topics: dict[str, list[int]] | None = None, version: int = 5
 ) -> dict[str, Result]:
-    """By the last part of the path."""
+    """The results are keyed by the last part of the path."""
     asked = None
     if topics is not None:
         asked = [

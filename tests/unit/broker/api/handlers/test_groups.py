@@ -35,7 +35,7 @@ node = node_fixture({"group.initial.rebalance.delay.ms": "0", "offsets.topic.num
 
 @pytest.fixture
 async def groups(node: MiniNode, client: WireClient) -> WireClient:
-    """With the offsets topic created and its shards loaded."""
+    """The offsets topic is created, and its shards are loaded."""
     await find(client, 4, keys=[GROUP])
     async with asyncio.timeout(10):
         while (await find(client, 4, keys=[GROUP])).coordinators[0].error_code:

@@ -98,7 +98,7 @@ async def test_consumers_see_no_further_than_the_high_watermark(node: MiniNode, 
 
 
 async def test_the_end_offset_is_not_returned_before_it_is_known(node: MiniNode, client: WireClient) -> None:
-    """KIP-207: a new leader's high watermark may lie behind what its predecessor announced."""
+    """KIP-207: a new leader's high watermark may be lower than the one that its predecessor announced."""
     topic_id = await node.create_topic("u", replicas=[1, 2], isr=[1, 2], directories=[bytes(16)] * 2)
     await produce(client, "u", batch(b"x", timestamp=5000), acks=1)
     await node.publish(PartitionChangeRecord(topic_id=topic_id, partition_id=0, leader=1))

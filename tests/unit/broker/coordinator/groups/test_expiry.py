@@ -145,7 +145,7 @@ async def test_expiry_that_cannot_be_written_is_tried_again() -> None:
 
 
 async def test_retention_goes_on_with_another_coordinator() -> None:
-    """Each of them checks only once it has been there for a while."""
+    """Each coordinator checks only after it has been active for a while."""
     bench = await started()
     bench.commit({T0: 1}, group_id="simple")
     (member_id,), generation_id = bench.stable(protocols=consumer("t"))

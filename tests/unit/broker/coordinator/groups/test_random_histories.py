@@ -167,7 +167,7 @@ class World:
             check_group(group)
 
     async def finish(self) -> None:
-        """Checks that every request has its answer once the log accepts records again and enough time has passed."""
+        """Checks that every request is answered once the log accepts records again and enough time has passed."""
         self.bench.log.fail_with = None
         self.bench.log.is_held = False
         self.bench.log.advance(PARTITION)

@@ -1,4 +1,4 @@
-"""Logs that this coordinator did not write: transactional offsets, old records."""
+"""Logs written by other coordinators: transactional offsets and old records."""
 
 from __future__ import annotations
 

@@ -111,7 +111,7 @@ def epoch_of(number: int) -> ConsumerGroupMetadataValue:
 
 
 def members(number: int, present: Collection[str]) -> Iterator[tuple[Message, Message | None, int]]:
-    """The records of all members, those that are not in the group any more included."""
+    """The records of all members, including those that have left the group."""
     for member_id in MEMBERS:
         is_there = member_id in present
         member = ConsumerGroupMemberMetadataValue(client_id=f"client {number}") if is_there else None

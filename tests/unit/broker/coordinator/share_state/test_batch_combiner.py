@@ -1,4 +1,4 @@
-"""Combining of state batches, against a model that looks at each offset alone."""
+"""Combining of state batches, compared with a model that handles each offset separately."""
 
 from __future__ import annotations
 

@@ -84,7 +84,7 @@ class Bench:
         self.time.pass_ms(0)
 
     async def fail_over(self) -> None:
-        """The shard is lost, and loads again from the log."""
+        """Unloads the shard, and loads it again from the log."""
         self.leader_epoch += 1
         self.coordinator.on_resignation(0, self.leader_epoch)
         self.markers.sent.clear()

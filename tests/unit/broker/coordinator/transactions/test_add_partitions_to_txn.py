@@ -77,7 +77,7 @@ class Bench:
         epoch: int = 0,
         operation: SupportedOperation = ADD,
     ) -> asyncio.Task[Errors]:
-        """Asks a question, whose request is on its way when this returns."""
+        """Starts a request, which is in flight when this returns."""
 
         async def answered() -> Errors:
             transaction = ProducerTransaction(transactional_id, 7, epoch)

@@ -1,4 +1,4 @@
-"""The sending of markers: to which brokers they go, in which requests, and how they are sent again."""
+"""The sending of markers: their destination brokers, their batching into requests, and retries."""
 
 from __future__ import annotations
 

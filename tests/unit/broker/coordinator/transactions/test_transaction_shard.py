@@ -1,5 +1,5 @@
-"""The coordinator with its log: its answers and their time, its records, and the state that another coordinator loads
-from them."""
+"""The coordinator with its log: its responses and their timing, its records, and the state that another coordinator
+loads from them."""
 
 from __future__ import annotations
 

@@ -21,7 +21,7 @@ from broker.security.listener_security import OPEN, ListenerSecurity
 
 class Toy:
     """`a`: answered at once. `s`: answered at once, slowly. `p`: parked under the rest of the frame. `h`: held. `n`: no
-    answer. `x`: refused. `b`: an error of ours."""
+    answer. `x`: refused. `b`: an internal error."""
 
     def __init__(self) -> None:
         self.started: list[bytes] = []

@@ -98,7 +98,7 @@ def test_everybody_waits_until_the_node_serves() -> None:
 
 def test_turns_come_at_a_rate() -> None:
     pace = RateLimiter()
-    # A second's worth at once, the rest one after the other.
+    # One second's worth is admitted at once, and the rest one at a time.
     assert [pace.delay_s(4, 100.0) for _ in range(6)] == [0.0, 0.0, 0.0, 0.0, 0.25, 0.5]
     assert pace.delay_s(4, 101.0) == 0.0
     assert [pace.delay_s(4, 200.0) for _ in range(5)] == [0.0, 0.0, 0.0, 0.0, 0.25]

@@ -1,4 +1,4 @@
-"""The C extension that hands a file to a socket, by itself."""
+"""The C extension that sends a file to a socket, in isolation."""
 
 from __future__ import annotations
 

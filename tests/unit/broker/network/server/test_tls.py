@@ -128,7 +128,7 @@ def test_a_reason_is_heard_that_comes_right_before_the_end() -> None:
 
 
 def _fail_to_connect(port: int, security: Outgoing) -> None:
-    """Blocks. The streams of asyncio would hang up without telling the other side why."""
+    """This blocks. asyncio's streams would disconnect without sending the reason to the peer."""
     context = security.tls()
     assert context is not None
     with (

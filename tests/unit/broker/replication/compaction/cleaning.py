@@ -1,4 +1,4 @@
-"""A node whose logs are compacted, and compactors that stop where a test says so."""
+"""A node whose logs are compacted, and compactors that a test can pause."""
 
 from __future__ import annotations
 
@@ -129,7 +129,7 @@ class Cleaning:
         node.dynamic_config.add_listener(self.cleaner.reconfigure)
 
     async def hold(self) -> None:
-        """Begins, and stops the first pass with its first segment ready."""
+        """Starts the cleaner, and pauses the first pass when its first segment is ready."""
         self.compactors.may_go_on.clear()
         self.cleaner.start()
         await until(lambda: self.compactors.waiting)
@@ -138,7 +138,7 @@ class Cleaning:
         self.compactors.may_go_on.set()
 
     async def is_idle(self) -> None:
-        """Waits until no pass is under way."""
+        """Waits until no pass is running."""
         await until(lambda: not self.cleaner._passes)
 
     async def is_done(self, topic: str) -> None:

@@ -1,4 +1,4 @@
-"""Replicas that are each compacted at their own time, and one that comes late."""
+"""Replicas that are compacted at different times, and one that joins late."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ async def test_a_follower_goes_on_behind_what_was_removed(tmp_path: Path) -> Non
         async with connected(cluster.nodes[1]) as client:
             await fill(client, "t", 10)
             await until(lambda: cluster.replica(2, "t").log.high_watermark == 10)
-            # The other one stands still in the middle of what will be gone.
+            # The other replica stalls in the middle of the records that will be removed.
             cluster.cut_off.add(2)
             await cluster.change("t", isr=[1])
             await fill(client, "t", 50)

@@ -140,7 +140,7 @@ async def test_young_records_wait(cleans: Cleaning, node: MiniNode, client: Wire
 
 
 async def test_a_quiet_topic_is_compacted_in_time(cleans: Cleaning, node: MiniNode, client: WireClient) -> None:
-    """Its last segment too, although nobody writes to it any more."""
+    """Its last segment is compacted too, although it gets no more writes."""
     await configure(node, "t", max_compaction_lag_ms=str(HOUR_MS), min_cleanable_dirty_ratio="1")
     await produce(client, "t", record(b"someone", b"personal data"))
     await produce(client, "t", record(b"someone", None))

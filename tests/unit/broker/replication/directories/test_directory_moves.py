@@ -66,7 +66,7 @@ async def ask(client: WireClient, path: str, topic: str = "t", partition: int = 
 
 
 async def done(node: MiniNode) -> None:
-    """No move is under way or being cleaned up."""
+    """No move is in progress or being cleaned up."""
     await until(lambda: not node.replicas.moves._tasks)
 
 
@@ -181,7 +181,7 @@ async def test_synced_records_are_synced_in_the_new_directory(node: MiniNode, cl
 
 
 class SyncOfNames:
-    """The last step of a move: the sync of the directory that the partition leaves. It hangs until it may end."""
+    """The last step of a move: the sync of the source directory. It blocks until the test releases it."""
 
     def __init__(self, node: MiniNode, monkeypatch: pytest.MonkeyPatch) -> None:
         self.has_begun, self.may_end = threading.Event(), threading.Event()
@@ -536,7 +536,7 @@ async def test_an_emptied_partition(node: MiniNode, client: WireClient) -> None:
 
 
 async def test_offsets_that_are_missing(node: MiniNode, client: WireClient, monkeypatch: pytest.MonkeyPatch) -> None:
-    """As compaction leaves them, here between two copies."""
+    """Compaction leaves such gaps, here between two copies."""
     monkeypatch.setattr(directory_moves, "COPY_BYTES", 1)
     await fill(client, 2)
     log = replica_of(node).log
@@ -555,7 +555,7 @@ async def test_offsets_that_are_missing(node: MiniNode, client: WireClient, monk
 
 @pytest.mark.parametrize("are_all_gone", [False, True])
 async def test_a_hole_at_the_start(node: MiniNode, client: WireClient, are_all_gone: bool) -> None:
-    """As compaction leaves it where the first records were replaced. Readers may still begin at 0."""
+    """Compaction leaves such a hole if the first records were replaced. Readers may still begin at 0."""
     log = replica_of(node).log
     log.skip_to(3, 0)
     if not are_all_gone:
@@ -571,7 +571,7 @@ async def test_a_hole_at_the_start(node: MiniNode, client: WireClient, are_all_g
 
 
 async def test_a_hole_before_the_end(node: MiniNode, client: WireClient) -> None:
-    """As compaction leaves it where the last segment is empty yet."""
+    """Compaction leaves such a hole if the last segment is still empty."""
     await fill(client, 2)
     log = replica_of(node).log
     log.skip_to(5, 0)

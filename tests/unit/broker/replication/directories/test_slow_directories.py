@@ -1,4 +1,5 @@
-"""The thread that changes the logs of a slow directory: in order, with few hops, and told apart from a busy host."""
+"""The thread that changes the logs of a slow directory: it keeps the order, needs few thread hops, and distinguishes a
+slow disk from a busy host."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A directory whose writes take long: its appends move to a thread, in order, and nobody else waits for them."""
+"""A directory with slow writes: its appends move to a thread, keep their order, and block no other work."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ GIVEN_UP_S = 30.0
 
 
 class SlowDisk:
-    """Makes every write below a directory take its time."""
+    """Slows down every write below a directory."""
 
     def __init__(self) -> None:
         self.seconds = 0.0

@@ -1,7 +1,6 @@
 """Brokers that follow each other over sockets: copies, failover, truncation, in-sync replicas, restarts.
 
-Fetches wait at the leader for longer than the tests' deadline: nothing here may depend on their time being up.
-"""
+Fetches wait at the leader for longer than the tests' deadline: nothing here may depend on their timeout."""
 
 from __future__ import annotations
 
@@ -367,8 +366,8 @@ async def test_where_the_directory_is_slow_its_thread_appends(
 async def test_a_slow_append_of_a_leader_that_is_deposed_is_not_acknowledged(
     cluster: MiniCluster, monkeypatch: pytest.MonkeyPatch, returns: bool
 ) -> None:
-    """The batch is on its way to the disk when the leader is replaced: its producer must neither wait until its time is
-    up, nor take another leader's high watermark for an acknowledgement."""
+    """The batch is being written when the leader is replaced. Its producer must neither wait for its timeout, nor take
+    another leader's high watermark for an acknowledgement."""
     await cluster.create_topic("t")
     leader, manager = cluster.replica(1, "t"), cluster.nodes[1].replicas
     monkeypatch.setattr(manager.slow_directories, "is_slow", lambda log_dir: True)
@@ -515,7 +514,7 @@ async def test_consumers_read_in_their_rack(tmp_path: Path) -> None:
         await cluster.create_topic("t")
         async with connected(cluster.nodes[1]) as leader, connected(cluster.nodes[2]) as follower:
             await write(leader, "t", b"x")
-            # The followers hear of the high watermark at once, without further records.
+            # The followers learn the high watermark at once, without further records.
             await until(
                 lambda: [cluster.replica(each, "t").log.high_watermark for each in (2, 3)] == [1, 1],
                 "the high watermark is known everywhere",

@@ -548,7 +548,7 @@ def test_follower_and_leader_always_agree_in_the_end(
 def _serve(
     fetcher: FetcherStateMachine, replica: FakeReplica, leader: FakeLog, wanted: FetchRequest.FetchPartition
 ) -> None:
-    """As a leader does (`leader/reading.py`)."""
+    """Responds as a leader does (`leader/reading.py`)."""
     if wanted.last_fetched_epoch >= 0:
         end = leader.end_offset_for_epoch(wanted.last_fetched_epoch)
         assert end.offset >= 0 and end.epoch >= 0

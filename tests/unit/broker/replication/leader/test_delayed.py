@@ -1,4 +1,4 @@
-"""Waiting for offsets: in order, at several partitions at once, and not for ever."""
+"""Waiting for offsets: in order, on several partitions at once, and with a timeout."""
 
 from __future__ import annotations
 

@@ -20,7 +20,7 @@ def served(which: str) -> set[str]:
 
 
 def asked_for() -> list[tuple[int, str, str]]:
-    """(in how many dashboards, name, whose it is)"""
+    """(number of dashboards, name, origin)"""
     lines = [line.split("\t") for line in ASKED_FOR.read_text().splitlines() if not line.startswith("#")]
     return [(int(count), name, owner) for count, name, owner in lines]
 

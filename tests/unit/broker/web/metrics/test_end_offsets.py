@@ -32,12 +32,12 @@ class Leaders:
 
     def __init__(self) -> None:
         self.asked: list[tuple[int, int]] = []
-        """By whom, how many partitions."""
+        """The broker and the number of partitions of each request."""
         self.silent: set[int] = set()
         self.refusing: set[int] = set()
         self.unsure: set[tuple[str, int]] = set()
         self.links: Counter[int] = Counter()
-        """Open ones."""
+        """The open links."""
         self.here: dict[tuple[str, int], int] = {}
         """High watermarks."""
         self.ends = 100
@@ -92,7 +92,7 @@ class _Link:
 
 
 def image_of(**topics: list[tuple[int, list[int], list[int]]]) -> MetadataImage:
-    """Of each partition the leader, the replicas, and those in sync."""
+    """The leader, the replicas and the ISR of each partition."""
     delta = MetadataDelta(EMPTY_IMAGE)
     for number, (name, partitions) in enumerate(topics.items(), 1):
         topic_id = Uuid(bytes(15) + bytes([number]))
@@ -111,7 +111,7 @@ def image_of(**topics: list[tuple[int, list[int], list[int]]]) -> MetadataImage:
 
 
 class Page:
-    """Asks as each page does, for all partitions that there are."""
+    """Requests all partitions, as each scrape does."""
 
     def __init__(self, leaders: Leaders, image: MetadataImage) -> None:
         self.clock = ManualClock()

@@ -101,7 +101,7 @@ def test_elections_and_in_sync_replicas_are_counted() -> None:
 
 
 class Disks:
-    """In place of LogDirectories."""
+    """Replaces LogDirectories."""
 
     def __init__(self) -> None:
         self.hangs = threading.Event()

@@ -1,4 +1,4 @@
-"""Page by page, every record comes once and in order, or a note says why not."""
+"""Across pages, every record appears once and in order, or a note says why not."""
 
 from unittest import mock
 

@@ -404,7 +404,7 @@ class Vote:
         Vote((("a", "b"), ("b", "a"), ("b", "a")), "b"),
         Vote((("a", "b"), ("b",)), "b"),
         Vote((("a", "b", "c"), ("c", "b"), ("c", "b")), "c"),
-        # Ties, as a Java hash table decides them in Kafka.
+        # Ties are broken as by Java's hash table in Kafka.
         Vote((("roundrobin", "range"), ("range", "roundrobin")), "range"),
         Vote(
             (("range", "sticky", "roundrobin"), ("roundrobin", "range", "sticky"), ("sticky", "range", "roundrobin")),

@@ -17,7 +17,7 @@ Response = ConsumerGroupHeartbeatResponse
 
 
 GONE = (ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.GROUP_ID_NOT_FOUND)
-"""On these errors a member gives up everything, and joins again."""
+"""On these errors a member gives up its whole assignment and rejoins."""
 
 
 def heartbeat(bench: Bench, member_id: str, epoch: int, *, version: int = 1, **fields: Any) -> ResultOrFuture[Response]:

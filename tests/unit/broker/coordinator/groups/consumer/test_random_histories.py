@@ -53,7 +53,7 @@ class World:
         self.members: list[Member | ClassicConsumer] = [self.new_member(number) for number in range(MEMBERS)]
 
     def new_member(self, number: int, *, is_classic: bool = False) -> Member | ClassicConsumer:
-        """Odd ones are static."""
+        """Members with odd numbers are static."""
         self.restarts += 1
         instance_id = f"i{number}" if number % 2 else None
         if is_classic:
@@ -132,7 +132,7 @@ class World:
         owners: dict[TopicIdPartition, str] = {}
         for member in self.members:
             if group is None or member.member_id not in group.members:
-                continue  # It was removed, and will hear of it.
+                continue  # It was removed, and will be notified.
             for partition in member.held:
                 if partition.topic_id not in topics:
                     continue

@@ -1,4 +1,4 @@
-"""A coordinator knows why a group has rebalanced last, and a member whose group is gone joins again."""
+"""A coordinator knows the reason for a group's last rebalance, and a member of a deleted group rejoins."""
 
 from __future__ import annotations
 

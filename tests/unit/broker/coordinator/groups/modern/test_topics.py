@@ -1,4 +1,4 @@
-"""The hash of a group's topics, by which two coordinators know whether these have changed."""
+"""The hash of a group's topics, which lets two coordinators detect changes to them."""
 
 from __future__ import annotations
 

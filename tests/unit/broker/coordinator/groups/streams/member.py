@@ -17,7 +17,7 @@ from protocol.messages.streams_group_heartbeat import StreamsGroupHeartbeatRespo
 from tests.unit.broker.coordinator.groups.bench import GROUP, HOST, REBALANCE_MS, Bench, now
 
 GONE = (ErrorCode.FENCED_MEMBER_EPOCH, ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.GROUP_ID_NOT_FOUND)
-"""On these errors a member gives up everything, and joins again."""
+"""On these errors a member gives up its whole assignment and rejoins."""
 
 
 def subtopology(

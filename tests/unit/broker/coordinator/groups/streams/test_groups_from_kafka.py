@@ -70,7 +70,7 @@ async def test_a_classic_member_makes_an_empty_group_a_classic_one() -> None:
 
 
 async def test_a_group_keeps_its_type_if_no_join_succeeds() -> None:
-    """Apache Kafka removes the group, and with it the offsets, when a member comes with an id from before."""
+    """Apache Kafka removes the group and its offsets when a member arrives with an old id."""
     bench, count = await started(*streams_group(), offset(5, group=NEW))
     assert now(bench.join("of-old", group_id=NEW)).error_code == ErrorCode.UNKNOWN_MEMBER_ID
     bench.log.fail_with = ErrorCode.NOT_ENOUGH_REPLICAS

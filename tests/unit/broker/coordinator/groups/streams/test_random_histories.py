@@ -54,7 +54,7 @@ class World:
         self.members = [self.new_member(number) for number in MEMBERS]
 
     def new_member(self, number: int) -> Member:
-        """Odd ones are static."""
+        """Members with odd numbers are static."""
         self.restarts += 1
         name, instance_id = f"{number}-{self.restarts}", f"i{number}" if number % 2 else None
         return Member(self.bench, name, TOPOLOGY, instance_id=instance_id, process_id=PROCESSES[number])
@@ -169,7 +169,7 @@ def test_many_long_histories(first: int) -> None:
         asyncio.run(run(seeded(seed)))
 
 
-# ---- planted mistakes
+# ---- planted bugs
 
 
 def _blind(name: str) -> Callable[..., OtherOwners]:

@@ -94,7 +94,7 @@ def test_the_larger_topic_of_a_chain_spills_over() -> None:
 
 
 def test_a_partition_with_two_owners_stays_with_one() -> None:
-    """The leader of a classic group may have assigned them so."""
+    """The leader of a classic group may have assigned them this way."""
     topic = topic_id(0)
     mine = {topic: frozenset({0, 1, 7})}
     members = {name: subscriber(name, [topic], assigned=mine) for name in "ab"}
