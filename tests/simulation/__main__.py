@@ -1,10 +1,10 @@
-"""`python -m tests.simulation SEED ...`: runs these seeds, and prints what happened and the hash of each trace.
+"""`python -m tests.simulation SEED ...` runs these seeds, and prints the result and the trace hash of each.
 
--v tells events as they happen, --logs adds what the nodes log. --fixed runs the fixed set, and the planted bugs, each
-of which must be caught; --random runs seeds at random, for so many seconds, after all others.
+-v prints events as they happen, and --logs adds the nodes' logs. --fixed runs the fixed set and the planted bugs, each
+of which must be caught. --random then runs random seeds for the given number of seconds.
 
-`--seeds A..B --jobs N --report FILE` runs a whole range in N processes (`batch.py`); the same again goes on where it
-was broken off, and prints the summary once nothing is missing.
+`--seeds A..B --jobs N --report FILE` runs a whole range in N processes (`batch.py`). Repeating the command resumes an
+interrupted run, and prints the summary once no seed is missing.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ def main() -> int:
     if options.range is not None:
         if options.report is None:
             parser.error("--seeds wants a --report")
-        # Ends it once the seeds that run are through.
+        # Stops once the running seeds have finished.
         signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
         return 0 if run_batch(options.range, options.jobs, options.report) else 1
     logging.basicConfig(level=logging.INFO if options.logs else logging.CRITICAL + 1, format="%(name)s %(message)s")

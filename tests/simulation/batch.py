@@ -1,7 +1,7 @@
-"""Many seeds in worker processes: one line of JSON a seed in a report, which a run that was broken off goes on with.
+"""Runs many seeds in worker processes. The report has one line of JSON per seed, so an interrupted run can resume.
 
-What a line has is in `_line`. A seed that fails leaves what happened beside the report, in REPORT.traces/SEED.txt. Each
-process is replaced after some seeds, so that nothing adds up.
+`_line` defines the fields. A failing seed leaves its trace next to the report, in REPORT.traces/SEED.txt. Each process
+is replaced after some seeds, so that no state accumulates.
 """
 
 from __future__ import annotations
@@ -45,12 +45,12 @@ COUNTED: Final = {
     "clean_stops": "clean stops",
     "expired_objects": "expired objects",
 }
-"""The fields of a line that are numbers, and what they are called in `Result.counts`."""
+"""The numeric fields of a line, and their names in `Result.counts`."""
 Line = dict[str, Any]
 
 
 def seed_range(text: str) -> range:
-    """`A..B`: both are in it. ValueError if it is none."""
+    """Parses `A..B`, with both ends included. Raises ValueError for anything else."""
     first, dots, last = text.partition("..")
     if not dots or int(last) < int(first):
         raise ValueError(f"{text} is no range of seeds A..B")
@@ -58,7 +58,7 @@ def seed_range(text: str) -> range:
 
 
 def run_batch(seeds: range, jobs: int, report: Path) -> bool:
-    """Runs what the report lacks, and prints a summary of what it has of these seeds; whether all of them are good."""
+    """Runs the seeds that the report lacks, prints a summary of these seeds, and returns whether all of them passed."""
     lines = {line["seed"]: line for line in read_report(report) if line["seed"] in seeds}
     missing = [seed for seed in seeds if seed not in lines]
     with report.open("a", encoding="utf-8") as file:
@@ -77,7 +77,7 @@ def run_batch(seeds: range, jobs: int, report: Path) -> bool:
 
 
 def read_report(report: Path) -> list[Line]:
-    """The lines that are whole; what a run was writing when it was broken off is not."""
+    """Returns the complete lines, without a partial line left by an interrupted run."""
     found: list[Line] = []
     for text in report.read_text(encoding="utf-8").splitlines() if report.exists() else []:
         try:
@@ -88,7 +88,7 @@ def read_report(report: Path) -> list[Line]:
 
 
 def _commit() -> str:
-    """Of the working tree, with a + if it differs."""
+    """Returns the commit of the working tree, with a + if it has changes."""
     done = subprocess.run(
         ["git", "describe", "--always", "--abbrev=10", "--exclude=*", "--dirty=+"],
         cwd=Path(__file__).parent, capture_output=True, text=True, check=False,
@@ -118,7 +118,7 @@ def _run_all(seeds: list[int], jobs: int, commit: str) -> Iterator[tuple[Line, l
 
 def _prepare() -> None:
     logging.disable(logging.CRITICAL)
-    # What was imported stays, and what a run makes goes all at once at its end.
+    # Imported objects stay, and the objects of a run are freed together at its end.
     gc.freeze()
     gc.set_threshold(100_000, 50, 50)
 
@@ -155,7 +155,7 @@ def _line(result: Result) -> Line:
 
 
 def summary(lines: list[Line]) -> str:
-    """What the report comes to; only good runs count."""
+    """Summarizes the report; only successful runs count."""
     good = [line for line in lines if line["good"]]
     counted = [line for line in good if line["meets_floor"]]
     lone = sum(line["nodes"] == 1 for line in good if not line["meets_floor"])

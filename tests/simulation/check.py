@@ -1,4 +1,4 @@
-"""What the checkers share: looking into the nodes that run, and reading their logs."""
+"""Shared code of the checkers: access to the running nodes and their logs."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ if TYPE_CHECKING:
 TOPICS: Final = frozenset(
     {TOPIC, LEDGER, COPIES, TABLE, DEAD_LETTERS, GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC}
 )
-"""That are there to stay."""
+"""The topics that are never deleted."""
 
 
 class Check:
-    """`watch` is called again and again while the simulation runs, `finish` when the cluster is healthy again."""
+    """`watch` is called repeatedly while the simulation runs, and `finish` when the cluster is healthy again."""
 
     def __init__(self, world: World) -> None:
         self.world = world
@@ -74,16 +74,17 @@ def whole_log(log: Log) -> bytes:
 
 
 class LogReader:
-    """Reads on in logs from where it was."""
+    """Reads logs incrementally."""
 
     def __init__(self) -> None:
         self._read: dict[tuple[object, int], tuple[int, bytes]] = {}
-        """By owner and segment: how far, and the last batch that was read, to see that it is still there."""
+        """By owner and segment: the position, and the last batch read, to check that it is still there."""
         self._ends: dict[object, tuple[int, int, int]] = {}
-        """By owner, where the log ended the last time. Where that is the same, it is looked at with the next change."""
+        """The last seen log end, by owner. A log whose end is unchanged is read after its next change."""
 
     def batches(self, owner: object, log: Log, end_offset: int) -> list[RecordBatch]:
-        """What is new since the last call with this owner, up to the offset; more where the log was cut meanwhile."""
+        """Returns the new batches since this owner's last call, up to the offset; more if the log was truncated
+        meanwhile."""
         found: list[RecordBatch] = []
         ends = end_offset, log.log_end_offset, log.active.size
         if self._ends.get(owner) == ends:

@@ -1,6 +1,7 @@
-"""Consumers never see what is not committed: whatever one has read is in the log in the end, at the same offset.
+"""Consumers never see uncommitted records: every record that was read is in the final log, at the same offset.
 
-That no answer goes beyond its high watermark, and that offsets have no gaps, is checked as they read."""
+The consumers themselves check that no response exceeds its high watermark, and that offsets have no gaps.
+"""
 
 from __future__ import annotations
 

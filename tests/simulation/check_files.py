@@ -1,4 +1,4 @@
-"""The files of a node are sound whenever it does not run, however it ended, as `barnabas fsck` judges them."""
+"""The files of a stopped node pass `barnabas fsck`, regardless of how it stopped."""
 
 from __future__ import annotations
 
@@ -15,11 +15,11 @@ class FileCheck(Check):
     def __init__(self, world: World) -> None:
         super().__init__(world)
         self._checked: dict[int, int] = {}
-        """By node, how many lives it had when its files were looked at last."""
+        """By node, its number of lives when its files were last checked."""
 
     def watch(self) -> None:
         for machine in self.world.machines:
-            # The disk hears of a death a moment later.
+            # The disk learns of a process's death a moment later.
             if machine.is_alive or machine.is_damaged or machine.disk.crash_at_step is not None:
                 continue
             if self._checked.get(machine.id) != machine.lives:

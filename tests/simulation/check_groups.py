@@ -1,8 +1,8 @@
-"""Groups: a partition has one owner a generation, whoever comes later begins where the last commit left off, and
-members of the past commit nothing any more.
+"""Groups: a partition has one owner per generation, the next owner starts at the last commit, and former members cannot
+commit.
 
-`GroupHistory` is told what members were told, as they are told it. With the consumer protocol an epoch is what a
-generation is with the classic one, but members come to it one after the other: `EpochHistory`.
+`GroupHistory` records the members' responses as they arrive. In the consumer protocol, an epoch corresponds to a
+classic generation, but members reach it one after the other: see `EpochHistory`.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Final
 from tests.simulation.check import Check
 
 NEW_GROUP: Final = 2
-"""A group begins with these epochs, and does so anew if it has no members and its next one has the other protocol."""
+"""A group starts with these epochs. It starts over if it is empty and its next member uses the other protocol."""
 
 
 class GroupHistory:
@@ -22,9 +22,9 @@ class GroupHistory:
         self._owners: dict[tuple[int, int], str] = {}
         """By generation and partition."""
         self._began: dict[int, float] = {}
-        """When a generation was first heard of, through its assignment."""
+        """When each generation was first seen, through its assignment."""
         self._processed: dict[int, int] = {}
-        """By partition, how far the members have come together without a gap."""
+        """By partition, the offset up to which the members together have processed records without a gap."""
         self.acknowledged: dict[int, int] = {}
         """By partition, the last offset that was committed."""
         self.commits = 0
@@ -34,10 +34,10 @@ class GroupHistory:
         return len(self._began)
 
     def joined(self, generation: int) -> None:
-        """A new member has its first answer, which `assigned` tells next."""
+        """A new member has received its first response, which `assigned` reports next."""
 
     def assigned(self, member: str, generation: int, partitions: Iterable[int], now: float, took: float = 0) -> None:
-        """The member has waited for this answer as long as it `took`."""
+        """`took` is how long the member waited for this response."""
         self._began.setdefault(generation, now)
         for partition in partitions:
             owner = self._owners.setdefault((generation, partition), member)
@@ -45,14 +45,15 @@ class GroupHistory:
                 self._violation(f"{owner} and {member} both have {partition} in generation {generation}")
 
     def resumed(self, member: str, partition: int, offset: int, known: int) -> None:
-        """The coordinator says where to begin; `known` is what had been committed when it was asked, -1 for nothing."""
+        """The coordinator returned the start offset. `known` is the committed offset at the time of the
+        request, or -1."""
         if offset < known:
             self._violation(f"{member} is to begin at {offset} of {partition}, committed was {known}")
         if offset > self._processed.get(partition, 0):
             self._violation(f"{member} is to begin at {offset} of {partition}, nobody has come so far")
 
     def processed(self, partition: int, first: int, end: int) -> None:
-        """Somebody has gone through the offsets from `first` to `end`, which is not one of them."""
+        """A member has processed the offsets from `first` up to but not including `end`."""
         if first <= self._processed.get(partition, 0):
             self._processed[partition] = max(end, self._processed.get(partition, 0))
 
@@ -70,13 +71,13 @@ class GroupHistory:
 
 
 class EpochHistory(GroupHistory):
-    """A member keeps partitions in an epoch that is over, until the next owner has them."""
+    """A member keeps the partitions of an old epoch until the next owner has them."""
 
     def __init__(self, violation: Callable[[str], None], *, has_both_protocols: bool = False) -> None:
         super().__init__(violation)
         self._has_both_protocols = has_both_protocols
         self._latest: dict[int, tuple[str, float]] = {}
-        """By partition, its last owner, and when that was told so."""
+        """By partition, its last owner, and when that owner received it."""
 
     def joined(self, generation: int) -> None:
         # The answers of a new group's first epochs may be lost. Then only an epoch that goes back shows it.

@@ -1,4 +1,4 @@
-"""Liveness: once faults have ended, every node serves, every replica is in sync, every producer gets its answer, and
+"""Liveness: once faults have ended, every node serves, every replica is in sync, every producer gets its response, and
 every consumer reads to the end."""
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ class HealthCheck(Check):
         world.say("healthy")
 
     async def _stop(self, clients: Sequence[Client]) -> None:
-        """Asks them to come to an end, and waits for it."""
+        """Asks the clients to stop, and waits for them."""
         for client in clients:
             client.is_stopping = True
         running = self.world.running

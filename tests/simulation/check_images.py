@@ -1,4 +1,4 @@
-"""Metadata images at equal offsets are equal, on whatever node and however they came about."""
+"""Metadata images at equal offsets are equal, on every node and regardless of how they were built."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ if TYPE_CHECKING:
     from tests.simulation.world import World
 
 PARTS: Final = tuple(name for name in MetadataImage.__struct_fields__ if name != "provenance")
-"""Where batches end is not the same for all: a snapshot makes one of many."""
+"""Batch boundaries differ between nodes: a snapshot merges many batches into one."""
 
 
 class ImageCheck(Check):
     def __init__(self, world: World) -> None:
         super().__init__(world)
         self._images: dict[int, tuple[MetadataImage, str]] = {}
-        """By offset, and who had it first."""
+        """By offset, with the node that had it first."""
         self._last: dict[str, int] = {}
 
     def watch(self) -> None:

@@ -1,4 +1,4 @@
-"""Offsets that a client committed are not lost, whoever coordinates its group."""
+"""Committed offsets are not lost, even when the group's coordinator changes."""
 
 from __future__ import annotations
 

@@ -95,7 +95,7 @@ class QueueCheck(Check):
         return int(self.world.plan.queue_settings.get(f"barnabas.share.{name}.ms", 0))
 
     def _backoff_s(self, delivery_count: int) -> float:
-        """Returns the least that a backoff lasts, whatever the leader's clock does."""
+        """Returns the minimum duration of a backoff, allowing for errors of the leader's clock."""
         first_ms, max_ms = self._setting_ms("backoff"), self._setting_ms("backoff.max")
         return min(first_ms << (delivery_count - 1), max(first_ms, max_ms)) / 1000 * (1 - self.world.plan.drift)
 

@@ -1,5 +1,5 @@
-"""Raft's promises about the metadata log: one leader an epoch, one vote an epoch, log matching, committed stays,
-whoever leads has all that was committed, and no node forgets an epoch that it has told."""
+"""Raft's invariants for the metadata log: one leader per epoch, one vote per epoch, log matching, committed entries are
+never lost, a leader has all committed entries, and no node forgets an epoch that it has sent."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class RaftCheck(Check):
 
     @contextmanager
     def listening(self) -> Iterator[None]:
-        """Hears what the members of the quorum tell each other."""
+        """Observes the messages between the members of the quorum."""
         respond, send, handle = RaftDriver._respond, RaftDriver._send_request, RaftDriver.handle_request
 
         def heard(driver: RaftDriver, api_key: int, version: int, request: Message, **options: Any) -> Any:
@@ -88,7 +88,7 @@ class RaftCheck(Check):
                 self.violation(f"node {voter} votes for {before} and {candidate} in epoch {epoch}")
 
     def _check_durable(self, voter: int, epoch: int, candidate: int) -> None:
-        """A vote must be on the platter before it is told."""
+        """A vote must be durable before it is sent."""
         state = self._durable_state(voter)
         if state is None or state.epoch < epoch or (state.epoch == epoch and state.voted_key is None):
             self.violation(f"node {voter} tells {candidate} of its vote in epoch {epoch}, on the platter is {state}")
@@ -116,8 +116,8 @@ class RaftCheck(Check):
                 self._check_leader(name, epoch, log)
 
     def _is_told(self, node_id: int, epoch: int) -> bool:
-        """A leader does nothing, and nobody hears of it, before its disk says that it leads. If it dies before that, it
-        may stand in the same epoch again."""
+        """A leader does nothing visible until its leadership is durable. If it dies before that, it may be a candidate
+        in the same epoch again."""
         state = self._durable_state(node_id)
         return state is not None and (state.epoch, state.leader_id) == (epoch, node_id)
 

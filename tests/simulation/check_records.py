@@ -1,4 +1,4 @@
-"""No acknowledged record is lost, changed or moved; none is there twice; offsets have no gaps."""
+"""No acknowledged record is lost, changed, moved or duplicated, and offsets have no gaps."""
 
 from __future__ import annotations
 

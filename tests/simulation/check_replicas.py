@@ -1,6 +1,6 @@
-"""Partitions: one leader an epoch, which ends with its process, and whatever any replica calls committed is the same
-everywhere, for ever. In the end all replicas are equal, byte for byte; `check_tables.py` compares compacted ones. Where
-a leader no longer looks at a follower, that one knows all there is."""
+"""Partitions: each epoch has one leader and ends with that leader's process, and data that any replica considers
+committed is the same everywhere, forever. In the end all replicas are equal byte for byte; `check_tables.py` compares
+compacted ones. A follower that its leader no longer checks is fully up to date."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ CHANGES: Final = {
     TRANSACTION_STATE_TOPIC: "coordinator changes",
     SHARE_STATE_TOPIC: "coordinator changes",
 }
-"""What it is called that another leads, where that is no leader change of a topic of clients."""
+"""The counter names for leader changes of topics other than the clients' topics."""
 
 
 class ReplicaCheck(Check):
@@ -38,12 +38,11 @@ class ReplicaCheck(Check):
         self._reader = LogReader()
         self._leads: dict[TopicPartition, int] = {}
         self._reigns: dict[tuple[Uuid, int, int], ReplicaHost] = {}
-        """By topic id, partition and leader epoch: whose process."""
+        """The leader's process, by topic id, partition and leader epoch."""
 
     @contextmanager
     def listening(self) -> Iterator[None]:
-        """Counts what is cut from the ends of logs, where something was there; and looks at everyone who begins to
-        lead, if only for a moment."""
+        """Counts the truncations that remove data, and checks every new leader, however briefly it leads."""
         truncate, become_leader, counts = Log.truncate_to, Replica.become_leader, self.world.counts
         settle = SegmentReplacement._settle
 
@@ -102,7 +101,7 @@ class ReplicaCheck(Check):
             if batch.next_offset <= log.log_start_offset:
                 continue  # A leader forgets the epochs of deleted records, so a follower may keep other ones there.
             if partition.topic in COMPACTED:
-                # Every replica leaves out other records at its own time.
+                # Each replica removes different records, at its own time.
                 contents: list[tuple[int, object]] = [
                     (each.offset, (each.timestamp, each.key, each.value)) for each in batch.records()
                 ]

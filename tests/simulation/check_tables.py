@@ -1,4 +1,4 @@
-"""Compacted topics: whoever reads any replica to its end knows the same table, whenever each was cleaned."""
+"""Compacted topics: reading any replica to its end gives the same table, regardless of when each was cleaned."""
 
 from __future__ import annotations
 
@@ -37,8 +37,8 @@ class TableCheck(Check):
             self.violation(f"{where}: {wrong}")
 
     def _compare(self, partition: TopicPartition, by_machine: dict[str, dict[bytes | None, bytes | None]]) -> None:
-        """A deletion may be gone from one replica and not yet from another. Where it does not stay for long, a replica
-        that was away may never hear of it, and keep what it deletes."""
+        """A tombstone may be gone from one replica but not yet from another. If tombstones expire early, a replica that
+        was offline may miss one and keep the deleted value."""
         keeps_deletions = partition.topic != TABLE or self.world.plan.keeps_deletions
         (first, wanted), *others = by_machine.items()
         for machine, table in others:
@@ -49,7 +49,7 @@ class TableCheck(Check):
 
 
 def committed_records(log: Log) -> list[Record]:
-    """As who reads with read_committed gets them from this replica."""
+    """Returns the records that a read_committed consumer gets from this replica."""
     aborted = [
         FetchResponse.AbortedTransaction(producer_id=each.producer_id, first_offset=each.first_offset)
         for each in log.aborted_transactions(0, log.log_end_offset)

@@ -1,4 +1,4 @@
-"""Topics that were deleted are gone: no broker has a log any more of a topic that its metadata do not know."""
+"""Deleted topics are gone: no broker keeps a log of a topic that is not in its metadata."""
 
 from __future__ import annotations
 

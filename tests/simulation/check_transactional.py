@@ -1,5 +1,4 @@
-"""What became of transactions, as who reads with read_committed sees it: no anomaly in the history of the ledger, and
-exact copies."""
+"""Transactions as a read_committed consumer sees them: the ledger's history has no anomaly, and copies are exact."""
 
 from __future__ import annotations
 

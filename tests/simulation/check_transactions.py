@@ -1,7 +1,8 @@
-"""Checkers of histories of sends, polls and transactions, after the anomalies that Jepsen's workload for Kafka names.
+"""Checks histories of sends, polls and transactions for the anomalies that Jepsen's Kafka workload names.
 
-Each is a function from a `History` to sentences, one for each anomaly; `anomalies` runs all that never may find any,
-`curiosities` what is allowed and worth a number. Operations poll with read_committed, and producers are idempotent.
+Each checker maps a `History` to one sentence per anomaly. `anomalies` runs the checkers that must find nothing, and
+`curiosities` those whose findings are allowed but worth counting. Operations poll with read_committed, and producers
+are idempotent.
 """
 
 from __future__ import annotations
@@ -29,15 +30,15 @@ def duplicates(history: History) -> Iterator[str]:
 
 
 def unsent(history: History) -> Iterator[str]:
-    """Somebody reads what nobody sent there."""
+    """A value is read from a key to which it was never sent."""
     for key, value in history.readers:
         if (key, value) not in history.writer:
             yield f"{value} is read from {key}, where nobody sent it"
 
 
 def lost_writes(history: History) -> Iterator[str]:
-    """Others have read beyond a value that must be there, and nobody has read it. Where a transaction is not known to
-    have been committed but for another of its values, it is torn."""
+    """Consumers have read past a value that must exist, but none has read it. If only another of its values shows that
+    the transaction was committed, the transaction is torn."""
     highest = history.highest_read()
     for (key, value), op in history.writer.items():
         index = history.last_index(key, value)
@@ -49,7 +50,7 @@ def lost_writes(history: History) -> Iterator[str]:
 
 
 def aborted_reads(history: History) -> Iterator[str]:
-    """G1a: what certainly did not happen is read."""
+    """G1a: a write that certainly failed is read."""
     for (key, value), readers in history.readers.items():
         writer = history.writer.get((key, value))
         if writer is not None and writer.outcome is Outcome.FAIL:
@@ -57,7 +58,7 @@ def aborted_reads(history: History) -> Iterator[str]:
 
 
 def precommitted_reads(history: History) -> Iterator[str]:
-    """A transaction reads what it has sent itself."""
+    """A transaction reads its own writes."""
     for op in history.ops:
         own = {(send.key, send.value) for send in op.sends} if op.is_transaction else set()
         for read in op.reads:
@@ -66,14 +67,14 @@ def precommitted_reads(history: History) -> Iterator[str]:
 
 
 def unseen(history: History) -> Iterator[str]:
-    """What must be there was read by nobody, although everything has been read to its end by now."""
+    """A value that must exist was never read, although all keys have been read to their ends."""
     for (key, value), op in history.writer.items():
         if history.has_committed(op) and (key, value) not in history.readers:
             yield f"{value} of {key} is never seen"
 
 
 def _steps(history: History, key: int, values: Iterable[int]) -> Iterator[tuple[int, int]]:
-    """Pairs of indexes that follow one another. What is there twice is the business of `duplicates`."""
+    """Returns pairs of consecutive indexes. Repeated values are left to `duplicates`."""
     last: int | None = None
     for value in values:
         index = history.last_index(key, value)
@@ -92,7 +93,8 @@ def _by_key(items: Iterable[Read | Send]) -> dict[int, list[int]]:
 
 
 def internal_polls(history: History) -> Iterator[str]:
-    """Within one operation a consumer skips something, or goes back; keys that are taken away or given may do so."""
+    """Within one operation a consumer skips records or goes back. This is allowed for keys that were revoked or
+    assigned."""
     for op in history.ops:
         for key, values in _by_key(op.reads).items():
             for last, index in () if key in op.rebalanced else _steps(history, key, values):
@@ -117,7 +119,7 @@ def external_polls(history: History) -> Iterator[str]:
 
 
 def nonmonotonic_sends(history: History) -> Iterator[str]:
-    """What a process sends to a key later stands before what it has sent earlier, in one operation or in two."""
+    """A later send of a process to a key precedes an earlier one in the log, within one operation or across two."""
     last: dict[tuple[int, int], int] = {}
     for op in history.ops:
         if not history.has_committed(op):
@@ -133,7 +135,7 @@ def nonmonotonic_sends(history: History) -> Iterator[str]:
 
 
 def split_sends(history: History) -> Iterator[str]:
-    """Between two values of one operation there is one of another. Allowed: transactions do not keep others out."""
+    """A value of another operation lies between two values of one operation. Allowed: transactions may interleave."""
     for op in history.ops:
         for key, values in _by_key(op.sends).items():
             for last, index in _steps(history, key, values):
@@ -155,8 +157,8 @@ def reads_again(history: History) -> Iterator[str]:
 
 
 def circular_reads(history: History, *, with_writes: bool = False) -> Iterator[str]:
-    """G1c: transactions that read from one another in a circle, each what the next has written. `with_writes`: or stand
-    behind one another in a log; such circles are allowed, as nothing keeps the writes of two transactions apart."""
+    """G1c: transactions form a cycle in which each reads a write of the next. With `with_writes`, the order in a log is
+    an edge too; such cycles are allowed, because the writes of two transactions may interleave."""
     ops = [op for op in history.ops if op.is_transaction and history.has_committed(op)]
     numbers = {id(op): number for number, op in enumerate(ops)}
     edges: list[dict[int, None]] = [{} for _ in ops]
@@ -227,9 +229,9 @@ NEVER: Final[dict[str, Checker]] = {
     "circular-read": circular_reads,
     "unseen": unseen,
 }
-"""What no history may show. `unseen` needs a history at whose end everything was read."""
+"""The anomalies that no history may have. `unseen` needs a history that ends with everything read."""
 WITHOUT_SUBSCRIBING: Final[dict[str, Checker]] = {"external-poll": external_polls}
-"""What no history may show of consumers that assign keys to themselves."""
+"""The anomalies that are forbidden for consumers that assign keys to themselves."""
 ALLOWED: Final[dict[str, Checker]] = {
     "split-send": split_sends,
     "read-again": reads_again,
@@ -238,12 +240,12 @@ ALLOWED: Final[dict[str, Checker]] = {
 
 
 def anomalies(ops: Iterable[Op], *, is_subscribed: bool = False) -> dict[str, list[str]]:
-    """By name, all that is wrong with the history; empty if nothing is."""
+    """Returns all anomalies of the history by name; empty if there are none."""
     return _found(NEVER if is_subscribed else {**NEVER, **WITHOUT_SUBSCRIBING}, History(ops))
 
 
 def curiosities(ops: Iterable[Op]) -> dict[str, list[str]]:
-    """By name, what is allowed and happened."""
+    """Returns the allowed anomalies that occurred, by name."""
     return _found(ALLOWED, History(ops))
 
 

@@ -1,8 +1,8 @@
 """The checker of exactly-once copying: a process reads an input in transactions, writes a copy of each record to an
 output, and commits its position with it.
 
-However often it was killed, fenced or told nothing, who reads the output with read_committed must find each input once,
-in the order of its partition, and the committed position must be behind the last that was copied.
+However often the process was killed, fenced or left without a response, a read_committed consumer of the output must
+find each input once, in partition order. The committed position must follow the last copied record.
 """
 
 from __future__ import annotations
@@ -17,9 +17,9 @@ def copies(
     *,
     is_finished: bool = True,
 ) -> Iterator[str]:
-    """`inputs` and `outputs`: the values of each partition as they are read with read_committed, in order; input values
-    are unlike one another, and copies are equal to them and in the partition of the same number. `committed`: by
-    partition, how many inputs the group says it is through. `is_finished`: all is to be copied by now."""
+    """`inputs` and `outputs` are the values of each partition, in order, as read with read_committed. Input values are
+    unique; each copy equals its input and is in the partition with the same number. `committed` is the group's number
+    of processed inputs, by partition. With `is_finished`, everything must have been copied."""
     for partition in sorted({*inputs, *outputs}):
         wanted = list(inputs.get(partition, ()))
         places = {value: place for place, value in enumerate(wanted)}

@@ -1,7 +1,7 @@
 """Clients in a simulation: idempotent producers with acks=all, and consumers that read whole partitions.
 
-They go by the protocol as Kafka's clients do: metadata from any broker, requests to leaders, sequence numbers, and the
-same batch again until somebody says that it is in. Everything that they are told is written down in the `Register`.
+They follow the protocol as Kafka's clients do: metadata from any broker, requests to leaders, sequence numbers, and
+retries of a batch until it is acknowledged. The `Register` records all their responses.
 """
 
 from __future__ import annotations
@@ -47,10 +47,10 @@ BACKOFF_S: Final = 0.02
 BACKOFF_MAX_S: Final = 0.5
 NO_OFFSET: Final = -1
 PLENTY: Final = 1000
-"""Records after which producers have `LEISURE`: so many count (`plan.py`), more cost time."""
+"""The number of records after which producers slow down to `LEISURE`: these suffice (`plan.py`), and more cost time."""
 LEISURE: Final = 4
 REFUSALS_MAX: Final = 20
-"""So often in a row nobody is told by a leader that was deposed, and does not know, that its sequence has a gap."""
+"""The limit on consecutive sequence errors: a leader that was deposed without knowing it never returns this many."""
 
 _WRITTEN: Final = frozenset({ErrorCode.NONE, ErrorCode.DUPLICATE_SEQUENCE_NUMBER})
 _SEQUENCE_LOST: Final = frozenset(
@@ -59,7 +59,7 @@ _SEQUENCE_LOST: Final = frozenset(
 
 
 class Client:
-    """A process beside the cluster, or a part of one, with its connections and what it knows of a topic's leaders."""
+    """A client process, or a part of one, with its connections and its view of a topic's leaders."""
 
     def __init__(
         self,
@@ -72,7 +72,7 @@ class Client:
         topic: str = TOPIC,
         life: Life | None = None,
     ) -> None:
-        """`life`: of the process that this is a part of."""
+        """`life` is that of the process to which this client belongs."""
         self.name = name
         self.loop = loop
         self.rng = rng
@@ -84,7 +84,7 @@ class Client:
         self._brokers: dict[int, tuple[str, int]] = {}
         self._leaders: dict[int, int] = {}
         self._epochs: dict[int, int] = {}
-        """Of the leaders, by partition; the highest that was heard of."""
+        """The highest leader epoch seen, by partition."""
         self.is_stopping = False
         self.request_timeout_s = 8.0
         self.expects_damage = False
@@ -129,7 +129,7 @@ class Client:
         return address
 
     async def run(self) -> None:
-        """What it is there for."""
+        """Runs the client's workload."""
 
     async def refresh(self) -> MetadataResponse | None:
         request = MetadataRequest(topics=[MetadataRequest.MetadataRequestTopic(name=self.topic)])
@@ -138,7 +138,7 @@ class Client:
             self._brokers = {each.node_id: (each.host, each.port) for each in response.brokers}
             for topic in response.topics:
                 for each in topic.partitions:
-                    # Whoever was cut off tells of leaders that are none any more.
+                    # A broker that was cut off reports stale leaders.
                     epoch = self._epochs.setdefault(each.partition_index, -1)
                     if each.leader_id >= 0 and each.leader_epoch >= epoch:
                         self._leaders[each.partition_index] = each.leader_id
@@ -148,8 +148,8 @@ class Client:
     async def fetch(
         self, partition: int, offset: int, max_bytes: int, max_wait_ms: int, *, is_stable: bool = False
     ) -> FetchedData | None:
-        """From the leader; None where it has nothing to say. OFFSET_OUT_OF_RANGE is for the caller to judge.
-        `is_stable`: only what no open transaction stands before (read_committed)."""
+        """Fetches from the leader; None if it gives no usable response. The caller handles OFFSET_OUT_OF_RANGE. With
+        `is_stable`, only records before the first open transaction are returned (read_committed)."""
         part = FetchRequest.FetchPartition(
             partition=partition,
             current_leader_epoch=self._epochs.get(partition, -1),
@@ -186,7 +186,7 @@ class Client:
         return b"".join(each.buffer for each in valid_batches(data)) if self.expects_damage else data
 
     def heard_of(self, partition: int, epoch: int) -> None:
-        """Of a leader's epoch, from somebody else: the leader of an earlier one is none."""
+        """Records a leader epoch learned from another source, which makes the leaders of earlier epochs stale."""
         if epoch > self._epochs.get(partition, -1):
             self._epochs[partition] = epoch
             self.forget(partition)
@@ -209,8 +209,9 @@ class Client:
     async def send_in_order(
         self, leader: tuple[str, int], requests: Sequence[ProduceRequest], version: int = BY_NAME_PRODUCE
     ) -> list[ProducedData | None]:
-        """As librdkafka does: without waiting for the answers in between, but over one connection, and to one leader
-        until all are there. What is not written is to be sent again, from the first on; see `count_written`."""
+        """Pipelines the batches as librdkafka does: without waiting for responses, over one connection, and to one
+        leader until all responses have arrived. Unwritten batches must be sent again, starting with the first; see
+        `count_written`."""
         answers: list[asyncio.Task[ProducedData | None]] = []
         for request in requests:
             if any(each.done() and each.result() is None for each in answers):
@@ -321,7 +322,7 @@ class Producer(Client):
 
 
 class PipeliningProducer(Producer):
-    """Several batches of a partition are under way at once; see `Client.send_in_order`."""
+    """Several batches of a partition are in flight at once; see `Client.send_in_order`."""
 
     async def _write(self, partition: int) -> None:
         number = refusals = 0
@@ -358,7 +359,7 @@ def is_written(answer: ProducedData | None) -> bool:
 
 
 def count_written(answers: Sequence[ProducedData | None]) -> int:
-    """One that is written proves that all before it are: so librdkafka takes it."""
+    """As in librdkafka, a written batch proves that all earlier ones were written."""
     return max((count for count, answer in enumerate(answers, 1) if is_written(answer)), default=0)
 
 

@@ -1,4 +1,4 @@
-"""Records what each partition has committed, before any compaction, for comparison with restored logs."""
+"""Records the committed batches of each partition, before any compaction, for comparison with restored logs."""
 
 from __future__ import annotations
 

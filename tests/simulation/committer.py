@@ -1,6 +1,6 @@
 """A client that commits offsets to a group, one after the other, and asks for the last in the end.
 
-It is in no generation, as consumers that assign partitions to themselves are.
+Like consumers that assign partitions to themselves, it belongs to no generation.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ class Committer(GroupClient):
     acknowledged = -1
     """The last offset that was committed."""
     found = -1
-    """What the coordinator says of it once the cluster is healthy."""
+    """The offset that the coordinator returns once the cluster is healthy."""
 
     def __init__(self, *arguments: Any, group: str) -> None:
         super().__init__(*arguments, group=group)

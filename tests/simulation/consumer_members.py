@@ -1,7 +1,7 @@
 """Members of a consumer group that use the consumer protocol (KIP-848): the coordinator gives them their partitions.
 They give up and take over some while they go on with the others.
 
-Now and then a member leaves, or sleeps longer than its session and then goes on as if nothing had been.
+Now and then a member leaves, or sleeps longer than its session and then continues as if nothing had happened.
 """
 
 from __future__ import annotations
@@ -31,9 +31,9 @@ class ConsumerMember(GroupMember):
         self._topic_id = ZERO_UUID
         self._owned: list[int] = []
         self._positions: dict[int, int] = {}
-        """Where it reads what it owns, once it has asked."""
+        """The read positions of its partitions, once it has fetched them."""
         self._told: list[int] | None = None
-        """What the coordinator was last told that it owns, if it has answered."""
+        """The owned partitions last reported to the coordinator, if it responded."""
 
     async def run(self) -> None:
         while not self.is_stopping:
@@ -60,7 +60,7 @@ class ConsumerMember(GroupMember):
             await self.pause(0.5)
 
     async def _beat(self) -> bool:
-        """False: it is no member, or has not heard."""
+        """Returns False if it is not a member or got no response."""
         joins = self._generation == JOINING_EPOCH
         request = self._heartbeat()
         if joins or self._owned != self._told:
@@ -103,7 +103,7 @@ class ConsumerMember(GroupMember):
         self._owned, self._positions, self._told = [], {}, None
 
     async def _leave(self) -> None:
-        """Told once; whoever is not heard is missed at the end of its session."""
+        """Sends the request once; if it is lost, the session expires instead."""
         self._generation = LEAVING_EPOCH
         await self.coordinator.ask(self._heartbeat(), ConsumerGroupHeartbeatResponse, HEARTBEAT)
         self._forget()

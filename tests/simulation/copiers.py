@@ -1,7 +1,7 @@
 """Processes that copy records exactly once: each transaction reads some of `TOPIC`, writes a copy of each record to the
 partition of the same number, and commits how far it has read.
 
-`check_transactions_copies.py` judges what came of it.
+`check_transactions_copies.py` checks the result.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ Offsets = dict[int, tuple[int, int]]
 
 
 def copy_of(value: bytes | None) -> bytes:
-    """Without what is only there to fill it."""
+    """Returns the value without its padding."""
     return (value or b"").rstrip(b"x")
 
 
@@ -58,10 +58,10 @@ class Copier(Descendant):
                 await self._consumer.pause(THINK_S)
 
     def ended(self) -> None:
-        """The output tells."""
+        """Nothing to record: the output shows the outcome."""
 
     async def _consume(self, positions: dict[int, int]) -> tuple[dict[int, list[Record]], Offsets]:
-        """What there is in each partition that answers, and where it ends unless that is nothing."""
+        """Returns the records of each partition that responds, and their end offsets if there are any."""
         records: dict[int, list[Record]] = {}
         ends: Offsets = {}
         for partition, position in positions.items():
@@ -74,7 +74,7 @@ class Copier(Descendant):
         return records, ends
 
     async def _copy(self, records: dict[int, list[Record]], ends: Offsets) -> bool | None:
-        """Whether it was committed; None if nobody knows, or the producer is of no use any more."""
+        """Returns whether it was committed; None if that is unknown, or the producer is no longer usable."""
         try:
             for partition in ends:
                 await self.producer.send(partition, [copy_of(record.value) for record in records[partition]])
@@ -91,7 +91,7 @@ class CopierLineage(Lineage):
         super().__init__(*arguments, **options)
         self._partitions = partitions
         self.found: dict[int, int] = {}
-        """What the group says it is through, once all is copied."""
+        """The group's committed offsets, once everything is copied."""
 
     def beget(self, life: Life) -> Copier:
         return Copier(self.make_producer(life, COPIES), self._consumer(life), self._partitions)

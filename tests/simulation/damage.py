@@ -21,7 +21,7 @@ class Damage(Enum):
     FLIPPED = "has a flipped bit"
 
     def apply(self, data: bytes, rng: random.Random) -> bytes | None:
-        """Returns what is left of the content; None if it is deleted."""
+        """Returns the remaining content; None if it is deleted."""
         if self is Damage.DELETED:
             return None
         if self is Damage.EMPTIED or not data:
@@ -32,7 +32,7 @@ class Damage(Enum):
 
 
 def choose_name(names: Iterable[str], rng: random.Random) -> str | None:
-    """Draws a kind of file first, so that the many segments do not crowd out the single checkpoints."""
+    """Chooses a kind of file first, so that the many segments do not crowd out the single checkpoints."""
     by_kind: dict[str, list[str]] = {}
     for name in sorted(names):
         base = posixpath.basename(name)

@@ -1,8 +1,8 @@
-"""What goes wrong in a run: drawn from the seed, one after the other, overlapping as chance wants it.
+"""The faults of a run. They are chosen at random from the seed, one after the other, and may overlap.
 
-Every fault is a method `_KIND`; it strikes, and says when it is over by scheduling the remedy. A fault that is a
-coroutine ends before the next one strikes. Nodes that died, for whatever reason, are started again after a moment, as a
-supervisor would. `operator_faults.py` and `damage_faults.py` add more kinds.
+Every fault is a method `_KIND`; it injects the fault and schedules its end. A fault that is a coroutine ends before the
+next one strikes. Nodes that died, for any reason, are started again after a moment, as a supervisor would.
+`operator_faults.py` and `damage_faults.py` add more kinds.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ HELP: Final = {
     "leader changes": ("kill_leader", "isolate_leader", "depose", "move_back"),
     "coordinator changes": ("kill_coordinator", "isolate_coordinator"),
 }
-"""What brings about that of which there is not enough."""
+"""The faults that cause each kind of event, for runs that have too few of them."""
 ALL: Final = (
     *ALWAYS, *WITH_DIRECTORIES, *WITH_VOTERS, *WITH_POWER, *WITH_ELIGIBLE_LEADERS, *WITH_WORKERS, *LAST_REPLICA_FAULTS,
     *ELECTION_FAULTS, *BACKUP_FAULTS, *STORE_FAULTS, *COMBINED_FAULTS, *OBJECT_FAULTS, *TIERING_FAULTS,
@@ -66,7 +66,7 @@ ALL: Final = (
 SUPERVISE_S: Final = 0.25
 FAULTS_MAX: Final = 25
 CALM_S_MAX: Final = 60.0
-"""How long clients are left alone in the end, where faults have kept them from writing enough."""
+"""How long clients may run without faults at the end, if faults have kept them from writing enough."""
 
 
 class Faults:
@@ -103,7 +103,7 @@ class Faults:
             await self._world.sleep(0.5)
 
     def _kinds_that_help(self) -> list[str]:
-        """Where there were as many as were drawn, and still something has not happened that faults bring about."""
+        """Returns the faults that cause the events still missing after the planned number of faults."""
         lacks = self._world.lacks()
         return [kind for name, kinds in HELP.items() if name in lacks for kind in kinds if kind in self._kinds]
 
@@ -131,7 +131,7 @@ class Faults:
                 if self._restart_at.get(machine.id, 0.0) <= loop.now:
                     self._restart_at.pop(machine.id, None)
                 if machine.disk.capacity_bytes is None and machine.has_failed_directory():
-                    machine.ask_to_stop()  # as an operator does who has made room
+                    machine.ask_to_stop()  # as an operator does after freeing space
                 continue
             at = self._restart_at.setdefault(machine.id, loop.now + self._rng.uniform(0.1, 4))
             is_held = self._with_new_disk not in (None, machine) and machine in self._world.brokers
@@ -143,20 +143,20 @@ class Faults:
     def _later(self, remedy: Callable[[], None], longest_s: float = 7.0, shortest_s: float = 0.5) -> None:
         self._world.loop.at(self._world.loop.now + self._rng.uniform(shortest_s, longest_s), remedy)
 
-    # Whom.
+    # Choosing targets.
 
     def _one(self) -> Machine | None:
         alive = [machine for machine in self._world.machines if machine.is_alive]
         return self._rng.choice(alive) if alive else None
 
     def _partition(self) -> tuple[str, int]:
-        """By chance, of any topic but those that come and go."""
+        """Returns a random partition of any permanent topic."""
         counts = self._world.partitions
         topic = self._rng.choice(list(counts))
         return topic, self._rng.randrange(counts[topic])
 
     def _leader(self, partition: tuple[str, int] | None = None) -> Machine | None:
-        """Of the partition, or of one by chance."""
+        """Returns the leader of the partition, or of a random one."""
         topic, number = partition or self._partition()
         for machine in self._world.brokers:
             manager = getattr(getattr(machine.node, "broker", None), "replicas", None)
@@ -166,7 +166,7 @@ class Faults:
         return None
 
     def _coordinator(self) -> Machine | None:
-        """Of some transactions, or of share partitions where there is a queue."""
+        """Returns a transaction coordinator, or a share coordinator if there is a queue."""
         topic = SHARE_STATE_TOPIC if self._world.plan.workers else TRANSACTION_STATE_TOPIC
         return self._leader((topic, self._rng.randrange(self._world.partitions[topic])))
 
@@ -183,7 +183,7 @@ class Faults:
         controller = None if machine is None or machine.node is None else machine.node.quorum.controller
         return controller.image if controller is not None and controller.is_active else None
 
-    # Deaths.
+    # Crashes and stops.
 
     def _end(self, machine: Machine | None, *, with_power: bool = True) -> str | None:
         if machine is None:
@@ -198,7 +198,7 @@ class Faults:
         return self._end(self._leader())
 
     def _end_in_turn(self) -> str | None:
-        """One broker after the other goes, asked or killed, until none is left. They come back in any order."""
+        """The brokers are stopped or killed one after the other, until none is left. They come back in any order."""
         machines = [each for each in self._world.brokers if each.is_alive]
         self._rng.shuffle(machines)
 
@@ -340,7 +340,7 @@ class Faults:
         return self._isolated(self._coordinator())
 
     def _strand_leader(self) -> str | None:
-        """Clients reach the leader, nobody else does: what it appends is not to stay."""
+        """Only clients can reach the leader, so the records that it appends must not survive."""
         machine = self._leader()
         if machine is None or len(self._world.machines) == 1:
             return None
@@ -362,7 +362,7 @@ class Faults:
         return f"{machine} from {len(others)}"
 
     def _partial_leader(self) -> str | None:
-        """One node and the leader do not hear each other, and soon the leader is gone."""
+        """One node and the leader cannot reach each other, and soon the leader is gone."""
         machine = self._leader()
         if machine is None or len(self._world.machines) < 3:
             return None
@@ -399,7 +399,7 @@ class Faults:
     def _slow_links(self) -> str | None:
         network = self._world.network
         machine = self._rng.choice(self._world.machines)
-        # Of clients alone what they ask for is late: brokers end their transactions meanwhile.
+        # For clients, only the requests are delayed: brokers end their transactions meanwhile.
         is_of_clients = self._rng.random() < 0.5
         if is_of_clients:
             links = [(client.life.host, machine.host) for client in self._world.clients]
@@ -445,7 +445,7 @@ class Faults:
         machine.life.skew_ms += self._rng.randint(-60_000, 60_000)
         return f"{machine} by {machine.life.skew_ms} ms"
 
-    # What operators do.
+    # Operator actions.
 
     def _ask(self, work: Callable[[Client], Coroutine[Any, Any, object]]) -> None:
         admin, world = self._world.clients[0], self._world
@@ -465,7 +465,7 @@ class Faults:
         return self._reassign_to(self._partition(), self._rng.sample(plan.brokers, size))
 
     def _depose(self) -> str | None:
-        """A partition is to go to nodes of which its leader is none."""
+        """Reassigns a partition to nodes that do not include its leader."""
         plan = self._world.plan
         partition = self._partition()
         leader = self._leader(partition)
@@ -582,7 +582,7 @@ class Faults:
         return f"{name}-{partition} on {machine} to {directory}"
 
     def _voters(self) -> list[int]:
-        """As the leader of the quorum has them."""
+        """Returns the voters according to the quorum's leader."""
         leader = self._controller()
         quorum = None if leader is None or leader.node is None else leader.node.quorum.raft._quorum
         return [] if quorum is None else list(quorum.membership.voters.ids)
@@ -644,7 +644,7 @@ class Faults:
 
 
 def _kinds(plan: Plan) -> tuple[str, ...]:
-    # Where deletions do not stay for long, their time must be the same everywhere.
+    # If tombstones expire early, the clocks of all nodes must agree.
     is_timely = bool(plan.tables) and not plan.keeps_deletions
     return (
         *(kind for kind in ALWAYS if kind != "clock" or not is_timely),

@@ -1,5 +1,5 @@
-"""Clients that ask a coordinator: it moves with the leader of its partition of `__consumer_offsets` or
-`__transaction_state`, and has to load what others have written."""
+"""Clients of a coordinator, which moves with the leader of its partition of `__consumer_offsets` or
+`__transaction_state`, and has to load the state that its predecessors wrote."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ GROUP, TRANSACTION = 0, 1
 
 
 class CoordinatorOf:
-    """The way from a client to the coordinator of a group or of a transactional id."""
+    """A client's connection to the coordinator of a group or of a transactional id."""
 
     def __init__(self, client: Client, key: str, key_type: int) -> None:
         self._client = client
@@ -43,7 +43,7 @@ class CoordinatorOf:
         return response
 
     def is_good(self, code: int) -> bool:
-        """Whatever is wrong, the coordinator may be another by now."""
+        """After any error, the coordinator may have moved."""
         if code != ErrorCode.NONE:
             self._at = None
         return code == ErrorCode.NONE
@@ -62,14 +62,14 @@ class GroupClient(Client):
         self.coordinator = CoordinatorOf(self, group, GROUP)
 
     async def awaited_offsets(self, partitions: list[int], *, is_stable: bool = False) -> dict[int, int]:
-        """As `committed`, once the coordinator says."""
+        """Like `committed`, but retries until the coordinator responds."""
         while (found := await self.committed(partitions, is_stable=is_stable)) is None:
             await self.pause(0.3)
         return found
 
     async def committed(self, partitions: list[int], *, is_stable: bool = False) -> dict[int, int] | None:
-        """The offsets that the coordinator has for these partitions, -1 where it has none; None: it does not say.
-        `is_stable`: nor does it while a transaction is to store one."""
+        """Returns the committed offsets of these partitions, with -1 for none, or None without a valid response. With
+        `is_stable`, it also returns None while a transactional commit is pending."""
         topic = OffsetFetchRequest.OffsetFetchRequestTopic(name=TOPIC, partition_indexes=partitions)
         request = OffsetFetchRequest(group_id=self.group, topics=[topic], require_stable=is_stable)
         answer = await self.coordinator.ask(request, OffsetFetchResponse, OF_ONE_GROUP)

@@ -1,5 +1,5 @@
-"""What members of a consumer group do whichever protocol they use: they begin where the coordinator says, read, and
-commit what they have read. What they are told goes into the `GroupHistory`."""
+"""The behaviour that members of both group protocols share: they start at the committed offset, read, and commit their
+progress. `GroupHistory` records their responses."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ class GroupMember(GroupClient):
         return True
 
     def _is_member(self, code: int) -> bool:
-        """False: something is wrong."""
+        """Returns False after an error."""
         raise NotImplementedError
 
     def _is_in_generation(self, code: int) -> bool:

@@ -1,6 +1,5 @@
-"""Processes that follow one another under one transactional id: now and then one dies in the middle of what it does, or
-is taken for dead and goes on beside its successor, who fences it.
-"""
+"""A sequence of processes with one transactional id. Now and then one dies in the middle of its work, or is presumed
+dead and keeps running beside its successor, which fences it."""
 
 from __future__ import annotations
 
@@ -16,14 +15,14 @@ from tests.simulation.transactional_producer import NEWER, OLDER, Fenced, Transa
 
 LIFETIME_S: Final = (1.0, 8.0)
 TAKEN_FOR_DEAD: Final = 0.5
-"""How many of those that do not end by themselves go on."""
+"""The share of interrupted processes that keep running."""
 LOOK_S: Final = 0.5
 TIMEOUTS_MS: Final = (2_000, 6_000)
 """Of transactions."""
 
 
 class Descendant(ABC):
-    """A process of the line."""
+    """One process of the lineage."""
 
     def __init__(self, producer: TransactionalProducer) -> None:
         self.producer = producer
@@ -31,12 +30,12 @@ class Descendant(ABC):
 
     @abstractmethod
     async def run(self) -> bool:
-        """Takes the transactional id, and works until it is asked to stop. False: it can go on no more and leaves
-        something to do, as whoever is `Fenced` does."""
+        """Takes the transactional id, and works until it is asked to stop. Returns False if it cannot continue and
+        leaves work unfinished, as after a `FencedError`."""
 
     @abstractmethod
     def ended(self) -> None:
-        """By whatever death; what it was at will not be told any more."""
+        """Called when the process dies for any reason; the outcome of its current operation is never reported."""
 
 
 class TransactingDescendant(Descendant):
@@ -53,7 +52,7 @@ class TransactingDescendant(Descendant):
 
     @abstractmethod
     async def _transact(self) -> bool:
-        """False: the producer is of no use any more."""
+        """Returns False if the producer is no longer usable."""
 
     @abstractmethod
     def _think_s(self) -> float: ...
@@ -70,7 +69,7 @@ class Lineage(Client, ABC):
     def beget(self, life: Life) -> Descendant: ...
 
     def make_producer(self, life: Life, topic: str) -> TransactionalProducer:
-        """Of the newer or the older way."""
+        """Creates a producer with the newer or the older transaction protocol."""
         return TransactionalProducer(
             *self.part_of(life),
             topic=topic,
@@ -82,7 +81,7 @@ class Lineage(Client, ABC):
         )
 
     def part_of(self, life: Life) -> tuple[Any, ...]:
-        """What makes a client that is a part of this process."""
+        """Returns a factory for clients that belong to this process."""
         return self.loop, life.name, life.host, self.rng, self._bootstrap
 
     async def run(self) -> None:
@@ -94,8 +93,9 @@ class Lineage(Client, ABC):
             task = self.loop.live(life, self._live(descendant))
             await self._watch(descendant, task)
             if task.done():
-                # Whoever was fenced is followed to the very end: not always by the one that has fenced it. What a dead
-                # process has sent may arrive after its successor began, and take the transactional id for nobody.
+                # A fenced process always gets a successor, even at the very end, because it was not always a successor
+                # that fenced it. A dead process's request may arrive after its successor started, and leave the
+                # transactional id without an owner.
                 if task.result() and self.is_stopping:
                     break
             elif self.rng.random() < TAKEN_FOR_DEAD or not self.counts["fencings"]:
@@ -107,7 +107,7 @@ class Lineage(Client, ABC):
             await task
 
     async def _live(self, descendant: Descendant) -> bool:
-        """Whether it leaves nothing to do."""
+        """Returns whether it leaves no work unfinished."""
         is_through = False
         with suppress(Fenced):
             is_through = await descendant.run()
@@ -117,7 +117,7 @@ class Lineage(Client, ABC):
         return is_through
 
     async def _watch(self, descendant: Descendant, task: asyncio.Task[bool]) -> None:
-        """Until it is over, or long enough."""
+        """Waits until it has ended, or has run long enough."""
         until = self.loop.now + self.rng.uniform(*LIFETIME_S)
         while not task.done() and (self.is_stopping or self.loop.now < until):
             descendant.is_stopping = self.is_stopping

@@ -1,9 +1,9 @@
 """An event loop in virtual time, shared by all machines of a simulation: when nothing is ready, the clock jumps to the
 next timer.
 
-Whatever runs belongs to a `Life`: one run of a process on one machine, carried by the context that asyncio hands from
-callback to callback. A life sees a clock of its own, which drifts, and its timers go by that clock. When a life ends,
-by whatever death, none of its callbacks runs any more: this is `kill -9`, at any point between two callbacks.
+All code runs in a `Life`: one run of a process on one machine, carried by the context that asyncio passes from callback
+to callback. A life has its own drifting clock, which its timers follow. When a life ends, none of its callbacks runs
+again: this simulates `kill -9` between any two callbacks.
 
 Order is decided by virtual time and then by the order of the calls, so a run depends on its seed only.
 """
@@ -40,13 +40,14 @@ class Life:
         self.skew_ms = skew_ms
         self.is_dead = False
         self.lingers = True
-        """What it has sent arrives though it gives the connection up. Not so with who commits offsets outside of
-        transactions: a commit that comes late takes a later one back, in Kafka as well."""
+        """Whether sent data still arrives after the connection is abandoned. False for clients that commit offsets
+        outside transactions: a delayed commit overwrites a later one, in Kafka too."""
         self.tasks: list[asyncio.Task[Any]] = []
         self._prune_at = 64
 
     def keep(self, task: asyncio.Task[Any]) -> None:
-        """Held until the end, lest the collector run what a dead process has left to do."""
+        """Holds a reference until the end, so that the garbage collector does not run a dead process's
+        remaining code."""
         self.tasks.append(task)
         if len(self.tasks) > self._prune_at:
             self.tasks = [each for each in self.tasks if not each.done()]
@@ -110,7 +111,7 @@ class _Future(_Numbered, asyncio.Future[Any]):
 
 
 class Stuck(Exception):
-    """Everything waits, and no timer is set; or far more happened than could be meant."""
+    """All tasks wait and no timer is set, or the run has taken far too many steps."""
 
 
 class VirtualLoop(base_events.BaseEventLoop):
@@ -142,7 +143,7 @@ class VirtualLoop(base_events.BaseEventLoop):
         caller = LIFE.get()
         life = caller if context is None else context.get(LIFE)
         true = when if caller is None else when / caller.rate
-        # A little late, as real loops are: who looks at the clock then must find that its time has come.
+        # Slightly late, as in real loops: a callback that reads the clock must find that its time has come.
         return self._push(max(true, self.now) + RESOLUTION_S, life, callback, args, context)
 
     def call_later(  # type: ignore[override]
@@ -154,7 +155,7 @@ class VirtualLoop(base_events.BaseEventLoop):
         return self._push((true if delay > 0 else self.now) + RESOLUTION_S, life, callback, args, context)
 
     def at(self, when: float, callback: Callable[[], None]) -> asyncio.TimerHandle:
-        """In true time and for nobody's life: the world's own events."""
+        """Schedules one of the world's own events, in true time and outside any life."""
         return self._push(max(when, self.now), None, callback, (), self._nobody)
 
     def _push(
@@ -201,7 +202,7 @@ class VirtualLoop(base_events.BaseEventLoop):
     # Running.
 
     def _run_once(self) -> None:
-        """As often as there is something to do, until somebody stops the loop."""
+        """Runs callbacks until the loop is stopped."""
         ready = self._soon
         while not self._stopping:  # type: ignore[attr-defined]
             if not ready:
@@ -234,10 +235,11 @@ class VirtualLoop(base_events.BaseEventLoop):
         raise Stuck("everything waits, and for nothing")
 
     def end(self) -> None:
-        """Buries what is left; nothing of it may run.
+        """Closes all remaining tasks without letting them run.
 
-        Coroutines that are closed still run their `finally` blocks. They find a running loop, and so what they start
-        there comes to `create_task` and is buried as well."""
+        Closed coroutines still run their `finally` blocks. They find a running loop, so any task that they start goes
+        through `create_task` and is closed too.
+        """
         for life in self.lives:
             life.is_dead = True
         self._soon.clear()
@@ -267,7 +269,7 @@ class VirtualLoop(base_events.BaseEventLoop):
         assert self.network is not None
         return await self.network.connect(protocol_factory, host, port)
 
-    # What no simulation needs.
+    # Operations that no simulation needs.
 
     def _process_events(self, event_list: Any) -> None:
         raise NotImplementedError
@@ -280,7 +282,7 @@ class VirtualLoop(base_events.BaseEventLoop):
 
 
 def _bury(task: asyncio.Task[Any]) -> None:
-    """Ends what the task runs, here and now instead of when the collector comes to it."""
+    """Closes the task's coroutine now, instead of leaving it to the garbage collector."""
     task._log_destroy_pending = False  # type: ignore[attr-defined]
     coroutine: Any = task.get_coro()
     for _ in range(BURIALS_MAX):
@@ -288,7 +290,7 @@ def _bury(task: asyncio.Task[Any]) -> None:
             coroutine.close()
             return
         except BaseException:
-            continue  # It waits again on its way out, or fails at it.
+            continue  # It awaits again while closing, or fails.
 
 
 class LifeClock:

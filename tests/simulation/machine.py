@@ -24,11 +24,11 @@ from tests.support.loop_executor import LoopExecutor, Slowness
 from tests.support.node_in_memory import Disk
 
 BUGS: Final = (AssertionError, AttributeError, KeyError, IndexError, TypeError)
-"""Faults of a node that no disk and no network can bring about."""
+"""The exceptions of a node that no disk or network fault can cause."""
 
 
 class DrawnRandom:
-    """A node's Random; it goes on over the lives of a machine."""
+    """A node's Random; its sequence continues across the lives of a machine."""
 
     def __init__(self, rng: random.Random) -> None:
         self._rng = rng
@@ -57,14 +57,14 @@ class Machine:
         rng: random.Random,
         on_bug: Callable[[str], None],
     ) -> None:
-        """`on_bug` is told of exceptions that no fault explains."""
+        """`on_bug` is called with exceptions that no fault explains."""
         self.id = node_id
         self.properties: dict[str, str] = {}
         self.reconfigure(properties)
         self.host = f"10.0.0.{node_id}"
         self.disk = Disk(seed=rng.randrange(1 << 30))
         self.directories = properties["log.dirs"].split(",")
-        """Of its logs; the first has the metadata."""
+        """Its log directories; the first has the metadata."""
         for directory in self.directories:
             self._mount(directory)
         self.life: Life | None = None
@@ -133,7 +133,7 @@ class Machine:
 
     @property
     def directory_id(self) -> Uuid:
-        """Of the metadata's."""
+        """Returns the id of the metadata directory."""
         properties = decode_meta_properties(self.disk.read_bytes(f"{self.directories[0]}/{META_PROPERTIES}"))
         assert properties.directory_id is not None
         return properties.directory_id
@@ -193,8 +193,8 @@ class Machine:
             self._stopping.set()
 
     def end(self, *, with_power: bool) -> None:
-        """The process is gone, by itself or by force; what was not synced stays in the page cache unless the power
-        went, too."""
+        """Ends the process, voluntarily or by force. Unsynced data stays in the page cache unless the power
+        failed too."""
         self._died(with_power=with_power)
 
     def _died(self, *, with_power: bool) -> None:
@@ -207,6 +207,6 @@ class Machine:
         self.disk.on_death = None
         self._network.process_died(life, with_power=with_power)
         self.lost_writes += not with_power and self.disk.has_unsynced
-        # Should the node be in the middle of something, every step on the way out fails.
+        # If the node is in the middle of an operation, every remaining step fails.
         self.disk.crash_at_step = 0
         self._loop.at(self._loop.now, self.disk.kill if with_power else self.disk.power_cut)

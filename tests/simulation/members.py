@@ -1,7 +1,7 @@
-"""Members of a consumer group: the classic protocol, with rebalances as members come, go and fall asleep.
+"""Members of a consumer group: the classic protocol, with rebalances as members join, leave and stall.
 
-Whoever the coordinator makes the leader deals the partitions out in turn. Now and then a member leaves, or sleeps
-longer than its session and then goes on as if nothing had been.
+The group leader assigns the partitions round-robin. Now and then a member leaves, or sleeps longer than its session and
+then continues as if nothing had happened.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ class Member(GroupMember):
         while await self._begin(list(range(self._partitions))) is None:
             await self.pause(0.3)
 
-    # Into a generation.
+    # Joining a generation.
 
     async def _join(self) -> Join | None:
         subscription = ConsumerProtocolSubscription(topics=[TOPIC])
@@ -98,14 +98,14 @@ class Member(GroupMember):
         )
 
     def _is_member(self, code: int) -> bool:
-        """False: something is wrong. Who is not known any more has to begin anew."""
+        """Returns False after an error. A member that is no longer known has to join as a new one."""
         if code in (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_INSTANCE_ID):
             self._member_id = ""
         if code in (ErrorCode.REBALANCE_IN_PROGRESS, ErrorCode.ILLEGAL_GENERATION, ErrorCode.UNKNOWN_MEMBER_ID):
             return False
         return self.coordinator.is_good(code)
 
-    # Within it.
+    # Within a generation.
 
     async def _work(self, partitions: list[int]) -> None:
         positions = await self._begin(partitions)
@@ -134,7 +134,7 @@ class Member(GroupMember):
         )  # fmt: skip
 
     async def _leave(self) -> None:
-        """Told once; whoever is not heard is missed at the end of its session."""
+        """Sends the request once; if it is lost, the session expires instead."""
         member = LeaveGroupRequest.MemberIdentity(member_id=self._member_id)
         await self.coordinator.ask(
             LeaveGroupRequest(group_id=self.group, members=[member]), LeaveGroupResponse, LEAVE

@@ -1,10 +1,10 @@
 """The network between the machines of a simulation: TCP as processes see it.
 
-What is written on one connection arrives in order and unharmed or not at all; what is written on two has no order.
-Links have delays, and directions can be cut: then bytes wait, as they do where TCP sends them again, until the link is
-whole or somebody gives up. A process that dies has its connections reset by its kernel; a machine without power says
-nothing, and resets whatever is sent to it once it is up again. What was written before a connection is given up, or its
-process dies, still arrives, late maybe: the kernel has it (`Life.lingers`).
+Data on one connection arrives in order and intact, or not at all; there is no order between connections. Links have
+delays, and each direction can be cut: bytes then wait, as with TCP retransmission, until the link is restored or one
+side gives up. When a process dies, its kernel resets its connections. A machine without power is silent, and after its
+restart resets the connections on which it receives data. Data written before a connection is abandoned or its process
+dies still arrives, perhaps late, because the kernel has it (`Life.lingers`).
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ class Host:
 
 
 class BoundSocket:
-    """As much of a socket as a server needs that is bound and does not listen yet."""
+    """The part of a socket that a server needs while it is bound but not yet listening."""
 
     def __init__(self, host: Host, port: int) -> None:
         self.host = host
@@ -83,7 +83,7 @@ class Network:
         """Additional seconds at most, by direction."""
         self.ends: dict[End, None] = {}
         self.messages = 0
-        """What arrived, when and where, in one number."""
+        """A checksum of the messages that arrived, with their times and destinations."""
         self._ports = 40_000
 
     def host(self, address: str) -> Host:
@@ -167,7 +167,7 @@ class Network:
             end.schedule()
 
     def process_died(self, life: Life, *, with_power: bool) -> None:
-        """After its life was marked dead. Without power nobody hears of it."""
+        """Called after its life was marked dead. After a power failure, the peers are not notified."""
         host = self.host(life.host)
         host.is_up = with_power
         for port in [port for port, each in host.listeners.items() if each.life is life]:
@@ -304,10 +304,10 @@ class End(asyncio.Transport):
         assert peer is not None
         while self._queue and self._queue[0][0] <= network.loop.now:
             if (self.host, self._peer_host) in network.cuts:
-                return  # `mend` goes on.
+                return  # `restore_link` resumes the delivery.
             is_open = not peer.is_closed and not peer.life.is_dead
             if is_open and not peer._is_reading and self._queue[0][1] != RST:
-                return  # `resume_reading` goes on.
+                return  # `resume_reading` resumes the delivery.
             _, item = self._queue.popleft()
             self._sent(item)
             if is_open:
@@ -329,7 +329,7 @@ class End(asyncio.Transport):
                 self._network.loop.call_soon(self.protocol.resume_writing, context=self.context)
 
     def arrived(self, item: bytes | str) -> None:
-        """At this side, within its context."""
+        """Called on the receiving side, in its context."""
         try:
             if item == RST:
                 self._close(ConnectionResetError(104, "Connection reset by peer"))

@@ -1,7 +1,7 @@
 """An object store in memory, with the faults of a real one, and the client that stands in for a node's I/O process.
 
 One `SimulatedStore` serves all machines of a world and outlives their processes: pass its `new_client` to each
-`Environment`. A job waits for a drawn latency and then runs in one step. Each of its requests may fail:
+`Environment`. A job waits for a random latency and then runs in one step. Each of its requests may fail:
 
     throttled    a 503; the request has no effect
     lost         the request takes effect, but its response is lost

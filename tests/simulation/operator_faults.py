@@ -1,4 +1,4 @@
-"""What an operator does to a cluster: changes settings, trims, re-creates a topic, rebalances and decommissions.
+"""Operator actions: changing settings, trimming and re-creating a topic, rebalancing and decommissioning.
 
 The moves come from the planner of `barnabas cluster rebalance` and `decommission`.
 """

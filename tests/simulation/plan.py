@@ -1,4 +1,4 @@
-"""What a run is to be: the size of the cluster, its settings, the load, and which faults may strike."""
+"""The plan of a run: the size of the cluster, its settings, the load, and the possible faults."""
 
 from __future__ import annotations
 
@@ -25,29 +25,29 @@ class Plan:
     members: int
     """Of a consumer group that rebalances."""
     recreators: int
-    """Clients that make and delete a topic, again and again."""
+    """Clients that repeatedly create and delete a topic."""
     transactors: int
     """Transactional ids under which processes send and poll in transactions."""
     copiers: int
-    """The same, of processes that copy exactly once; one at the most."""
+    """Transactional ids of processes that copy exactly once; at most one."""
     tables: int
-    """Lines of writers that keep a table in a compacted topic."""
+    """Lineages of writers that keep a table in a compacted topic."""
     keeps_deletions: bool
-    """Deletions stay in tables for longer than the run goes on."""
+    """Whether tombstones stay in tables for longer than the run lasts."""
     directories: int
     """Log directories of each node."""
     left_out: int
-    """Controllers of a dynamic quorum that are no voters in the beginning."""
+    """Controllers of a dynamic quorum that are not voters at first."""
     is_dynamic: bool
-    """Whether the voters are told to `format` instead of standing in the configuration."""
+    """Whether the voters are passed to `format` instead of being in the configuration."""
     think_s: float
     """How long a producer waits at most between two batches for a partition."""
     faults: int
-    """How many are drawn at least."""
+    """The minimum number of faults."""
     calm_s: float
     """At most, between two faults."""
     is_synced: bool
-    """flush.messages=1 for all topics: then the power may go; else processes may only die."""
+    """Whether all topics have flush.messages=1. If so, the power may fail; otherwise only processes die."""
     drift: float
     has_eligible_leaders: bool = True
     """Whether `eligible.leader.replicas.version` is 1, as in a fresh cluster."""
@@ -64,9 +64,9 @@ class Plan:
     cluster_settings: dict[str, str] = field(default_factory=dict, repr=False)
     """The dynamic defaults of all brokers, which are set before the first topic is created."""
     floor: dict[str, int] = field(default_factory=dict)
-    """Faults go on until so much of each has happened, within reason."""
+    """Faults continue, up to a limit, until each event has happened this often."""
     kinds: tuple[str, ...] = ()
-    """Of faults; none: all that fit."""
+    """The kinds of faults; empty means all that apply."""
     more_kinds: tuple[str, ...] = ()
     """Faults in addition to all that fit."""
     properties: dict[str, str] = field(default_factory=dict)
@@ -86,20 +86,20 @@ FLOOR: Final = {
     "fencings": 1,
     "coordinator changes": 1,
 }
-"""What a run shows at least to count as one."""
+"""The minimum of each event for a run to count."""
 OF_SEVERAL_NODES: Final = ("leader changes", "coordinator changes")
-"""Clusters of one node cannot: nobody else could lead."""
+"""Events that a single-node cluster cannot have, because no other node could lead."""
 
 FOCUSED: Final = range(1_000_000, 3_000_000)
 """In these seeds a group always uses the consumer protocol, and in every third one the last replica loses its power."""
 LIGHT: Final = range(2_000_000, 3_000_000)
-"""These of them leave out transactions, tables and deleted topics, and take less than half of the time."""
+"""This subset leaves out transactions, tables and deleted topics, and takes less than half of the time."""
 QUEUES: Final = range(3_000_000, 4_000_000)
 """These seeds are light too. They have a share group in place of the consumer group."""
 SCHEDULED: Final = range(3_500_000, 4_000_000)
-"""In these of them the share group has a backoff, a delay or both."""
+"""In this subset the share group has a backoff, a delay or both."""
 ELECTIONS: Final = range(4_000_000, 5_000_000)
-"""These seeds draw any replication factor and min ISR, and operators change both while brokers are down. Every fourth
+"""These seeds choose any replication factor and min ISR, and operators change both while brokers are down. Every fourth
 has all workloads and all other faults too; the others are light."""
 BACKUPS: Final = range(6_000_000, 7_000_000)
 """These seeds make a backup in a store with faults, and restore each of its points. Their load is light."""
@@ -121,7 +121,7 @@ STORE_FAULTS: Final = ("store_faults", "store_faults", "store_outage", "store_ou
 COMBINED: Final = range(7_000_000, 8_000_000)
 """These seeds have a random subset of the features, a light load, and faults that damage files and objects."""
 DAMAGED_BACKUPS: Final = range(7_500_000, 8_000_000)
-"""These of them always have a backup, and nobody but the cluster repairs the damage to its objects."""
+"""This subset always has a backup, and only the cluster repairs the damage to its objects."""
 COMBINED_FLOOR: Final = {"acknowledged": 100, "faults": 3}
 RESERVED_BYTES: Final = 256 << 10
 COMBINED_PROPERTIES: Final = {
@@ -163,11 +163,11 @@ _COMBINED_CLUSTERS = (
 )
 """Controllers, brokers and the replication factor."""
 _RATES = (150, 200, 300)
-"""Records a second that the producers write together while nothing hinders them."""
+"""The total records per second that the producers write without faults."""
 _RECORDS = (1 + BATCH_MAX) / 2
 """In a batch, on average."""
 _ANSWER_S = 0.01
-"""What a batch takes without faults, about."""
+"""The approximate latency of a batch without faults."""
 
 
 def plan_of(seed: int, rng: random.Random) -> Plan:
@@ -277,7 +277,7 @@ def _left_out(seed: int) -> tuple[str, ...]:
 
 
 def counts_for(seed: int) -> dict[str, int]:
-    """Returns the least of everything that a run of this seed shows to count."""
+    """Returns the minimum of each event for a run of this seed to count."""
     if seed in BACKUPS:
         return BACKUP_FLOOR
     if seed in COMBINED:
@@ -322,7 +322,7 @@ def _with_election_faults(seed: int, plan: Plan, rng: random.Random) -> Plan:
 
 
 def _with_last_replica_faults(plan: Plan) -> Plan:
-    """Logs are not synced, so only the eligible leader replicas keep what was acknowledged."""
+    """Logs are not synced, so only the eligible leader replicas keep the acknowledged records."""
     return replace(
         plan,
         controllers=(1,),
@@ -387,6 +387,6 @@ def draw_plan(rng: random.Random) -> Plan:
         has_eligible_leaders=rng.random() < 0.75,
     )
     if size == 4 and plan.has_eligible_leaders:
-        # A controller that no broker takes with it sees the last replicas go.
+        # A dedicated controller survives the brokers, and sees the last replicas go.
         return replace(plan, controllers=(1,), brokers=(2, 3, 4), left_out=0)
     return plan

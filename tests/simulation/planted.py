@@ -1,7 +1,7 @@
-"""Bugs that are planted to see that the simulator would find them: each breaks one rule that everything rests on.
+"""Planted bugs show that the simulator can find bugs: each breaks one fundamental rule.
 
-They are patches of the running program, here and nowhere else. `PLANTED` says what each breaks, and with which faults
-it shows soonest; `seeds.py` has a seed for each by which it is caught.
+They patch the running program, and exist only here. `PLANTED` lists the rule that each breaks and the faults that
+reveal it soonest; `seeds.py` has a seed that catches each.
 """
 
 from __future__ import annotations

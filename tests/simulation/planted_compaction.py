@@ -1,4 +1,4 @@
-"""Planted bugs of compaction: each removes what a reader of a table still needs."""
+"""Planted bugs of compaction: each removes records that a reader of a table still needs."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def _undecided_compacted() -> AbstractContextManager[Any]:
 
 
 def _aborted_records_win() -> AbstractContextManager[Any]:
-    """The keys of aborted records are put into the map, so that they push out what was committed before."""
+    """The keys of aborted records are put into the map, so that they replace earlier committed records."""
     one_pass = storage.compaction.compact._Pass
     right = one_pass._map_batch
 

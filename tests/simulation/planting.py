@@ -1,4 +1,4 @@
-"""What a planted bug is: a patch of the running program, and a plan by which it shows soon."""
+"""A planted bug is a patch of the running program, and a plan that reveals it quickly."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class Bug(NamedTuple):
     changes: dict[str, Any] = {}  # noqa: RUF012
 
     def plan(self, plan: Plan) -> Plan:
-        """The drawn plan, made to fit."""
+        """Returns the seed's plan, adapted to the bug."""
         fields = {
             **plan.__dict__,
             "kinds": self.kinds,

@@ -55,7 +55,7 @@ class Fate:
 
 class QueueHistory:
     def __init__(self, violation: Callable[[str], None], lock_s: float) -> None:
-        """`lock_s` is the least that a lock lasts, whatever the leader's clock does."""
+        """`lock_s` is the minimum duration of a lock, allowing for errors of the leader's clock."""
         self._violation = violation
         self._lock_s = lock_s
         self.fates: dict[tuple[int, int], Fate] = {}

@@ -1,7 +1,7 @@
-"""A client that makes a topic, writes to it, reads it, deletes it, and makes it again under the same name.
+"""A client that creates a topic, writes to it, reads it, deletes it, and creates it again under the same name.
 
-It goes by topic ids, so a request that was on its way for long does nothing to the next topic of this name. Whatever is
-read from a topic must have been written to that one, and what was acknowledged there must be read.
+It uses topic ids, so a delayed request does not affect the next topic of this name. Every record read from a topic must
+have been written to that topic, and every acknowledged record must be read.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ METADATA, CREATE, DELETE, PRODUCE, FETCH = 12, 7, 6, 13, 16
 """Versions: the first that know topics by their ids, and later ones."""
 
 ENDS_MAX: Final = 100
-"""So often in a row a leader that was deposed, and does not know, may have nothing more."""
+"""The limit on consecutive empty fetches from a leader that was deposed without knowing it."""
 
 Found = MetadataResponse.MetadataResponseTopic
 
@@ -51,7 +51,7 @@ class Recreator(Client):
             await self.pause(1.5)
 
     async def _create(self) -> Uuid:
-        """Somebody's who was not heard at first may be there already."""
+        """The topic may already exist, created by an earlier request that got no response."""
         configs = [CreateTopicsRequest.CreatableTopicConfig(name=name, value=v) for name, v in self._configs.items()]
         topic = CreateTopicsRequest.CreatableTopic(
             name=PASSING, num_partitions=1, replication_factor=self._replication_factor, configs=configs
@@ -143,7 +143,7 @@ class Recreator(Client):
 
 
 class PipeliningRecreator(Recreator):
-    """Sends all records at once, as soon as it hears of a leader: which may not know yet that it leads."""
+    """Sends all records at once, as soon as it learns of a leader, which may not know yet that it leads."""
 
     async def _write(self, topic_id: Uuid) -> list[bytes]:
         values = [self._value(topic_id, number) for number in range(self.rng.randint(2, IN_FLIGHT_MAX))]

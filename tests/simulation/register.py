@@ -1,4 +1,4 @@
-"""What clients sent, were promised and have seen: the yardstick of the checkers."""
+"""The records that clients sent, had acknowledged and read: the reference for the checkers."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from protocol.records.batch import iter_batches
 
 
 class Violation(AssertionError):
-    """A promise was broken."""
+    """A guarantee was violated."""
 
 
 class Register:
@@ -22,7 +22,7 @@ class Register:
         self.acked_values: dict[tuple[int, bytes], int] = {}
         self.sent_values: dict[tuple[int, bytes], None] = {}
         self.read: dict[tuple[int, int], bytes] = {}
-        """What some consumer has seen."""
+        """The records that any consumer has read."""
         self.reads = 0
         self._producer_ids: dict[int, str] = {}
 
@@ -51,8 +51,8 @@ class Register:
                 self.violation(f"offset {offset} of {partition} was acknowledged for two records, by {name}")
 
     def taken(self, name: str, partition: int, position: int, answer: FetchResponse.PartitionData) -> int:
-        """What a fetch from this position brought, and where to go on: nothing left out, nothing that is not
-        committed."""
+        """Records a fetch from this position, and returns the next position. It must have no gap and no uncommitted
+        record."""
         assert isinstance(answer.records, bytes | bytearray | memoryview)
         for batch in iter_batches(bytes(answer.records), partial_tail=True):
             if batch.next_offset > answer.high_watermark:

@@ -1,4 +1,4 @@
-"""What docs/repair.md tells an operator to do with the damaged files of a stopped node."""
+"""Repairs the damaged files of a stopped node, as docs/repair.md tells an operator to."""
 
 from __future__ import annotations
 
@@ -17,7 +17,8 @@ from tests.simulation.machine import DrawnRandom, Machine
 
 
 def repair(machine: Machine, rng: random.Random, now_ms: int) -> list[str]:
-    """Runs `barnabas fsck --repair`, and follows its advice for the damage that it leaves. Returns what it did."""
+    """Runs `barnabas fsck --repair`, and follows its advice for the damage that it leaves. Returns the actions
+    taken."""
     disk, directories = machine.disk, machine.directories
     findings: list[Finding] = []
     reports = check_directories(disk, directories, Findings(findings.append), check_metadata_log=check_metadata_log)

@@ -31,7 +31,7 @@ _FETCH_ATTEMPTS: Final = 200
 
 
 class RestoredCluster(VirtualCluster):
-    """It has one node or two, whatever the original had."""
+    """It has one node or two, regardless of the original's size."""
 
     def __init__(self, world: World, objects: Mapping[str, bytes]) -> None:
         settings = {key: value for key, value in world.brokers[0].properties.items() if key.startswith(_KEPT_SETTINGS)}

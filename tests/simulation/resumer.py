@@ -1,6 +1,6 @@
 """A client whose group resumes at its committed offset, in a topic that is trimmed and re-created on request.
 
-The group may be told an earlier offset than it has committed, but never one beyond what it has read of this topic.
+The group may get an earlier offset than it committed, but never one beyond the records that it has read of this topic.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ class Resumer(Recreator):
         self._coordinator = CoordinatorOf(self, RESUMING_GROUP, GROUP)
         self._written = 0
         self._values: list[bytes] = []
-        """What the group has read of the present topic, by offset."""
+        """The values that the group has read from the current topic, by offset."""
 
     async def run(self) -> None:
         while not self.is_stopping:

@@ -1,5 +1,4 @@
-"""`python -m tests.simulation.search [BUG ...]`: for each planted bug the first seed by which it is caught, for
-`seeds.py`."""
+"""`python -m tests.simulation.search [BUG ...]` finds the first seed that catches each planted bug, for `seeds.py`."""
 
 from __future__ import annotations
 

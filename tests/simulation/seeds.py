@@ -1,4 +1,4 @@
-"""Seeds that are run again and again: the fixed set, those of bugs that were found, and one for each planted bug."""
+"""The seeds that run regularly: the fixed set, those that found bugs, and one for each planted bug."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ REGRESSIONS: Final[dict[int, str]] = {
     7000051: "a replica whose first segment was deleted became the leader, and raised the log start of all replicas",
     7000073: "the only replica was renamed as stray because of a flipped bit in its topic id, and began again empty",
 }
-"""Seeds of failures that were mended, with what was wrong."""
+"""The seeds of fixed failures, with their causes."""
 
 CAUGHT_BY: Final = {
     "ack-before-isr": 9,
@@ -124,8 +124,8 @@ CAUGHT_BY: Final = {
     "trims-too-far": 1,
     "offsets-belong-to-names": 1,
 }
-"""For every planted bug the seed by which it was caught last. What changes the order of events moves it to another
-one: `python -m tests.simulation.search` tells to which."""
+"""The seed that last caught each planted bug. A change to the order of events can require another seed, which `python
+-m tests.simulation.search` finds."""
 SEARCHED: Final = tuple(range(1, 25))
 
 
@@ -137,7 +137,7 @@ def run_planted(name: str, seed: int) -> Result:
 
 
 def catch(name: str) -> Result | None:
-    """A run in which the planted bug is caught, of a fixed number."""
+    """Returns a run that catches the planted bug, out of a fixed number of attempts."""
     for seed in (CAUGHT_BY[name], *SEARCHED):
         result = run_planted(name, seed)
         if not result.is_good:

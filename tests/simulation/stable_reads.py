@@ -15,7 +15,7 @@ from tests.simulation.register import Violation
 
 
 def stable_records(answer: FetchedData, position: int) -> tuple[list[Record], int]:
-    """The records from this position on, and where to go on."""
+    """Returns the records from this position on, and the next position."""
     assert isinstance(answer.records, bytes | bytearray | memoryview)
     aborted = deque(sorted(answer.aborted_transactions or (), key=lambda each: each.first_offset))
     aborting: dict[int, None] = {}

@@ -1,7 +1,7 @@
-"""What was written to a table, and which of it a reader may still find.
+"""The writes to a table, and which of them a reader may still find.
 
 Every write of a key has a number, higher than those before it. A write counts from the moment at which its transaction
-is known to be committed: whoever begins to read afterwards finds this one or a later one.
+is known to be committed: a reader that starts afterwards finds this one or a later one.
 """
 
 from __future__ import annotations
@@ -18,25 +18,25 @@ class Write:
     number: int
     is_deletion: bool
     outcome: Outcome = Outcome.FAIL
-    """Should the process die now; INFO once it has asked for the commit."""
+    """The outcome if the process dies now; INFO once it has requested the commit."""
 
     offset: int | None = None
-    """Where it is said to be."""
+    """The acknowledged offset."""
 
     @property
     def may_count(self) -> bool:
         return self.outcome is not Outcome.FAIL
 
     def may_replace(self, number: int, end_offsets: Mapping[int, int]) -> bool:
-        """Whether this is a later write, behind the end of what was read."""
+        """Whether this is a later write, beyond the end of the range that was read."""
         is_behind = self.offset is None or self.offset >= end_offsets[self.partition]
         return self.may_count and self.number > number and is_behind
 
 
 class TableHistory:
     def __init__(self, *, keeps_deletions: bool) -> None:
-        """`keeps_deletions`: a deletion stays for longer than any reader needs. If not, one that is slow may have read
-        what was deleted, and never hear of it."""
+        """With `keeps_deletions`, a tombstone outlasts every reader. Otherwise a slow reader may read a value and miss
+        its deletion."""
         self._keeps_deletions = keeps_deletions
         self._writes: dict[bytes, list[Write]] = {}
         self._numbers = 0
@@ -52,7 +52,8 @@ class TableHistory:
         return {key: each.number for key, each in self._placed() if partition in (None, each.partition)}
 
     def end_offset(self, partition: int) -> int:
-        """How far one has to read to find all that is `known`. A new leader may for a moment call less committed."""
+        """Returns the offset up to which a reader must read to find all `known` writes. A new leader may briefly report
+        a lower high watermark."""
         ends = (
             each.offset + 1 for _, each in self._placed() if each.partition == partition and each.offset is not None
         )
@@ -67,8 +68,8 @@ class TableHistory:
     def wrongs(
         self, known: Mapping[bytes, int], found: Sequence[tuple[bytes, int, bool]], end_offsets: Mapping[int, int]
     ) -> Iterator[str]:
-        """What is wrong with a table that was read from its start to `end_offsets`, by partition. `known`:
-        when the reading began. `found`: key, number, and whether it is a deletion, in the order of offsets."""
+        """Returns the errors in a table that was read from its start to `end_offsets`, by partition. `known` is the
+        state when the read began. `found` lists key, number, and whether it is a deletion, in offset order."""
         last: dict[bytes, int] = {}
         for key, number, is_deletion in found:
             write = next((each for each in self._writes.get(key, ()) if each.number == number), None)
@@ -83,7 +84,7 @@ class TableHistory:
             if last.get(key, 0) >= number:
                 continue
             if any(each.may_replace(number, end_offsets) for each in self._writes[key]):
-                continue  # Whoever reads on finds the later one, for which this one may have been removed.
+                continue  # Reading further finds the later write, for which this one may have been removed.
             has_gone = any(each.is_deletion for each in self._writes[key] if each.number >= number and each.may_count)
             if self._keeps_deletions or not has_gone:
                 yield f"{last.get(key, 'nothing')} of {key!r} is found, {number} was committed"

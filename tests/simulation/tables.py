@@ -1,7 +1,7 @@
 """Processes that keep a table in a compacted topic, and readers that load it from its start, again and again.
 
 Each transaction writes the newest values of some keys, or deletes them, and is committed or aborted. `table_history.py`
-knows what a reader has to find, however often each replica was cleaned meanwhile.
+knows the values that a reader must find, however often each replica was cleaned meanwhile.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from tests.simulation.transactional_producer import MustAbort, TransactionalProd
 TABLE: Final = "table"
 TABLE_PARTITIONS: Final = 2
 KEYS: Final = 6
-"""Of each line of writers."""
+"""The number of keys per lineage of writers."""
 THINK_S: Final = 0.3
 SENDS_MAX: Final = 3
 DELETIONS: Final = 0.2
@@ -31,7 +31,7 @@ READ_AGAIN_S: Final = 2.0
 
 class TableWriter(TransactingDescendant):
     def __init__(self, producer: TransactionalProducer, name: str, history: TableHistory) -> None:
-        """`name`: of the line, which alone writes its keys."""
+        """`name` identifies the lineage, which is the only writer of its keys."""
         super().__init__(producer)
         self._name = name
         self._history = history
@@ -41,7 +41,7 @@ class TableWriter(TransactingDescendant):
         return THINK_S
 
     def ended(self) -> None:
-        """A write that it has not asked to commit never counts, and nobody knows of the others."""
+        """A write whose commit was not requested never counts; the outcome of the others is unknown."""
 
     async def _transact(self) -> bool:
         writes: list[Write] = []
@@ -68,7 +68,7 @@ class TableWriter(TransactingDescendant):
             writes.append(write)
             placed.append(write)
             value = None if is_deletion else b"v" * self._rng.randrange(1, 200)
-            # The time tells the number of the write, of deletions too.
+            # The timestamp encodes the number of the write, also for deletions.
             records.append(Record(offset, WALL_START_MS + write.number, key, value))
         base_offset = await self.producer.send_records(partition, records)
         for offset, write in enumerate(placed if base_offset >= 0 else ()):
@@ -91,7 +91,7 @@ class TableReader(Client):
         self.readings = 0
 
     async def run(self) -> None:
-        """Once more after it is asked to stop: nothing is written then."""
+        """Loads the table once more after it is asked to stop, when there are no more writes."""
         is_last = False
         while not is_last:
             is_last = self.is_stopping

@@ -1,4 +1,4 @@
-"""Batches of seeds: what is in the report is not run again, and the summary counts what it should."""
+"""Batches of seeds: seeds in the report are not run again, and the summary counts correctly."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a GroupHistory must find, and what it must let pass."""
+"""The violations that a GroupHistory must find, and the histories that it must accept."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""Histories that are known to be bad, each for one reason, which the checkers must find and nothing else; and good
-ones, in which they must find nothing."""
+"""Bad histories, each with exactly one anomaly that the checkers must find, and good ones, in which they must find
+nothing."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def poll(*reads: tuple[int, int, int]) -> Poll:
 
 
 def polled(*reads: tuple[int, int, int], process: int = READER, rebalanced: tuple[int, ...] = ()) -> Op:
-    """Of key, offset and value each."""
+    """Each read is a key, an offset and a value."""
     return Op(process, OK, (poll(*reads),), rebalanced=frozenset(rebalanced))
 
 
@@ -164,7 +164,7 @@ BAD: Final[dict[str, tuple[str, list[Op]]]] = {
 }  # fmt: skip
 
 IMPLIED: Final = {"lost-write": {"unseen"}}
-"""What is lost is not seen either."""
+"""A lost write is also unseen."""
 
 
 @pytest.mark.parametrize("name", GOOD)

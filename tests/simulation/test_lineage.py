@@ -1,4 +1,4 @@
-"""A line of processes ends with one that has left nothing to do."""
+"""A lineage ends with a process that has left no work unfinished."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from tests.simulation.transactional_producer import Fenced, TransactionalProduce
 
 
 class Worker(Descendant):
-    """Ends at once, in a way that is given."""
+    """Ends at once, with the given outcome."""
 
     def __init__(self, producer: TransactionalProducer, end: bool | Fenced) -> None:
         super().__init__(producer)
@@ -25,14 +25,14 @@ class Worker(Descendant):
         return self._end
 
     def ended(self) -> None:
-        """Nobody asks."""
+        """Not needed by the test."""
 
 
 class Workers(Lineage):
     def __init__(self, loop: VirtualLoop, ends: list[bool | Fenced]) -> None:
         super().__init__(loop, "worker", "10.0.1.1", random.Random(1), ["10.0.0.1"], counts=Counter())
         self.ends = ends
-        """Of those that are still to come."""
+        """The outcomes of the remaining processes."""
 
     def beget(self, life: Life) -> Worker:
         return Worker(self.make_producer(life, "topic"), self.ends.pop(0))

@@ -1,4 +1,4 @@
-"""A short fixed set of simulated clusters, and what the simulator promises: runs repeat, planted bugs are caught."""
+"""A short fixed set of simulated clusters, and the simulator's guarantees: runs repeat, planted bugs are caught."""
 
 from __future__ import annotations
 

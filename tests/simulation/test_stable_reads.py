@@ -1,4 +1,4 @@
-"""Who reads with read_committed sees neither markers nor what was aborted, wherever it begins."""
+"""A read_committed consumer sees neither markers nor aborted records, from any start offset."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""That a reader's table is judged rightly: one history for each thing that can be wrong."""
+"""The check of a reader's table, with one history for each kind of error."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the simulated world promises to those who live in it: clocks, the network, deaths."""
+"""The guarantees of the simulated world: clocks, the network, and process deaths."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ PORT = 9092
 
 
 class Collector(asyncio.Protocol):
-    """Keeps what comes, and says what became of the connection."""
+    """Collects the received data, and records how the connection ended."""
 
     def __init__(self) -> None:
         self.received = b""

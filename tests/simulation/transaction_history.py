@@ -1,8 +1,8 @@
-"""Histories of clients that send, poll and do both in transactions, and what can be told from one.
+"""Histories of clients that send, poll and do both in transactions, and the facts derived from them.
 
-The words are those of Jepsen's workload for Kafka: a key is a partition, every value is sent once, an operation of a
-process ends `ok`, `fail` (it certainly did not happen) or `info` (nobody knows). The *index* of a value is its place
-among those that are known to be in the log of its key: offsets without the gaps that markers and aborted records leave.
+The terms come from Jepsen's Kafka workload: a key is a partition, every value is sent once, an operation of a process
+ends `ok`, `fail` (it certainly did not happen) or `info` (nobody knows). The *index* of a value is its place among
+those that are known to be in the log of its key: offsets without the gaps that markers and aborted records leave.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ class Send(NamedTuple):
     key: int
     value: int
     offset: int | None = None
-    """Where it was said to be; None: nobody said."""
+    """The acknowledged offset; None if there was none."""
 
 
 class Read(NamedTuple):
@@ -34,7 +34,7 @@ class Read(NamedTuple):
 
 class Poll(NamedTuple):
     reads: tuple[Read, ...]
-    """In the order in which the consumer gave them, of several keys maybe."""
+    """In the order in which the consumer returned them, possibly of several keys."""
 
 
 @dataclass(frozen=True)
@@ -46,7 +46,7 @@ class Op:
     moves_to: tuple[int, ...] | None = None
     """The keys that the process consumes from here on: it has assigned them, or begins anew. None: as before."""
     rebalanced: frozenset[int] = frozenset()
-    """Keys that were taken away or given during the operation."""
+    """Keys that were revoked or assigned during the operation."""
 
     @property
     def sends(self) -> Iterator[Send]:
@@ -58,7 +58,7 @@ class Op:
 
 
 class History:
-    """The operations in the order in which they ended, and what follows from them."""
+    """The operations in the order in which they ended, and the facts derived from them."""
 
     def __init__(self, ops: Iterable[Op]) -> None:
         self.ops: Sequence[Op] = tuple(ops)
@@ -71,8 +71,8 @@ class History:
             for read in op.reads:
                 self.readers.setdefault((read.key, read.value), []).append(op)
         self.log: dict[int, dict[int, dict[int, None]]] = {}
-        """Key, offset, and the values that were seen there: those that were read, whatever became of the operation, and
-        those that were certainly written."""
+        """Key, offset, and the values that were seen there: the values that were read, regardless of the operation's
+        outcome, and those that were certainly written."""
         for op in self.ops:
             for read in op.reads:
                 self._place(read.key, read.offset, read.value)
@@ -91,8 +91,8 @@ class History:
         self.log.setdefault(key, {}).setdefault(offset, {})[value] = None
 
     def has_committed(self, op: Op) -> bool:
-        """Whether its writes must be there: it says so, or one of them was read. Without a transaction each send stands
-        for itself, and operations have one."""
+        """Whether its writes must exist: it ended ok, or one of them was read. Outside a transaction each send is
+        independent, and an operation has only one."""
         if op.outcome is Outcome.OK:
             return True
         return op.outcome is Outcome.INFO and any((send.key, send.value) in self.readers for send in op.sends)

@@ -1,4 +1,4 @@
-"""Writes down what transactional processes do, as operations of a history (`transaction_history.py`)."""
+"""Records the actions of transactional processes as operations of a history (`transaction_history.py`)."""
 
 from __future__ import annotations
 
@@ -14,15 +14,15 @@ class Draft:
         self.process = process
         self.steps: list[Send | Poll] = []
         self.outcome = Outcome.FAIL
-        """Should the process die now."""
+        """The outcome if the process dies now."""
 
     def sends(self, key: int, values: Sequence[int]) -> int:
-        """Before it does; returns the place of this step, for `sent`."""
+        """Called before the send; returns the index of this step, for `sent`."""
         self.steps += [Send(key, value) for value in values]
         return len(self.steps) - len(values)
 
     def sent(self, place: int, count: int, base_offset: int) -> None:
-        """It was told where they are."""
+        """Records the acknowledged offsets."""
         for index in range(count if base_offset >= 0 else 0):
             step = self.steps[place + index]
             assert isinstance(step, Send)
@@ -46,7 +46,7 @@ class Recorder:
         return self._processes
 
     def new_values(self, count: int) -> list[int]:
-        """That nobody has sent yet."""
+        """Returns values that have never been sent."""
         self._values += count
         return list(range(self._values - count, self._values))
 

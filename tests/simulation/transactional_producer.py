@@ -1,9 +1,9 @@
-"""A producer in a simulation that writes in transactions, as Kafka's clients do, in either of two ways: that of
-transaction.version 2, in which brokers add partitions and every transaction has an epoch of its own (KIP-890), and the
-one before, in which the client adds them and goes on in its epoch.
+"""A simulated transactional producer that behaves like Kafka's clients, with either of two protocols. In
+transaction.version 2, brokers add partitions and every transaction has its own epoch (KIP-890). In the older one, the
+client adds them and keeps its epoch.
 
-It is of one process, and ends with it: once somebody else has its transactional id, or the coordinator has given its
-transaction up, it is `Fenced`. What cannot go on otherwise raises `MustAbort`.
+It belongs to one process and ends with it. Once another producer has its transactional id, or the coordinator has
+aborted its transaction, it raises `FencedError`. Other errors that end the transaction raise `MustAbortError`.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from tests.simulation.transaction_history import Outcome
 
 
 class Fenced(Exception):
-    """Nothing that this producer asks for will be done any more."""
+    """The producer is fenced: all its further requests fail."""
 
 
 class MustAbort(Exception):
@@ -51,8 +51,8 @@ NEWER: Final = Dialect(produce=12, init_producer_id=5, txn_offset_commit=5, end_
 ADDING: Final = 3
 """Version of AddPartitionsToTxn and AddOffsetsToTxn."""
 REQUEST_TIMEOUTS_S: Final = (1.0, 8.0, 8.0)
-"""For so long is an answer waited for, and is a request repeated before the transaction is given up. The shortest is
-less than requests may be under way: then they arrive after the end of their transaction."""
+"""How long to wait for a response, and to retry a request before giving up the transaction. The shortest is less than a
+request may be in flight, so some requests arrive after their transaction has ended."""
 PATIENCE_AT_END_S: Final = 20.0
 
 _FENCED: Final = frozenset({ErrorCode.PRODUCER_FENCED, ErrorCode.INVALID_PRODUCER_ID_MAPPING})
@@ -65,7 +65,7 @@ _HOPELESS: Final = frozenset(
         ErrorCode.UNKNOWN_PRODUCER_ID,
     }
 )
-"""For this transaction."""
+"""The errors that are fatal for this transaction."""
 
 
 class TransactionalProducer(Client):
@@ -93,11 +93,11 @@ class TransactionalProducer(Client):
         self._added: dict[int | str, None] = {}
         """Partitions and groups that are part of the transaction."""
         self._is_unsure = False
-        """Something was asked for in this epoch and not answered: it may happen later, and must not then count."""
+        """A request in this epoch got no response. It may take effect later, and must not count then."""
         self.is_fenced = False
 
     async def begin(self) -> None:
-        """Takes the transactional id; whatever its last owner was at is aborted."""
+        """Takes the transactional id, which aborts any transaction of its previous owner."""
         request = InitProducerIdRequest(
             transactional_id=self._transactional_id,
             transaction_timeout_ms=self._timeout_ms,
@@ -121,15 +121,15 @@ class TransactionalProducer(Client):
         self._added.clear()
 
     async def renew(self) -> None:
-        """Before a transaction: after something went unanswered it needs an epoch in which nothing comes late
-        (KIP-360); the newer way gives every transaction one."""
+        """Called before a transaction. After an unanswered request it needs a new epoch, in which no delayed request
+        arrives (KIP-360); the newer protocol gives every transaction one."""
         if self._is_unsure:
             await self.begin()
 
     # Within a transaction.
 
     async def send(self, partition: int, values: Sequence[bytes]) -> int:
-        """The offset of the first, -1 if nobody says."""
+        """Returns the offset of the first record, or -1 if it is unknown."""
         return await self.send_records(
             partition, [Record(index, WALL_START_MS, None, value) for index, value in enumerate(values)]
         )
@@ -233,7 +233,7 @@ class TransactionalProducer(Client):
         await self._insist(ask)
 
     async def _insist(self, ask: Callable[[], Awaitable[int | None]]) -> None:
-        """Until it is done. `ask` gives an error code, or None where there is no answer."""
+        """Retries until it succeeds. `ask` returns an error code, or None if there is no response."""
         deadline = self.loop.now + self.request_timeout_s
         while True:
             code = await ask()
@@ -251,14 +251,15 @@ class TransactionalProducer(Client):
             raise Fenced(ErrorCode(code).name)
 
     def _heard(self, code: int) -> int:
-        """From the coordinator, who may be another by now."""
+        """Handles a response from the coordinator, which may have moved."""
         self._coordinator.is_good(code)
         return code
 
-    # Its end.
+    # Ending a transaction.
 
     async def end(self, *, is_commit: bool) -> Outcome:
-        """OK: it is as was asked for. FAIL: it is not. INFO: nobody knows. This producer is of use only after OK."""
+        """Returns OK if it ended as requested, FAIL if not, and INFO if that is unknown. The producer is usable only
+        after OK."""
         if not self._added:
             return Outcome.OK
         request = EndTxnRequest(

@@ -1,6 +1,5 @@
-"""Processes of the kind that Jepsen's workload for Kafka has: each transaction sends to several partitions and polls
-from several, in turn, and is committed or aborted. What they do is written down for `check_transactions.py`.
-"""
+"""Processes like those of Jepsen's Kafka workload: each transaction alternates between sending to and polling from
+several partitions, and is committed or aborted. Their operations are recorded for `check_transactions.py`."""
 
 from __future__ import annotations
 
@@ -18,10 +17,10 @@ from tests.simulation.transactional_producer import MustAbort, TransactionalProd
 LEDGER: Final = "ledger"
 THINK_S: Final = 0.3
 PLENTY: Final = 30
-"""Transactions after which they take their time."""
+"""The number of transactions after which they slow down."""
 STEPS_MAX: Final = 4
 SENDS: Final = 0.6
-"""How many steps send; the others poll."""
+"""The share of steps that send; the others poll."""
 ABORTS: Final = 0.2
 NAPS: Final = 0.01
 """How likely a process sleeps before a step, longer than its transaction may take."""
@@ -93,7 +92,7 @@ class TransactorLineage(Lineage):
         super().__init__(*arguments, **options)
         self._recorder = recorder
         self._positions = dict.fromkeys(range(partitions), 0)
-        """Of the youngest."""
+        """The positions of the newest process."""
 
     def beget(self, life: Life) -> Transactor:
         producer = self.make_producer(life, LEDGER)

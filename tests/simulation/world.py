@@ -1,7 +1,7 @@
-"""One run of the simulator: a cluster, its clients, the faults that were drawn, and the checkers that watch.
+"""One run of the simulator: a cluster, its clients, random faults, and the checkers.
 
-`World(seed).run()` goes through: start, load under faults, an end of all faults, recovery, the final checks. The result
-says what happened and holds a hash of the whole trace.
+`World(seed).run()` has these phases: start, load under faults, the end of all faults, recovery, and the final checks.
+The result lists the events and has a hash of the whole trace.
 """
 
 from __future__ import annotations
@@ -69,7 +69,7 @@ from tests.simulation.workers import DEAD_LETTERS, LOCK_S, QUEUE, QUEUE_PROPERTI
 CLUSTER_ID: Final = "c2ltdWxhdGVkLWNsdXN0"
 LEDGER_PARTITIONS: Final = 2
 INTERNAL_TOPICS: Final = {GROUP_METADATA_TOPIC: 2, TRANSACTION_STATE_TOPIC: 2}
-"""And how many partitions they have."""
+"""With their partition counts."""
 TICK_S: Final = 0.1
 START_S: Final = 60.0
 STEPS_MAX: Final = 10_000_000
@@ -142,7 +142,7 @@ class Result:
         return not self.violations
 
     def meets_floor(self) -> bool:
-        """Whether this run is one of those that count: enough of everything."""
+        """Whether this run had enough of each event to count."""
         return all(self.counts[name] >= least for name, least in counts_for(self.seed).items())
 
 
@@ -161,7 +161,7 @@ class World:
         self.store = SimulatedStore(self.loop, random.Random(seed + 2), self.counts)
         self.register = Register(self.trace, self.say)
         self.partitions = _partitions(self.plan)
-        """How many the topics have that are there to stay."""
+        """The partition counts of the permanent topics."""
         self.machines: list[Machine] = []
         self.clients: list[Client] = []
         self.producers: list[Producer] = []
@@ -174,7 +174,7 @@ class World:
         self.workers: list[Worker] = []
         self.queue_history = QueueHistory(self.violation, LOCK_S * (1 - self.plan.drift))
         self.uses_consumer_protocol = seed % 3 == 2 or seed in FOCUSED
-        """Members of groups do; the others use the classic one."""
+        """Whether group members use the consumer protocol instead of the classic one."""
         self._has_both_protocols = self.uses_consumer_protocol and seed % 2 == 0
         """The first member does not know the consumer protocol, so the group changes between both."""
         self.group_history = GroupHistory(self.violation)
@@ -189,7 +189,7 @@ class World:
         self.copy_readers: list[StableReader] = []
         self.recorder = Recorder()
         self.running: dict[Client, asyncio.Task[None]] = {}
-        """What the clients are at."""
+        """The running task of each client."""
         self.is_under_load = False
         """Producers write."""
         self.raft_check = RaftCheck(self)
@@ -229,13 +229,13 @@ class World:
         self.faults = DamageFaults(self)
         self.loop.set_exception_handler(self._on_loop_error)
 
-    # What happened.
+    # Events.
 
     def trace(self, text: str) -> None:
         self._hash.update(f"{self.loop.now:.6f} {text}\n".encode())
 
     def say(self, text: str) -> None:
-        """As `trace`, of what a reader wants to see."""
+        """Like `trace`, for the events that a reader wants to see."""
         self.trace(text)
         if self._log is not None:
             self._log(f"{self.loop.now - 1000:9.3f} {text}")
@@ -308,7 +308,7 @@ class World:
             check.finish()
 
     def lacks(self) -> list[str]:
-        """Of what the plan wants to happen, that which has not happened often enough yet."""
+        """Returns the planned events that have not happened often enough yet."""
         self.counts["acknowledged"] = len(self.register.acked_values)
         return [name for name, least in self.plan.floor.items() if self.counts[name] < least]
 
@@ -320,14 +320,14 @@ class World:
         self.loop.at(self.loop.now + TICK_S, self._tick)
 
     async def sleep(self, seconds: float) -> None:
-        """The world's own pace; ends the run at the first violation."""
+        """Sleeps in the world's own time; ends the run at the first violation."""
         done = self.loop.create_future()
         self.loop.at(self.loop.now + seconds, lambda: done.set_result(None))
         await done
         if self.register.violations:
             raise Violation(self.register.violations[0])
 
-    # The making.
+    # Setup.
 
     def _make_machines(self) -> None:
         plan = self.plan
@@ -382,7 +382,7 @@ class World:
         }
 
     def _quorum(self) -> tuple[str, str, str | None]:
-        """The key that names the voters, its value, and whom to format a dynamic quorum with."""
+        """Returns the key that names the voters, its value, and the initial voters of a dynamic quorum."""
         addresses = {node: f"10.0.0.{node}:9093" for node in self.plan.controllers}
         if not self.plan.is_dynamic:
             return "controller.quorum.voters", ",".join(f"{node}@{at}" for node, at in addresses.items()), None
@@ -476,7 +476,7 @@ class World:
     def _make_clients(self) -> None:
         plan = self.plan
         common = {"register": self.register, "partitions": plan.partitions}
-        # In odd seeds they have several batches under way.
+        # In odd seeds they have several batches in flight.
         producer, recreator = (PipeliningProducer, PipeliningRecreator) if self.seed % 2 else (Producer, Recreator)
         for number in range(plan.producers):
             options = {"think_s": plan.think_s, "uses_clock": bool(plan.queue_settings), **common}
