@@ -3,7 +3,7 @@ a healthy copy, unless the user asked for that.
 
 Topics keep their records forever here, and faults never take the last healthy copy for good. So no leader may start its
 log above the offset to which a user has trimmed it, or end it below the committed offset, even if its own files are
-damaged. `check_tiering.py` watches the records that leave a disk, and the clients report what they skip.
+damaged. `check_tiering.py` watches the records that leave a disk, and the clients report skipped records.
 """
 
 from __future__ import annotations

@@ -25,7 +25,7 @@ from protocol.records.builder import build_batch
 from protocol.records.record import Record
 from protocol.schema import Message, UnsupportedVersionError
 from tests.simulation.loop import WALL_START_MS, Life, LifeClock, VirtualLoop
-from tests.simulation.machine import DrawnRandom
+from tests.simulation.machine import MachineRandom
 from tests.simulation.register import Register
 
 R = TypeVar("R", bound=Message)
@@ -96,7 +96,7 @@ class Client:
             settings = PeerSettings(
                 self.name, request_timeout_s=self.request_timeout_s, setup_timeout_s=3.0, in_flight_max=20
             )
-            peer = self._peers[host, port] = Peer(host, port, settings, self._clock, DrawnRandom(self.rng))
+            peer = self._peers[host, port] = Peer(host, port, settings, self._clock, MachineRandom(self.rng))
         return peer
 
     async def ask_any(self, request: Message, answer: type[R], version: int | None = None) -> R | None:

@@ -15,7 +15,7 @@ from tests.simulation.lineage import Descendant, Lineage
 from tests.simulation.loop import Life
 from tests.simulation.stable_reads import stable_records
 from tests.simulation.transaction_history import Outcome
-from tests.simulation.transactional_producer import MustAbort, TransactionalProducer
+from tests.simulation.transactional_producer import MustAbortError, TransactionalProducer
 
 COPIES: Final = "copies"
 THINK_S: Final = 1.0
@@ -80,7 +80,7 @@ class Copier(Descendant):
                 await self.producer.send(partition, [copy_of(record.value) for record in records[partition]])
             await self.producer.commit_offsets(self._consumer.group, ends)
             is_commit = self._rng.random() >= ABORTS
-        except MustAbort:
+        except MustAbortError:
             is_commit = False
         outcome = await self.producer.end(is_commit=is_commit)
         return is_commit if outcome is Outcome.OK else None

@@ -244,7 +244,7 @@ class Faults:
         for other in self._others(machine, with_clients=False):
             for pair in ((machine.host, other), (other, machine.host)):
                 network.cut(*pair)
-                self._world.loop.at(back_at, partial(network.mend, *pair))
+                self._world.loop.at(back_at, partial(network.restore_link, *pair))
 
     def _kill_controller(self) -> str | None:
         return self._end(self._controller())
@@ -313,11 +313,11 @@ class Faults:
         for pair in pairs:
             network.cut(*pair)
 
-        def mend() -> None:
+        def end_fault() -> None:
             for pair in pairs:
-                network.mend(*pair)
+                network.restore_link(*pair)
 
-        self._later(mend, longest_s, shortest_s)
+        self._later(end_fault, longest_s, shortest_s)
 
     def _others(self, machine: Machine, *, with_clients: bool) -> list[str]:
         hosts = [other.host for other in self._world.machines if other is not machine]
@@ -409,11 +409,11 @@ class Faults:
         for link in links:
             network.slow[link] = longest_s
 
-        def mend() -> None:
+        def end_fault() -> None:
             for link in links:
                 network.slow.pop(link, None)
 
-        self._later(mend)
+        self._later(end_fault)
         return f"{'from clients to' if is_of_clients else 'from'} {machine}, up to {longest_s} s"
 
     # Disks and clocks.
@@ -422,20 +422,20 @@ class Faults:
         machine = self._rng.choice(self._world.machines)
         machine.slowness.delay_s_max = self._rng.choice((0.05, 0.5, 2.0))
 
-        def mend() -> None:
+        def end_fault() -> None:
             machine.slowness.delay_s_max = machine.slowness.usual_s
 
-        self._later(mend)
+        self._later(end_fault)
         return f"{machine} {machine.slowness.delay_s_max}"
 
     def _full_disk(self) -> str | None:
         machine = self._rng.choice(self._world.machines)
         machine.disk.capacity_bytes = machine.disk.used_bytes() + self._rng.randrange(20_000)
 
-        def mend() -> None:
+        def end_fault() -> None:
             machine.disk.capacity_bytes = None
 
-        self._later(mend)
+        self._later(end_fault)
         return str(machine)
 
     def _clock(self) -> str | None:

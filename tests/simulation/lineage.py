@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from tests.simulation.clients import Client
 from tests.simulation.loop import Life
-from tests.simulation.transactional_producer import NEWER, OLDER, Fenced, TransactionalProducer
+from tests.simulation.transactional_producer import NEWER, OLDER, FencedError, TransactionalProducer
 
 LIFETIME_S: Final = (1.0, 8.0)
 TAKEN_FOR_DEAD: Final = 0.5
@@ -109,7 +109,7 @@ class Lineage(Client, ABC):
     async def _live(self, descendant: Descendant) -> bool:
         """Returns whether it leaves no work unfinished."""
         is_through = False
-        with suppress(Fenced):
+        with suppress(FencedError):
             is_through = await descendant.run()
         descendant.ended()
         if descendant.producer.is_fenced and descendant is not self._youngest:

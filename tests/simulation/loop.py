@@ -110,7 +110,7 @@ class _Future(_Numbered, asyncio.Future[Any]):
     pass
 
 
-class Stuck(Exception):
+class StuckError(Exception):
     """All tasks wait and no timer is set, or the run has taken far too many steps."""
 
 
@@ -213,7 +213,7 @@ class VirtualLoop(base_events.BaseEventLoop):
                 continue
             self.steps += 1
             if self.steps > self.steps_max:
-                raise Stuck(f"more than {self.steps_max} callbacks")
+                raise StuckError(f"more than {self.steps_max} callbacks")
             self.current = life
             try:
                 handle._context.run(handle._callback, *handle._args)
@@ -232,7 +232,7 @@ class VirtualLoop(base_events.BaseEventLoop):
                     self.now = when
                 self._soon.append(handle)
                 return
-        raise Stuck("everything waits, and for nothing")
+        raise StuckError("everything waits, and for nothing")
 
     def end(self) -> None:
         """Closes all remaining tasks without letting them run.

@@ -27,7 +27,7 @@ BUGS: Final = (AssertionError, AttributeError, KeyError, IndexError, TypeError)
 """The exceptions of a node that no disk or network fault can cause."""
 
 
-class DrawnRandom:
+class MachineRandom:
     """A node's Random; its sequence continues across the lives of a machine."""
 
     def __init__(self, rng: random.Random) -> None:
@@ -80,7 +80,7 @@ class Machine:
         self._loop = loop
         self._network = network
         self._rng = rng
-        self._random = DrawnRandom(rng)
+        self._random = MachineRandom(rng)
         self._on_bug = on_bug
         self._stopping: asyncio.Event | None = None
         self.start_failures: list[str] = []

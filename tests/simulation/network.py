@@ -161,7 +161,7 @@ class Network:
         for end in list(self.ends):
             end.schedule()
 
-    def mend(self, source: str, target: str) -> None:
+    def restore_link(self, source: str, target: str) -> None:
         self.cuts.pop((source, target), None)
         for end in list(self.ends):
             end.schedule()

@@ -51,7 +51,7 @@ class Register:
                 self.violation(f"offset {offset} of {partition} was acknowledged for two records, by {name}")
 
     def taken(self, name: str, partition: int, position: int, answer: FetchResponse.PartitionData) -> int:
-        """Records a fetch from this position, and returns the next position. It must have no gap and no uncommitted
+        """Registers a fetch at this position, and returns the next position. It must have no gap and no uncommitted
         record."""
         assert isinstance(answer.records, bytes | bytearray | memoryview)
         for batch in iter_batches(bytes(answer.records), partial_tail=True):

@@ -13,7 +13,7 @@ from fsck.repairs.archive import Archive, archive_name
 from fsck.repairs.directory import run_repair
 from storage.checkpoints import CLEAN_SHUTDOWN, META_PROPERTIES
 from storage.directory_names import parse_name
-from tests.simulation.machine import DrawnRandom, Machine
+from tests.simulation.machine import Machine, MachineRandom
 
 
 def repair(machine: Machine, rng: random.Random, now_ms: int) -> list[str]:
@@ -22,7 +22,7 @@ def repair(machine: Machine, rng: random.Random, now_ms: int) -> list[str]:
     disk, directories = machine.disk, machine.directories
     findings: list[Finding] = []
     reports = check_directories(disk, directories, Findings(findings.append), check_metadata_log=check_metadata_log)
-    plan = plan_node(disk, reports, findings, new_uuid=DrawnRandom(rng).uuid, now_ms=now_ms)
+    plan = plan_node(disk, reports, findings, new_uuid=MachineRandom(rng).uuid, now_ms=now_ms)
     archives = {path: Archive(disk, path, archive_name(str(now_ms))) for path in directories}
     failed = run_repair(disk, plan.steps, archives, on_step=lambda _: None)
     done = [f"{step.path}: {step.text}" for step in plan.steps]

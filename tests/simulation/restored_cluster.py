@@ -17,7 +17,7 @@ from restore.planning import RestoreOptions
 from restore.restoring import restore
 from storage.backup.chain import Chain
 from storage.remote.location import parse_url
-from tests.simulation.machine import DrawnRandom, Machine
+from tests.simulation.machine import Machine, MachineRandom
 from tests.simulation.object_store import SimulatedStore
 from tests.simulation.plan import BACKUP_URL
 from tests.simulation.restored_logs import Restored
@@ -55,7 +55,7 @@ class RestoredCluster(VirtualCluster):
                 view,
                 [(machine._config, machine.disk)],
                 options,
-                DrawnRandom(random.Random(machine.id)),
+                MachineRandom(random.Random(machine.id)),
                 self.clock.wall_ms(),
                 open_tiered_store=lambda location, _: self._store.view(location),
             ).plan

@@ -33,7 +33,7 @@ from tests.simulation.check_transactions_copies import copies
 from tests.simulation.clients import TOPIC
 from tests.simulation.copiers import COPIES, copy_of
 from tests.simulation.loop import WALL_START_MS
-from tests.simulation.machine import DrawnRandom
+from tests.simulation.machine import MachineRandom
 from tests.simulation.tables import TABLE, written
 from tests.simulation.transaction_history import Op, Outcome, Poll, Read
 from tests.simulation.transactors import LEDGER, number_of
@@ -73,7 +73,7 @@ def _config() -> NodeConfig:
 def restore_point(world: World, store: ObjectStore, number: int) -> Restored:
     files, options = MemoryFiles(), RestoreOptions(mode=Mode.FORK, point=number, brokers=(1,))
     now_ms = WALL_START_MS + int(world.loop.now * 1000)
-    plan = restore(store, [(_config(), files)], options, DrawnRandom(random.Random(number)), now_ms).plan
+    plan = restore(store, [(_config(), files)], options, MachineRandom(random.Random(number)), now_ms).plan
     logs = {}
     for name in files.list_dir(DATA):
         directory = f"{DATA}/{name}"

@@ -16,7 +16,7 @@ from tests.simulation.register import Violation
 from tests.simulation.stable_reads import stable_records
 from tests.simulation.table_history import TableHistory, Write
 from tests.simulation.transaction_history import Outcome
-from tests.simulation.transactional_producer import MustAbort, TransactionalProducer
+from tests.simulation.transactional_producer import MustAbortError, TransactionalProducer
 
 TABLE: Final = "table"
 TABLE_PARTITIONS: Final = 2
@@ -49,7 +49,7 @@ class TableWriter(TransactingDescendant):
             for _ in range(self._rng.randint(1, SENDS_MAX)):
                 await self._send(writes)
             is_commit = self._rng.random() >= ABORTS
-        except MustAbort:
+        except MustAbortError:
             is_commit = False
         for write in writes if is_commit else ():
             write.outcome = Outcome.INFO

@@ -24,12 +24,12 @@ def test_ranges_of_seeds_have_both_ends() -> None:
 
 
 @pytest.mark.parametrize("text", ["3", "5..3", "a..b", "..", "3.."])
-def test_what_is_no_range_is_refused(text: str) -> None:
+def test_an_invalid_range_is_rejected(text: str) -> None:
     with pytest.raises(ValueError):
         seed_range(text)
 
 
-def test_a_line_that_was_broken_off_is_run_again(tmp_path: Path) -> None:
+def test_a_seed_with_a_partial_line_is_run_again(tmp_path: Path) -> None:
     report = tmp_path / "report.jsonl"
     report.write_text(json.dumps(_line(1)) + "\n" + json.dumps(_line(2))[:30])
     assert [line["seed"] for line in read_report(report)] == [1]
@@ -44,7 +44,7 @@ def test_seeds_of_the_report_are_not_run_again(tmp_path: Path, capsys: pytest.Ca
     assert capsys.readouterr().out.startswith("2 seeds, 0 bad; 2 ")
 
 
-def test_a_seed_is_run_and_written_down(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_seed_is_run_and_recorded(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     report = tmp_path / "report.jsonl"
     report.write_text(json.dumps(_line(1))[:30])
     assert run_batch(seed_range("1..1"), 1, report)
@@ -54,7 +54,7 @@ def test_a_seed_is_run_and_written_down(tmp_path: Path, capsys: pytest.CaptureFi
     assert "1 seeds, 0 bad" in capsys.readouterr().out
 
 
-def test_bad_seeds_are_told_and_do_not_count() -> None:
+def test_failing_seeds_are_reported_and_do_not_count() -> None:
     text = summary([_line(1), _line(2, good=False, violations=["lost: a record"]), _line(3, meets_floor=False)])
     assert "3 seeds, 1 bad; 1 have enough" in text
     assert "bad: 2: ['lost: a record']" in text

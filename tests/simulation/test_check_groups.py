@@ -18,7 +18,7 @@ def stage() -> Stage:
     return Stage()
 
 
-def test_a_group_that_goes_on_where_it_was_is_good(stage: Stage) -> None:
+def test_a_group_that_resumes_at_its_commit_passes(stage: Stage) -> None:
     history = stage.history
     history.assigned("a", 1, [0, 1], 10.0)
     history.resumed("a", 0, -1, -1)
@@ -33,7 +33,7 @@ def test_a_group_that_goes_on_where_it_was_is_good(stage: Stage) -> None:
     assert (history.commits, history.generations, history.known(0), history.known(1)) == (2, 2, 9, -1)
 
 
-def test_two_owners_in_one_generation(stage: Stage) -> None:
+def test_two_owners_in_one_generation_are_detected(stage: Stage) -> None:
     stage.history.assigned("a", 3, [0, 1], 1.0)
     stage.history.assigned("b", 3, [1], 1.0)
     assert "both have 1 in generation 3" in stage.found[0]
@@ -53,14 +53,14 @@ def test_a_commit_that_is_gone(stage: Stage) -> None:
     assert "committed was 0" in stage.found[0]
 
 
-def test_records_that_nobody_has_processed(stage: Stage) -> None:
+def test_unprocessed_records_are_detected(stage: Stage) -> None:
     stage.history.processed(0, 0, 7)
     stage.history.processed(0, 9, 12)
     stage.history.resumed("b", 0, 12, 7)
     assert "nobody has come so far" in stage.found[0]
 
 
-def test_a_member_of_the_past_commits(stage: Stage) -> None:
+def test_a_commit_of_a_former_member_is_detected(stage: Stage) -> None:
     stage.history.assigned("a", 1, [0], 1.0)
     stage.history.assigned("b", 2, [0], 5.0)
     stage.history.committed("a", 1, 0, 3, 6.0)
@@ -88,7 +88,7 @@ def test_members_that_come_to_an_epoch_one_after_the_other() -> None:
     assert found == []
 
 
-def test_a_member_commits_what_another_one_has() -> None:
+def test_a_commit_for_another_members_partition_is_detected() -> None:
     found: list[str] = []
     history = EpochHistory(found.append)
     history.assigned("a", 1, [0, 1], 1.0)

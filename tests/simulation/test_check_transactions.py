@@ -173,7 +173,7 @@ def test_nothing_is_found_in_good_histories(name: str) -> None:
 
 
 @pytest.mark.parametrize("name", BAD)
-def test_bad_histories_are_found_out(name: str) -> None:
+def test_bad_histories_are_detected(name: str) -> None:
     anomaly, ops = BAD[name]
     found = anomalies(ops)
     assert set(found) - IMPLIED.get(anomaly, set()) == {anomaly}, found
@@ -196,7 +196,7 @@ def test_consumers_that_subscribe_may_go_back() -> None:
         ("one reads from the other", set()),
     ],
 )
-def test_what_is_allowed_is_counted(name: str, allowed: set[str]) -> None:
+def test_allowed_anomalies_are_counted(name: str, allowed: set[str]) -> None:
     assert set(curiosities(GOOD[name])) == allowed
     assert allowed <= set(ALLOWED)
 
@@ -210,7 +210,7 @@ def test_exact_copies_are_good() -> None:
     assert list(copies({0: [A, B], 1: [C]}, {0: [A, B], 1: [C]}, {0: 2, 1: 1})) == []
 
 
-def test_copies_that_go_on_are_good_as_far_as_they_are() -> None:
+def test_unfinished_copies_pass_if_they_are_exact_so_far() -> None:
     assert list(copies({0: [A, B, C]}, {0: [A, B]}, {0: 2}, is_finished=False)) == []
     assert list(copies({0: [A]}, {}, {}, is_finished=False)) == []
 
@@ -227,7 +227,7 @@ def test_copies_that_go_on_are_good_as_far_as_they_are() -> None:
         ([A, B, C], 4, "the committed position of 0 is 4, copied is up to 3"),
     ],
 )
-def test_bad_copies_are_found_out(output: list[bytes], committed: int, sentence: str) -> None:
+def test_bad_copies_are_detected(output: list[bytes], committed: int, sentence: str) -> None:
     assert list(copies({0: [A, B, C]}, {0: output}, {0: committed})) == [sentence]
 
 

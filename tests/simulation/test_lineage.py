@@ -9,18 +9,18 @@ import pytest
 
 from tests.simulation.lineage import Descendant, Lineage
 from tests.simulation.loop import Life, VirtualLoop
-from tests.simulation.transactional_producer import Fenced, TransactionalProducer
+from tests.simulation.transactional_producer import FencedError, TransactionalProducer
 
 
 class Worker(Descendant):
     """Ends at once, with the given outcome."""
 
-    def __init__(self, producer: TransactionalProducer, end: bool | Fenced) -> None:
+    def __init__(self, producer: TransactionalProducer, end: bool | FencedError) -> None:
         super().__init__(producer)
         self._end = end
 
     async def run(self) -> bool:
-        if isinstance(self._end, Fenced):
+        if isinstance(self._end, FencedError):
             raise self._end
         return self._end
 
@@ -29,7 +29,7 @@ class Worker(Descendant):
 
 
 class Workers(Lineage):
-    def __init__(self, loop: VirtualLoop, ends: list[bool | Fenced]) -> None:
+    def __init__(self, loop: VirtualLoop, ends: list[bool | FencedError]) -> None:
         super().__init__(loop, "worker", "10.0.1.1", random.Random(1), ["10.0.0.1"], counts=Counter())
         self.ends = ends
         """The outcomes of the remaining processes."""
@@ -38,8 +38,8 @@ class Workers(Lineage):
         return Worker(self.make_producer(life, "topic"), self.ends.pop(0))
 
 
-@pytest.mark.parametrize("end", [False, Fenced("by what a dead process had sent")])
-def test_who_leaves_something_to_do_is_followed_to_the_very_end(end: bool | Fenced) -> None:
+@pytest.mark.parametrize("end", [False, FencedError("by what a dead process had sent")])
+def test_a_process_with_unfinished_work_always_gets_a_successor(end: bool | FencedError) -> None:
     loop = VirtualLoop()
     workers = Workers(loop, [end, True, True])
     workers.is_stopping = True

@@ -36,7 +36,7 @@ def stored(epoch: int) -> Event:
         ([gets("b", 1, 0), stored(1), gets("a", 0, 1)], None),  # A deposed leader may not know it yet.
     ],
 )
-def test_a_history_is_judged(events: Sequence[Event], words: str | None) -> None:
+def test_violations_are_detected_and_valid_histories_pass(events: Sequence[Event], words: str | None) -> None:
     violations: list[str] = []
     history = QueueHistory(violations.append, LOCK_S)
     for event in events:

@@ -43,7 +43,7 @@ def fetched(batches: tuple[bytes, ...], last_stable_offset: int = 8) -> FetchedD
     ("first_batch", "position", "offsets"),
     [(0, 0, [2, 4, 7]), (0, 1, [2, 4, 7]), (1, 2, [2, 4, 7]), (2, 3, [4, 7]), (5, 6, [7])],
 )
-def test_only_what_was_committed_is_read(first_batch: int, position: int, offsets: list[int]) -> None:
+def test_only_committed_records_are_read(first_batch: int, position: int, offsets: list[int]) -> None:
     records, end = stable_records(fetched(LOG[first_batch:]), position)
     assert [record.offset for record in records] == offsets
     assert end == 8

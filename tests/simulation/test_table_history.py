@@ -32,13 +32,13 @@ def test_the_last_committed_write_is_enough() -> None:
     assert _wrongs(history, (1, VALUE), (2, VALUE)) == []
 
 
-def test_what_nobody_knows_of_may_be_there_or_not() -> None:
+def test_a_write_with_an_unknown_outcome_may_be_present_or_absent() -> None:
     history = _history((VALUE, Outcome.OK), (VALUE, Outcome.INFO))
     assert _wrongs(history, (1, VALUE)) == []
     assert _wrongs(history, (1, VALUE), (2, VALUE)) == []
 
 
-def test_who_stops_before_the_end_may_miss_what_was_replaced_there() -> None:
+def test_a_reader_that_stops_early_may_miss_values_that_were_replaced_later() -> None:
     history = _history((VALUE, Outcome.OK), (VALUE, Outcome.OK))
     assert list(history.wrongs({KEY: 1}, [], {0: 1})) == []
     assert list(history.wrongs({KEY: 1}, [], {0: 2})) != []
@@ -62,7 +62,7 @@ def test_a_wrong_table_is_noticed(
     assert wrong in _wrongs(_history(*writes), *found)
 
 
-def test_deletions_may_be_gone_where_they_do_not_stay() -> None:
+def test_tombstones_may_be_missing_if_they_expire() -> None:
     writes = ((VALUE, Outcome.OK), (DELETION, Outcome.OK))
     assert _wrongs(_history(*writes, keeps_deletions=False)) == []
     assert _wrongs(_history(*writes, keeps_deletions=True)) != []

@@ -105,7 +105,7 @@ class TieredCluster(VirtualCluster):
         return (await (await self.client()).ask(request, 8, ListOffsetsResponse)).topics[0].partitions[0].offset
 
 
-def test_restarts_retention_delete_records_and_moves_leave_it_alone():
+def test_the_start_offset_survives_restarts_retention_delete_records_and_moves():
     cluster = TieredCluster(1, {**SETTINGS, "log.dirs": f"{DATA},/other"})
     (machine,) = cluster.machines
 
@@ -132,7 +132,7 @@ def test_restarts_retention_delete_records_and_moves_leave_it_alone():
     cluster.run(test)
 
 
-def test_it_becomes_a_local_log_only_on_request():
+def test_a_tiered_log_becomes_local_only_on_request():
     cluster = TieredCluster(1, SETTINGS)
 
     async def test():

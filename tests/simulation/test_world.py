@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from tests.simulation.loop import Life, LifeClock, Stuck, VirtualLoop
+from tests.simulation.loop import Life, LifeClock, StuckError, VirtualLoop
 from tests.simulation.network import Network
 
 SERVER, CLIENT = "10.0.0.1", "10.0.1.1"
@@ -72,7 +72,7 @@ def stage() -> Iterator[Stage]:
     stage.loop.end()
 
 
-def test_what_processes_begin_while_they_are_buried_never_runs(stage: Stage) -> None:
+def test_tasks_started_while_the_loop_ends_never_run(stage: Stage) -> None:
     begun: list[bool] = []
     loops: list[asyncio.AbstractEventLoop] = []
 
@@ -112,7 +112,7 @@ def test_clocks_drift_and_timers_with_them(stage: Stage) -> None:
     assert stage.loop.now - before == pytest.approx(8, abs=1e-3)
 
 
-def test_who_looks_at_the_clock_when_a_timer_rings_finds_it_due(stage: Stage) -> None:
+def test_a_timer_never_fires_before_its_time(stage: Stage) -> None:
     life = Life("drifting", "10.0.0.2", rate=1.0137)
     clock = LifeClock(stage.loop, life)
 
@@ -125,12 +125,12 @@ def test_who_looks_at_the_clock_when_a_timer_rings_finds_it_due(stage: Stage) ->
     stage.run(life, ring())
 
 
-def test_nobody_to_wait_for_is_an_error(stage: Stage) -> None:
-    with pytest.raises(Stuck):
+def test_a_deadlock_is_an_error(stage: Stage) -> None:
+    with pytest.raises(StuckError):
         stage.run(stage.client, asyncio.Event().wait())
 
 
-def test_the_dead_do_nothing_any_more(stage: Stage) -> None:
+def test_a_dead_process_runs_no_callbacks(stage: Stage) -> None:
     done: list[int] = []
 
     async def work() -> None:
@@ -170,7 +170,7 @@ def test_connections_overtake_each_other(stage: Stage) -> None:
     assert order != sorted(order)
 
 
-def test_a_cut_of_one_direction_holds_bytes_until_it_is_mended(stage: Stage) -> None:
+def test_a_cut_of_one_direction_holds_bytes_until_the_link_is_restored(stage: Stage) -> None:
     connection = stage.connect()
     stage.wait(1)
     stage.network.cut(CLIENT, SERVER)
@@ -178,12 +178,12 @@ def test_a_cut_of_one_direction_holds_bytes_until_it_is_mended(stage: Stage) -> 
     stage.accepted[0].transport.write(b"back")
     stage.wait(1)
     assert (stage.accepted[0].received, connection.received) == (b"", b"back")
-    stage.network.mend(CLIENT, SERVER)
+    stage.network.restore_link(CLIENT, SERVER)
     stage.wait(1)
     assert stage.accepted[0].received == b"there"
 
 
-def test_nobody_listens_and_nobody_answers_are_told_apart(stage: Stage) -> None:
+def test_a_refused_connection_differs_from_an_unanswered_one(stage: Stage) -> None:
     with pytest.raises(ConnectionRefusedError):
         stage.run(stage.client, stage.loop.create_connection(Collector, SERVER, PORT + 1))
     stage.network.cut(SERVER, CLIENT)
@@ -199,7 +199,7 @@ def test_a_process_that_dies_resets_its_connections(stage: Stage) -> None:
     assert isinstance(connection.lost[0], ConnectionResetError)
 
 
-def test_a_machine_without_power_says_nothing_until_it_is_up_and_asked(stage: Stage) -> None:
+def test_a_machine_without_power_resets_connections_only_after_its_restart(stage: Stage) -> None:
     connection = stage.connect()
     stage.server.is_dead = True
     stage.network.process_died(stage.server, with_power=False)
@@ -212,7 +212,7 @@ def test_a_machine_without_power_says_nothing_until_it_is_up_and_asked(stage: St
     assert isinstance(connection.lost[0], ConnectionResetError)
 
 
-def test_closing_lets_what_was_written_arrive(stage: Stage) -> None:
+def test_data_written_before_a_close_arrives(stage: Stage) -> None:
     connection = stage.connect()
     connection.transport.write(b"last words")
     connection.transport.close()
@@ -223,7 +223,7 @@ def test_closing_lets_what_was_written_arrive(stage: Stage) -> None:
 
 
 @pytest.mark.parametrize("lingers", [True, False])
-def test_what_was_sent_may_arrive_after_the_connection_was_given_up(stage: Stage, lingers: bool) -> None:
+def test_sent_data_may_arrive_after_the_connection_was_abandoned(stage: Stage, lingers: bool) -> None:
     stage.client.lingers = lingers
     connection = stage.connect()
     stage.wait(1)
@@ -231,13 +231,13 @@ def test_what_was_sent_may_arrive_after_the_connection_was_given_up(stage: Stage
     connection.transport.write(b"late")
     connection.transport.abort()
     stage.wait(5)
-    stage.network.mend(CLIENT, SERVER)
+    stage.network.restore_link(CLIENT, SERVER)
     stage.wait(1)
     assert stage.accepted[0].received == (b"late" if lingers else b"")
     assert isinstance(stage.accepted[0].lost[0], ConnectionResetError)
 
 
-def test_who_does_not_read_holds_up_the_writer(stage: Stage) -> None:
+def test_a_reader_that_does_not_read_blocks_the_writer(stage: Stage) -> None:
     connection = stage.connect()
     stage.wait(1)
     paused: list[str] = []

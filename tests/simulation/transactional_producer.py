@@ -27,11 +27,11 @@ from tests.simulation.loop import WALL_START_MS
 from tests.simulation.transaction_history import Outcome
 
 
-class Fenced(Exception):
+class FencedError(Exception):
     """The producer is fenced: all its further requests fail."""
 
 
-class MustAbort(Exception):
+class MustAbortError(Exception):
     """The transaction cannot be committed."""
 
 
@@ -242,13 +242,13 @@ class TransactionalProducer(Client):
             self._is_unsure = True
             self._check(code)
             if code in _HOPELESS or self.loop.now > deadline:
-                raise MustAbort("no answer" if code is None else ErrorCode(code).name)
+                raise MustAbortError("no answer" if code is None else ErrorCode(code).name)
             await self.pause(0.2)
 
     def _check(self, code: int | None) -> None:
         if code in _FENCED:
             self.is_fenced = True
-            raise Fenced(ErrorCode(code).name)
+            raise FencedError(ErrorCode(code).name)
 
     def _heard(self, code: int) -> int:
         """Handles a response from the coordinator, which may have moved."""

@@ -12,7 +12,7 @@ from tests.simulation.loop import Life
 from tests.simulation.stable_reads import stable_records
 from tests.simulation.transaction_history import Outcome, Read
 from tests.simulation.transaction_recorder import Draft, Recorder
-from tests.simulation.transactional_producer import MustAbort, TransactionalProducer
+from tests.simulation.transactional_producer import MustAbortError, TransactionalProducer
 
 LEDGER: Final = "ledger"
 THINK_S: Final = 0.3
@@ -59,7 +59,7 @@ class Transactor(TransactingDescendant):
             for _ in range(self._rng.randint(1, STEPS_MAX)):
                 await self._step(draft, positions)
             is_commit = self._rng.random() >= ABORTS
-        except MustAbort:
+        except MustAbortError:
             is_commit = False
         if is_commit:
             draft.outcome = Outcome.INFO

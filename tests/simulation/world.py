@@ -48,8 +48,8 @@ from tests.simulation.consumer_members import ConsumerMember
 from tests.simulation.copiers import COPIES, CopierLineage
 from tests.simulation.damage_faults import DamageFaults
 from tests.simulation.group_member import SESSION_S, GroupMember
-from tests.simulation.loop import Stuck, VirtualLoop
-from tests.simulation.machine import DrawnRandom, Machine
+from tests.simulation.loop import StuckError, VirtualLoop
+from tests.simulation.machine import Machine, MachineRandom
 from tests.simulation.members import Member
 from tests.simulation.network import Network
 from tests.simulation.object_store import LATE_S, SimulatedStore
@@ -260,7 +260,7 @@ class World:
                 self.loop.run_until_complete(main)
             except Violation:
                 pass
-            except Stuck as error:
+            except StuckError as error:
                 self.violation(f"stuck: {error}")
             finally:
                 self.trace(f"messages {self.network.messages}")
@@ -386,7 +386,7 @@ class World:
         addresses = {node: f"10.0.0.{node}:9093" for node in self.plan.controllers}
         if not self.plan.is_dynamic:
             return "controller.quorum.voters", ",".join(f"{node}@{at}" for node, at in addresses.items()), None
-        ids = DrawnRandom(self.rng)
+        ids = MachineRandom(self.rng)
         first = self.plan.controllers[: len(self.plan.controllers) - self.plan.left_out]
         initial = [f"{node}@{addresses[node]}:{uuid_to_string(ids.uuid())}" for node in first]
         return "controller.quorum.bootstrap.servers", ",".join(addresses.values()), ",".join(initial)
