@@ -1,17 +1,17 @@
-# The node in an image: `docker build -t barnabas .`
-# It takes the place of apache/kafka, confluentinc/cp-kafka, bitnami/kafka and wurstmeister/kafka: docs/containers.md. Data
-# in /var/lib/barnabas/data, unless somebody says or mounts otherwise. Runs without privileges, on a read-only root too.
-# Docker's Pythons are built with profile-guided optimization, which saves a node a sixth of its processor time.
+# The Barnabas image: `docker build -t barnabas .` It replaces apache/kafka, confluentinc/cp-kafka, bitnami/kafka and
+# wurstmeister/kafka: see docs/containers.md. Data is in /var/lib/barnabas/data, unless a setting or a mount selects
+# another directory. It runs unprivileged, also on a read-only root. Docker's Pythons are built with profile-guided
+# optimization, which saves a sixth of a node's CPU time.
 ARG PYTHON_IMAGE=python:3.11-slim-bookworm
 
 FROM ${PYTHON_IMAGE} AS build
-# For the C extension of protocol/records; the headers of Python are Debian's where the image has Debian's Python.
+# For the C extension of protocol/records. An image with Debian's Python also needs Debian's Python headers.
 RUN apt-get update \
     && if [ "$(python3 -c 'import sys; print(sys.base_prefix)')" = /usr ]; then headers=libpython3-dev; fi \
     && apt-get install -y --no-install-recommends gcc libc6-dev ${headers:-} \
     && rm -rf /var/lib/apt/lists/* /var/cache/apt/*
 RUN python3 -m venv --without-pip /opt/barnabas
-# What the node depends on has a layer of its own, which a change of the code leaves as it is.
+# The dependencies have their own layer, so that a code change does not rebuild them.
 COPY pyproject.toml /src/
 RUN python3 -c 'import tomllib; hooks = tomllib.load(open("/src/pyproject.toml", "rb"))["tool"]["hatch"]["metadata"]["hooks"]; \
 print(*hooks["custom"]["dependencies"], sep="\n")' > /requirements.txt \
@@ -33,7 +33,7 @@ COPY --from=build /opt/barnabas /opt/barnabas
 COPY docker/entrypoint.sh docker/ready.py /opt/barnabas/docker/
 COPY docker/files /
 RUN sh /opt/barnabas/docker/link-commands.sh
-# Metrics and health are for other containers; who does not publish the port keeps them from everyone else.
+# Metrics and health checks listen for other containers. They stay private unless the port is published.
 ENV PATH=/opt/barnabas/bin:$PATH KAFKA_METRICS_HOST=0.0.0.0 KAFKA_HOME=/opt/kafka
 USER barnabas
 WORKDIR /var/lib/barnabas

@@ -3,8 +3,8 @@ PYTHON ?= python3
 # Tests wait for nodes and clients half of their time.
 WORKERS ?= $(shell expr $$(getconf _NPROCESSORS_ONLN) + 1)
 BIN := .venv/bin
-# Tests that share what is expensive go to one worker. Python keeps the bytecode of the tests, also where it is told not to
-# (PYTHONDONTWRITEBYTECODE, which many containers set): else every worker compiles all of them, each time.
+# Tests that share an expensive fixture go to one worker. PYTHONDONTWRITEBYTECODE, which many containers set, is
+# cleared: otherwise every worker would compile all tests on every run.
 PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -n $(WORKERS) --dist loadgroup
 INSTALL := $(BIN)/pip install --quiet --disable-pip-version-check
 NATIVE_SOURCES := hatch_build.py tools/build_native.py $(wildcard protocol/records/*.[ch])
@@ -34,8 +34,8 @@ help:
 	@echo
 	@echo "CONTRIBUTING.md lists the other targets."
 
-# .venv has two marks: .run for what a node needs, .setup for the tools of development beside it, which are installed by
-# the first target that needs them.
+# .venv has two stamp files: .run for a node's dependencies, and .setup for the development tools, which are installed
+# by the first target that needs them.
 .venv/.run: pyproject.toml $(NATIVE_SOURCES)
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' \
 		|| { echo "Python 3.11 or later is needed; say which: make PYTHON=python3.12"; exit 1; }
@@ -54,8 +54,8 @@ help:
 	@$(INSTALL) --no-compile -e '.[dev]'
 	@touch $@
 
-# Bytecode as an installed package has it: without, every start compiles all sources where Python may not keep it
-# (PYTHONDONTWRITEBYTECODE, which many containers set). What is up to date is left alone.
+# Compiles bytecode, as an installed package has. Otherwise every start compiles all sources if Python may not cache
+# them (PYTHONDONTWRITEBYTECODE, which many containers set). Up-to-date files are skipped.
 COMPILE := $(BIN)/python -m compileall -q $(PACKAGES)
 
 setup: .venv/.setup
@@ -98,7 +98,7 @@ pythons: setup
 conformance: setup
 	$(PYTEST) tests/oracle tests/conformance
 
-# What the cases ask and Apache Kafka answers, written down anew: after a case was added or changed.
+# Records the cases' requests and Apache Kafka's responses again. Run it after adding or changing a case.
 conformance-table: setup
 	$(BIN)/pytest -n 0 tests/conformance --write-inventory --ignore tests/conformance/test_inventory.py
 	$(BIN)/python -m tests.conformance.table
@@ -116,7 +116,7 @@ directories: setup
 crash: setup
 	$(PYTEST) tests/crash
 
-# Whole clusters in virtual time: a fixed set, planted bugs among it, then random seeds for SECONDS.
+# Whole clusters in virtual time: a fixed set, including planted bugs, then random seeds for SECONDS.
 SECONDS ?= 300
 sim: setup
 	$(BIN)/python -m tests.simulation --fixed --random $(SECONDS)
@@ -192,7 +192,7 @@ docs: setup
 wheel: setup
 	$(BIN)/pip wheel --quiet --no-deps --wheel-dir dist .
 
-# Zig compiles for other processors as well, and for a glibc that is as old as those of our libraries' wheels.
+# Zig cross-compiles for other processors, and for a glibc as old as the one that our dependencies' wheels target.
 wheels: setup
 	@$(INSTALL) ziglang
 	zig=$$($(BIN)/python -c 'import pathlib, ziglang; print(pathlib.Path(ziglang.__file__).with_name("zig"))'); \
@@ -203,6 +203,6 @@ wheels: setup
 			&& ls dist/barnabas-*-manylinux_2_17_$$processor.whl || exit 1; \
 	done
 
-# PYTHON_IMAGE and PROMETHEUS_IMAGE name other images, where no registry is reached.
+# PYTHON_IMAGE and PROMETHEUS_IMAGE select other images, for machines that cannot reach a registry.
 compose-test: setup
 	$(BIN)/python -m tests.compose $(COMPOSE)

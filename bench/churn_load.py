@@ -100,7 +100,7 @@ _RETRIED: Final = frozenset(
 
 
 class LoadError(Exception):
-    """The node refused a request of the load, so the run does not measure what it should."""
+    """The node refused a request of the load, so the run is invalid."""
 
 
 def _first_error(value: object) -> int:

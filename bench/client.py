@@ -12,7 +12,7 @@ from tests.support.processes import end_of
 
 
 class Client:
-    """Give it jobs of BenchClient.java one at a time; what a job measured comes back by name."""
+    """Runs the jobs of BenchClient.java one at a time, and returns their measurements by name."""
 
     def __init__(self, directory: Path) -> None:
         command = ["java", "-Xms1g", "-Xmx1g", "-cp", f"{programs()}:{kafka_libs()}/*", "BenchClient"]

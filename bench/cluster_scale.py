@@ -1,13 +1,13 @@
-"""What many partitions cost three nodes on this machine, beside Apache Kafka: replication factor 3, nobody writes.
+"""The cost of many idle partitions on three local nodes, at replication factor 3, beside Apache Kafka.
 
     python -m bench.cluster_scale [--partitions N ...] [--servers barnabas kafka] [--failovers N] [--idle SECONDS]
                                   [--write]
 
-For each number of partitions, in topics of 100: the time until all are led and in sync, the CPU time that each
-node uses while nothing happens, its memory, and how long it takes after kill -9 of one node (not the active controller)
-until every partition that it led answers at another. Then the node is started again, until all are in sync. Both have
-the same properties, and all else at its default. With `--write`, what is measured is kept in bench/partitions.json, and
-bench/PARTITIONS.md is written from it.
+For each number of partitions, in topics of 100, it measures: the time until all have a leader and are in sync; each
+node's idle CPU time and memory; and the time from kill -9 of one node (not the active controller) until other nodes
+serve every partition that it led. The node is then restarted, and timed until all replicas are in sync. Both brokers
+get the same properties, and defaults otherwise. `--write` stores the results in bench/partitions.json, and generates
+bench/PARTITIONS.md from it.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ def say(text: str) -> None:
 
 
 def until(is_so: Callable[[], bool], what: str) -> float:
-    """Seconds until it was so."""
+    """Returns the seconds until the condition held."""
     started = time.monotonic()
     while not is_so():
         if time.monotonic() - started > DEADLINE_S:
@@ -70,7 +70,7 @@ def until(is_so: Callable[[], bool], what: str) -> float:
     return time.monotonic() - started
 
 
-# Asked by hand: the clients' own work with thousands of partitions would take longer than what is measured.
+# Raw requests: with thousands of partitions, a client's own work would take longer than the measured operation.
 
 
 def create(node: Node, partitions: int) -> None:
@@ -88,7 +88,7 @@ def create(node: Node, partitions: int) -> None:
 
 
 def leaders(node: Node, in_sync: int = 1) -> dict[Partition, int] | None:
-    """By partition, as the node tells; None while one has no leader, or fewer replicas in sync."""
+    """Returns the node's view of each partition's leader, or None while one lacks a leader or in-sync replicas."""
     answer = ask(node.bootstrap, MetadataRequest(topics=None), 9, MetadataResponse)
     found: dict[Partition, int] = {}
     for topic in answer.topics:
@@ -100,7 +100,7 @@ def leaders(node: Node, in_sync: int = 1) -> dict[Partition, int] | None:
 
 
 def answer_here(node: Node, partitions: Sequence[Partition]) -> list[Partition]:
-    """Those for which the node tells an offset, as only their leader does."""
+    """Returns the partitions for which the node returns an offset, which only their leader does."""
     by_topic: defaultdict[str, list[int]] = defaultdict(list)
     for topic, partition in partitions:
         by_topic[topic].append(partition)
@@ -202,7 +202,7 @@ def fail_over(nodes: Sequence[Node], partitions: int) -> tuple[float, float]:
 
 
 def spread(nodes: Sequence[Node], wanted: dict[Partition, int]) -> None:
-    """Has every partition led as it was: by its preferred replica."""
+    """Moves the leadership of every partition back to its preferred replica."""
     cls = ElectLeadersRequest
     ask(nodes[0].bootstrap, cls(election_type=0, topic_partitions=None, timeout_ms=60_000), 2, ElectLeadersResponse)
     until(lambda: leaders(nodes[0], in_sync=NODES) == wanted, "preferred replicas lead")

@@ -1,4 +1,4 @@
-"""Three combined nodes of Barnabas or of Apache Kafka, started from the same properties, all else at its default."""
+"""Three combined nodes of Barnabas or of Apache Kafka, started from the same properties, with defaults otherwise."""
 
 from __future__ import annotations
 
@@ -149,7 +149,7 @@ class Node:
 
 
 class Cluster:
-    """`network`: where the nodes are hosts of their own; else all are on loopback."""
+    """With `network`, each node is a separate host. Otherwise all are on loopback."""
 
     def __init__(
         self,

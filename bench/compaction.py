@@ -3,9 +3,9 @@
     python -m bench.compaction [--megabytes N] [--record BYTES ...] [--distinct PERCENT ...] [--compression CODEC]
                                [--pure]
 
-For each size of records and each share of distinct keys: how many passes the log took, the megabytes of log that were
-cleaned in a second, all passes together, and the CPU time of this process for a gigabyte. `--pure` leaves the compiled
-helper aside. Sizes above the page cache measure the disk as well.
+For each record size and each share of distinct keys, it prints the number of passes, the megabytes of log cleaned per
+second over all passes, and this process's CPU time per gigabyte. `--pure` disables the C extension. Sizes above the
+page cache measure the disk as well.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from storage.files import DiskFiles
 from storage.segment import CLEANED, LOG, SUFFIXES, file_name
 
 BATCH_BYTES = 16_384
-"""As producers make them by default."""
+"""The default of producers."""
 KEY_BYTES = 16
 SEGMENT_BYTES = 256 << 20
 MAP_BYTES = 128 << 20
@@ -37,7 +37,7 @@ NOW_MS = 1_700_000_000_000
 
 
 def batches(record_bytes: int, distinct: float, size: int, codec: int) -> Iterator[bytes]:
-    """Yield batches of records with keys of which a part is new, and the others have been there."""
+    """Yields batches of records in which some keys are new and the others are repeated."""
     rng = random.Random(record_bytes)
     value = rng.randbytes(max(record_bytes - KEY_BYTES - 8, 1))
     count = max(BATCH_BYTES // record_bytes, 1)

@@ -2,11 +2,11 @@
 
     python -m bench.compaction_latency [--gigabytes N] [--seconds N]
 
-A raw client sends one record each millisecond, and waits for each answer: by itself first, then while the log is
-compacted. Told are percentiles of the time from when a record was due, and how much of the processors the host has
-taken from this machine meanwhile. Many hosts allow a virtual machine less than all of its processors. Once it has used
-that up, everything on it stands still for some milliseconds in each tenth of a second, and no program can do anything
-about it. `taskset -c 0` in front has clients, node and compaction share one processor, which stays below such a limit.
+A raw client sends one record per millisecond and waits for each response: first on an idle node, then during
+compaction. The output has latency percentiles, counted from when each record was due, and the CPU time that the host
+stole from this machine meanwhile. Many hosts limit a virtual machine to less than all of its processors. Once that
+quota is used up, the whole machine pauses for some milliseconds in every 100, which no program can prevent. With
+`taskset -c 0`, clients, node and compaction share one processor, and stay below such a limit.
 """
 
 from __future__ import annotations

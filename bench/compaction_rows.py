@@ -1,8 +1,8 @@
-"""Rows of compaction: a log of which nothing was ever compacted, and one cleaner.
+"""Benchmark rows for compaction: a log that was never compacted, and one cleaner.
 
 A round first fills a topic whose policy is `delete`. The clock runs from the moment at which the policy becomes
 `compact` until the cleaner's checkpoint says that all segments are compacted but the last. Where there are more keys
-than the cleaner has memory for, that takes several passes; what counts is how large the log was.
+than the cleaner has memory for, that takes several passes; the rate is based on the log's original size.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from storage.checkpoints import CLEANER_OFFSET_CHECKPOINT, decode_offsets
 GIGABYTES: Final = 5
 SEGMENT_BYTES: Final = 100_000_000
 DISTINCT: Final = (10, 90)
-"""How many records of a hundred have keys that are new."""
+"""The percentage of records with new keys."""
 SIZES: Final = {"1 KB": 1000, "100 B": 100}
 DEADLINE_S: Final = 3600
 LATENCY_RECORDS: Final = 5000
@@ -31,7 +31,7 @@ COMPACTED: Final = ("cleanup.policy=compact", "min.cleanable.dirty.ratio=0")
 
 
 class PeakMemory:
-    """The most that the processes of a server have taken together while this was entered."""
+    """Measures the peak total memory of a server's processes during the `with` block."""
 
     def __init__(self, server: Server) -> None:
         self.megabytes = 0.0
@@ -106,7 +106,7 @@ def _compaction_row(size_name: str, distinct: int) -> Row:
 
 
 def _latency_beside(job: Job) -> Figures:
-    """End to end, into another topic: first by itself, then while a log is compacted."""
+    """End-to-end latency of another topic: first on an idle server, then during compaction."""
     do, server = job.client.do, job.server
     topic = _fill(job, SIZES["1 KB"], DISTINCT[0])
     other = f"{topic}-latency"

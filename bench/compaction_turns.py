@@ -2,9 +2,9 @@
 
     python -m bench.compaction_turns [--megabytes N] [--record BYTES] [--distinct PERCENT] [--segment BYTES]
 
-The node runs in this process, and a process beside it does the compaction. Told is the longest callback of the loop
-until all but the last segment is compacted, in CPU time: so the figure says little about what else the machine
-does. The loop fills the log by itself, one batch in a callback.
+The node runs in this process, and a child process compacts. The output is the loop's longest callback until all
+segments but the last are compacted. It is in CPU time, so other load on the machine hardly affects it. The loop fills
+the log itself, one batch per callback.
 """
 
 from __future__ import annotations

@@ -46,7 +46,7 @@ from tests.support.ports import free_ports
 
 PARTITIONS: Final = 4
 BATCH: Final = 125
-"""So many records of an order's size fill the 16 KB of a Java producer's batch."""
+"""This many records of an order's size fill the 16 KB of a Java producer's batch."""
 GROUPS: Final = 50
 NO_GATEWAY: Final = [f"--override={key}.port=-1" for key in ("console", "gateway.registry", "gateway.rest")]
 SEARCHES: Final = {

@@ -2,11 +2,11 @@
 
     python -m bench.coordinator_load [--records N] [--groups N] [--rounds N] [--logs N ...]
 
-The node runs in this process, alone. Its log is filled with commits of so many groups, one a batch, in the bytes that
-the node itself writes; then the coordinator gives the partition up, and loads it anew. Told are the size of the log,
-the time and the CPU time of the loop's thread in the best of the rounds, the median of their longest turns of the
-loop, in CPU time, and by how many megabytes the memory of the process rose at most. All but one of the logs are a
-single segment, to which compaction has not come yet.
+The node runs alone in this process. Its log is filled with commits of the given number of groups, one per batch, in the
+node's own encoding. Then the coordinator unloads the partition and loads it again. The output has the log's size; the
+time and the loop thread's CPU time in the best round; the median of the rounds' longest loop iterations, in CPU time;
+and the peak growth of the process's memory, in megabytes. All logs but one are a single segment that has not been
+compacted yet.
 """
 
 from __future__ import annotations
@@ -108,7 +108,7 @@ LOGS: Final = (
 
 
 async def fill(node: Node, log: Log, records: int, groups: int) -> None:
-    """Appends the records of all groups again and again. What differs is the offset, which no checksum covers."""
+    """Appends the records of all groups repeatedly. Only the offset differs, and no checksum covers it."""
     replica = node.broker.replicas.replica(log.topic, 0)
     epoch = struct.pack(">i", replica.state.leader_epoch)
     batches = [bytearray(each) for each in log.make(groups)]
@@ -161,7 +161,7 @@ async def load(node: Node, topic: str, turns: Turns) -> Load:
     leader_epoch = node.broker.replicas.replica(topic, 0).state.leader_epoch
     coordinator.on_resignation(0, None)
     await asyncio.sleep(0.5)
-    Path("/proc/self/clear_refs").write_text("5")  # The peak begins anew.
+    Path("/proc/self/clear_refs").write_text("5")  # Resets the peak.
     before_mb = memory_mb("VmRSS")
     loads, turns.longest_s = coordinator.runtime_counters.loads, 0.0
     began_s, cpu_began_s = time.monotonic(), time.thread_time()

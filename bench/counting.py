@@ -1,4 +1,4 @@
-"""What counting costs a request: `python -m bench.counting` prints nanoseconds a step, the best of many rounds.
+"""The cost of metrics per request: `python -m bench.counting` prints nanoseconds per step, best of many rounds.
 
 These are all the steps that a produce request of one record pays for metrics; compare with the 20,000 or more of the
 whole request.
@@ -21,7 +21,7 @@ CALLS: Final = 1000
 
 
 def best_ns(step: Callable[[], object]) -> float:
-    """The call of `step` itself taken off."""
+    """Excludes the overhead of calling `step`."""
     return _best_ns(step) - _best_ns(lambda: None)
 
 

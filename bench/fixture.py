@@ -1,6 +1,6 @@
 """How long tests wait for their broker: `python -m bench.fixture` prints milliseconds, median and spread.
 
-What a reset has to remove is made before it, by requests and clients, and is not measured.
+The state that a reset removes is created beforehand by requests and clients. Creating it is not measured.
 """
 
 from __future__ import annotations

@@ -1,11 +1,11 @@
-"""What a page of metrics costs a node with many partitions.
+"""The cost of the metrics page on a node with many partitions.
 
     python -m bench.metrics_page [--partitions N] [--pages N] [--gzip] [--override KEY=VALUE]
 
-The node runs in this process, alone, and leads all partitions. Told are the size of the answer, the CPU time that
-the loop's thread and the others spent until its last byte was sent, and the longest that one callback kept the loop, in
-CPU time as well: so the figures say little about what else the machine does. The first page also imports what
-pages need. With `--gzip` it is asked for as Prometheus asks for it.
+The node runs alone in this process, and leads all partitions. The output has the size of the response, the CPU time of
+the loop's thread and of the other threads until its last byte was sent, and the loop's longest callback. That is in CPU
+time too, so other load on the machine hardly affects the figures. The first page includes the imports that pages need.
+`--gzip` requests the page compressed, as Prometheus does.
 """
 
 from __future__ import annotations
@@ -45,7 +45,7 @@ async def create(node: Node, partitions: int) -> None:
 
 
 def scrape(port: int, coding: str) -> tuple[int, float]:
-    """The size of the answer, and what this thread did for it."""
+    """Returns the size of the response, and this thread's own work for it."""
     before_s = time.thread_time()
     size = 0
     buffer = bytearray(1 << 20)

@@ -1,7 +1,7 @@
 """Measures the CPU time and the quality of rebalance plans: `python -m bench.planner [--scale 10]`.
 
-"Copied" compares a plan's bytes with the least that would give all brokers the same bytes, whatever the racks, topics
-and directories.
+"Copied" compares a plan's bytes with the least that would give all brokers the same bytes, ignoring racks, topics and
+directories.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What a second process brings: `serve --processes 2` beside one, on this machine.
+"""The gain from a second process: `serve --processes 2` beside a single process, on this machine.
 
     python -m bench.processes [--rounds N]
 
@@ -43,7 +43,7 @@ LOADS: Final = (
 
 
 def measure(client: Client, host: Host, load: Load) -> tuple[float, float]:
-    """Records per second, and microseconds of CPU a record."""
+    """Records per second, and microseconds of CPU time per record."""
     bootstrap, topic = host.bootstrap(), f"t-{time.monotonic_ns()}"
     client.do("create", bootstrap, topic, PARTITIONS, 1)
     pids = [node.pid for node in host.nodes()]

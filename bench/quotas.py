@@ -36,10 +36,13 @@ from tests.support.wire import frame
 
 SAVED_UP_S: Final = 10.0
 PAUSE_S: Final = 0.005
-"""Between the records of the client that is not held back."""
+"""Between the records of the client that is not throttled."""
 VALUE: Final = bytes(1000)
 SMALL_BATCHES: Final = {"batch.size": 100_000}
-"""Quotas are kept by whole requests: of one that is worth a second, consumers get a tenth less than their quota."""
+"""Quotas apply to whole requests.
+
+If one request holds a second's quota, consumers get a tenth less than their quota.
+"""
 PRODUCED, CONSUMED, OTHERS = "produced", "filled", "others"
 LIMITED: Final = "limited"
 
@@ -120,7 +123,7 @@ def _fill(bootstrap: str, size: int) -> None:
 
 
 def _moved(node: BarnabasNode) -> tuple[float, float]:
-    """Returns the bytes that were produced and consumed so far by the clients that are held back."""
+    """Returns the bytes that were produced and consumed so far by the throttled clients."""
     with urllib.request.urlopen(f"http://127.0.0.1:{node.metrics_port}/metrics") as answer:
         page = answer.read().decode()
     return _value(page, "bytesin_total", PRODUCED), _value(page, "bytesout_total", CONSUMED)
@@ -133,7 +136,7 @@ def _value(page: str, name: str, topic: str) -> float:
 
 @contextmanager
 def _working(bootstrap: str) -> Iterator[None]:
-    """The clients that are held back, each a process."""
+    """Runs the throttled clients, each in a process."""
     commands = [[sys.executable, "-m", "bench.quotas", "--work", name, bootstrap] for name in _WORK]
     workers = [subprocess.Popen(command) for command in commands]
     try:

@@ -1,4 +1,4 @@
-"""The Schema Registry: look-ups and registrations a second, its start, and the memory of the gateway.
+"""The Schema Registry: look-ups and registrations per second, its start, and the memory of the gateway.
 
     python -m bench.registry [--beside URL --bootstrap HOST:PORT] [--rounds N] [--only speed|start|memory]
 
@@ -108,7 +108,7 @@ def _registrations(stem: str) -> Iterator[bytes]:
 
 
 def one_round(url: str) -> tuple[float, float]:
-    """Returns registrations and look-ups a second."""
+    """Returns registrations and look-ups per second."""
     registrations, answers = load(url, [_registrations(f"R{time.time_ns()}_{each}") for each in range(CONNECTIONS)])
     ids = {json.loads(each)["id"] for each in answers}
     assert len(ids) == len(answers)
@@ -129,7 +129,7 @@ def speed(directory: Path, bootstrap: str, beside: str | None, rounds: int) -> N
 
 
 def fill(bootstrap: str, name: str) -> None:
-    """Writes the schemas one a batch, as registries do."""
+    """Writes the schemas one per batch, as registries do."""
     with closing(SchemasTopic(Client(parse_addresses(bootstrap)), Options(name))) as topic:
         topic.open()
         for number in range(STORED):

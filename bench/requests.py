@@ -1,9 +1,9 @@
-"""What single requests cost the node in CPU, with no JVM in front of it and no other broker beside it.
+"""The node's CPU time for single requests, without a JVM client or another broker on the machine.
 
     python -m bench.requests [--rounds N] [--jobs TEXT ...] [--hold]
 
-A raw client sends requests that were made beforehand, five in flight as Kafka's producer does, and looks at the answers
-only once. What is told is the node's own CPU time, a request, so a change of a microsecond shows: the lowest and the
+A raw client sends prebuilt requests, five in flight like Kafka's producer, and checks the responses only once. The
+output is the node's own CPU time per request, precise enough to show a change of a microsecond: the lowest and the
 median of all rounds. `--hold` repeats the first job until interrupted and prints the node's pid, for a profiler (see
 bench/README.md).
 """
@@ -52,7 +52,7 @@ class RawConnection:
         self.send = self._socket.sendall
 
     def receive(self) -> memoryview:
-        """An answer without its size; to be looked at before the next one comes."""
+        """Returns a response without its size. It is valid only until the next one arrives."""
         scratch = self._scratch
         filled = 0
         while filled < 4:
@@ -70,7 +70,7 @@ class RawConnection:
         return count
 
     def pump(self, frames: Sequence[bytes], in_flight: int = IN_FLIGHT) -> None:
-        """Sends all, with never more than so many unanswered."""
+        """Sends all requests, with a limit on the number in flight."""
         for each in frames[:in_flight]:
             self.send(each)
         for each in frames[in_flight:]:
@@ -81,17 +81,17 @@ class RawConnection:
 
 
 class Job(NamedTuple):
-    """`prepare` makes the requests of a round, `perform` has them answered."""
+    """`prepare` builds the requests of a round, and `perform` sends them and awaits the responses."""
 
     name: str
     prepare: Callable[[], list[bytes]]
     perform: Callable[[list[bytes]], None]
     requests_each: int = 1
-    """So many are told as one."""
+    """This many requests are reported as one."""
 
 
 class Jobs:
-    """The table of jobs, and what they share."""
+    """The table of jobs, and their shared state."""
 
     def __init__(self, bootstrap: str) -> None:
         self._bootstrap = bootstrap
@@ -205,7 +205,7 @@ class Jobs:
         return Job(name, lambda: list(make()), self._end_all, requests_each=2)
 
     def _end_all(self, frames: list[bytes]) -> None:
-        """Of records and ends in turns; the last end tells whether each of them was what it should be."""
+        """Produce and EndTxn requests alternate. The last response shows whether all of them succeeded."""
         self._connection.pump(frames[:-1], 1)
         self._connection.send(frames[-1])
         response = decode(EndTxnResponse, END_VERSION, self._connection.receive(), ANSWER_POSITION)

@@ -66,7 +66,7 @@ def python_build() -> str:
 
 
 def commit() -> str:
-    """With -dirty if anything but what is written here differs from it."""
+    """Adds -dirty if any file other than the generated results differs from the commit."""
 
     def git(*words: str) -> str:
         done = subprocess.run(["git", *words], capture_output=True, text=True, cwd=DATA.parent, check=False)

@@ -1,10 +1,10 @@
-"""A row of what is measured: a job that stock clients do against one server, and the figures it yields.
+"""A benchmark row: a job that stock clients run against one server, and the figures that it yields.
 
 A row's `measure` does the job once and returns its figures by name; `figures` gives their units, and whether
 higher is better. Rows that are not `shared` get servers of their own,
 made anew; the others run one after the other against the same two.
 
-CPU is what the server's process tree spent while the job ran.
+CPU is the CPU time of the server's process tree while the job ran.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ class Figure:
 
 @dataclass(frozen=True)
 class Job:
-    """What a round is given; `scale` is the fraction of the full amount of data."""
+    """The input of a round. `scale` is the fraction of the full amount of data."""
 
     client: Client
     server: Server
@@ -37,11 +37,11 @@ class Job:
 
 class Servers(Enum):
     NODES = "nodes"
-    """Single ones."""
+    """Single nodes."""
     CLUSTERS = "clusters"
-    """Of three nodes each, every topic on all of them."""
+    """Clusters of three nodes, with every topic replicated to all of them."""
     SECURED = "secured"
-    """Single ones that speak TLS."""
+    """Single nodes with TLS."""
 
 
 @dataclass(frozen=True)
@@ -54,7 +54,7 @@ class Row:
     servers: Servers = Servers.NODES
     warm_up_rounds: int = 1
     rounds_max: int = 100
-    """How often it is done, however many rounds others have: some take minutes each."""
+    """A fixed number of rounds, independent of the other rows, because some rounds take minutes."""
 
 
 def timed(job: Job, name: str, *arguments: object) -> tuple[float, float]:

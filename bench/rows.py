@@ -1,4 +1,4 @@
-"""The table of all that is measured beside Apache Kafka."""
+"""The table of all rows that are measured beside Apache Kafka."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ LINES: Final = 30_000
 
 
 TRANSACTIONS: Final = {1: 2000, 10: 2000, 1000: 400}
-"""Records of each, 100 B, to how many there are in a round."""
+"""Maps the records per transaction (100 B each) to the transactions per round."""
 LOG_TRANSACTIONS: Final = 8000
 LOG_RECORDS: Final = 100
 ABORT_EVERY: Final = 10
@@ -119,7 +119,7 @@ def _single_row(connections: int) -> Row:
 
 
 def _transactions_row(records: int, servers: Servers = Servers.NODES) -> Row:
-    # Three nodes of Apache Kafka end forty a second.
+    # Three Apache Kafka nodes complete forty transactions per second.
     count = TRANSACTIONS[records] // (1 if servers is Servers.NODES else 4)
 
     def measure(job: Job) -> Figures:
@@ -244,7 +244,7 @@ def _fill(job: Job) -> None:
 
 
 def _restart(job: Job) -> Figures:
-    """kill -9, then from spawning the process until every partition tells its end."""
+    """kill -9, then from spawning the process until every partition returns its end offset."""
     job.server.kill()
     began = time.monotonic()
     job.server.spawn()
@@ -298,7 +298,7 @@ def _cluster_start(job: Job) -> Figures:
     job.server.format_anew()
     began = time.monotonic()
     job.server.spawn()
-    # Clients that find nobody wait for longer and longer.
+    # Clients that cannot connect back off for longer and longer.
     for node in job.server.nodes.values():
         wait_until_answering(node.bootstrap)
     job.client.do("create", job.server.bootstrap, "first", 1, job.server.replicas)

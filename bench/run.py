@@ -56,9 +56,9 @@ def running_servers(client: Client, directory: Path, servers_class: Servers = Se
 
 
 def warm_up(client: Client, servers: Sequence[Server]) -> None:
-    """A JVM's first minute is its compiler's; neither the client's nor Kafka's shall count."""
+    """A JVM spends its first minute compiling. That must not count, for the client or for Kafka."""
     for number in range(WARM_UPS):
-        # Never one name twice: Kafka's clients may go on with what they know of the topic that was deleted.
+        # Never reuse a name: Kafka's clients may keep stale metadata of the deleted topic.
         topic = f"warm-up-{number}"
         for server in servers:
             client.do("create", server.bootstrap, topic, 12, server.replicas)

@@ -1,6 +1,6 @@
-"""The two servers under measurement, behind one face: start, address, the CPU and memory of their own process tree.
+"""One interface for the two measured servers: start, address, and CPU time and memory of the process tree.
 
-Each knows its port before it starts, so that what is waited for after `spawn` is the same for both.
+Each knows its port before it starts, so that the wait after `spawn` is the same for both.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from tests.support.key_stores import key_store, properties_of, trust_store
 from tests.support.node import BarnabasNode
 from tests.support.ports import free_ports
 
-# A quiet comparison: the same number of partitions of the internal topics, nothing else off its default.
+# For a fair comparison: internal topics get the same number of partitions, and all else has its default.
 INTERNAL_TOPICS = {"offsets.topic.num.partitions": "3", "group.initial.rebalance.delay.ms": "0"}
 
 
@@ -146,7 +146,7 @@ def cpu_seconds(server: Server) -> float:
 
 
 def cpu_clock_s(pid: int) -> float:
-    # What clock_getcpuclockid(3) makes of a pid: the clock of a whole process, with the threads that have ended.
+    # Uses the clock that clock_getcpuclockid(3) returns for a pid: the whole process, including exited threads.
     return time.clock_gettime(~pid << 3 | 2)
 
 

@@ -1,4 +1,4 @@
-"""One log directory whose syncs take 200 ms: what a partition of another directory notices.
+"""One log directory whose syncs take 200 ms: the effect on a partition in another directory.
 
     python -m bench.slow_directory [--rounds N]
 

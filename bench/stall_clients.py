@@ -1,5 +1,7 @@
-"""Clients that run while nodes are killed, and know how long they stood still: Java's (StallClient.java) and
-librdkafka's, both with a producer of their defaults plus idempotence and acks=all, and a consumer of a group.
+"""Clients that run while nodes are killed, and measure how long they stall.
+
+There are Java's (StallClient.java) and librdkafka's. Each has a group consumer, and a producer with the defaults plus
+idempotence and acks=all.
 """
 
 from __future__ import annotations
@@ -17,11 +19,11 @@ from tests.support.kafka_peer import kafka_libs, programs
 INTERVAL_S = 0.005
 DEADLINE_S = 180.0
 UNTOLD = -1
-"""The offset of a record that the client takes for acknowledged because one behind it was."""
+"""The offset of a record that the client considers acknowledged because a later one was."""
 
 
 class Sample(NamedTuple):
-    """The longest stalls since the mark, in seconds, and whether what was sent since the probe is through."""
+    """The longest stalls since the mark, in seconds, and whether all records sent since the probe have arrived."""
 
     producer_s: float
     consumer_s: float

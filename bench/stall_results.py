@@ -40,7 +40,7 @@ class StallResults:
                 self._rows.get(row.name, {}).pop(server, None)
 
     def next(self, rows: Sequence[Row], server: str) -> Row | None:
-        """Which has the fewest repeats, of those that have not enough."""
+        """Picks, among those that still need repeats, the one with the fewest."""
         missing = [row for row in rows if len(self.of(row.name, server)) < row.repeats]
         return min(missing, key=lambda row: len(self.of(row.name, server)), default=None)
 

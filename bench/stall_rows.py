@@ -20,7 +20,7 @@ from tests.support.small_disks import filled
 SILENT_S: Final = 15.0
 """How long a node hangs, or is cut off: longer than a broker's session, which is 9 s."""
 SILENCES: Final = 6
-"""Repeats of what takes that long."""
+"""The number of repeats for these slow faults."""
 FULL_DISKS: Final = 3
 
 
@@ -33,7 +33,7 @@ class Situation:
 
     @property
     def others(self) -> list[Node]:
-        """Than the leader."""
+        """Returns the nodes other than the leader."""
         return [node for node in self.cluster.nodes.values() if node is not self.leader]
 
 

@@ -2,11 +2,11 @@
 
     python -m bench.turns [--topics N] [--partitions N] [--replicas N] [--told N] [--steps TEXT ...]
 
-Three nodes, each broker and controller. Each step is one request to a broker that is not the
-active controller, or one event, that concerns all topics; the last ones concern one topic that has as many partitions
-as all of them. For every step and node the longest turns are told, in
-milliseconds of CPU time, and the functions that took most of it. Nobody is served before the turn is over. Other
-work on the machine makes turns longer, though less than it would by the clock.
+Three nodes, each broker and controller. Each step is one request to a broker that is not the active controller, or one
+event, that concerns all topics; the last ones concern one topic that has as many partitions as all of them. For every
+step and node, the output has the longest turns, in milliseconds of CPU time, and the functions that took most of it. No
+client is served until a turn ends. Other load on the machine lengthens turns, but less than it would in wall-clock
+time.
 
 The nodes are `barnabas serve` on asyncio's own loop, which can be watched (`watched_turns.py`), and not on uvloop.
 """
@@ -78,7 +78,7 @@ ask = partial(wire.ask, timeout_s=TIMEOUT_S)
 
 
 def until(is_so: Callable[[], bool], what: str) -> None:
-    """Looks seldom, since the nodes that are watched have to answer."""
+    """Polls rarely, because the watched nodes have to respond."""
     end_s = time.monotonic() + TIMEOUT_S
     while not is_so():
         assert time.monotonic() < end_s, f"not in time: {what}"
@@ -191,7 +191,7 @@ class Bench:
         ask(self.node.bootstrap, cls(replica_id=-1, topics=topics), 5, ListOffsetsResponse)
 
     def commit_offsets(self) -> None:
-        """What coordinators load once a node has died."""
+        """Writes the offsets that coordinators load after a node has died."""
         find = FindCoordinatorRequest(coordinator_keys=[f"g{number:03}" for number in range(GROUPS)])
 
         def found() -> list[FindCoordinatorResponse.Coordinator]:
@@ -267,7 +267,7 @@ class Bench:
         until(lambda: leaders(self.node, in_sync=self.replicas) is not None, "all are in sync again")
 
     def leave(self) -> None:
-        """Has a node stop in order: others lead before it goes."""
+        """Stops a node cleanly, so that others take over its partitions first."""
         self._victim = next(
             n for n in self.cluster.nodes.values() if n.id not in (self.node.id, active_controller(self.node))
         )
@@ -296,7 +296,7 @@ class Bench:
         self._until_wide(count)
 
     def widen(self) -> None:
-        """Doubles the partitions, or brings them to what was asked for if one request could not create all."""
+        """Doubles the partitions, or raises them to the requested number if one request could not create all."""
         wanted = max(self.partitions, 2 * self._wide) if self._wide == self.partitions else self.partitions
         while self._wide < wanted:
             total = min(self._wide + CREATED_AT_ONCE, wanted)
@@ -316,7 +316,7 @@ class Bench:
         assert len(topic.partitions) == self._wide
 
     def reassign(self) -> None:
-        """Takes one replica of each partition away, and asks what is under way."""
+        """Removes one replica of each partition, and lists the reassignments in progress."""
         cls = AlterPartitionReassignmentsRequest
         count = min(self._wide, CREATED_AT_ONCE)
         pairs = [(1, 2), (2, 3), (3, 1)]

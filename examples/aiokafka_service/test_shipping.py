@@ -21,7 +21,7 @@ async def service(kafka: Broker) -> AsyncIterator[None]:
         await running
 
 
-async def test_ships_what_was_paid(kafka: Broker) -> None:
+async def test_ships_paid_orders(kafka: Broker) -> None:
     for order in (1, 2):
         kafka.produce("payments", json.dumps({"order": order}), key=f"customer {order}")
     shipments = await kafka.wait_for_records_async("shipments", 2)
@@ -29,7 +29,7 @@ async def test_ships_what_was_paid(kafka: Broker) -> None:
     await kafka.wait_until_consumed_async("payments", group="shipping")
 
 
-async def test_ships_once_although_an_answer_is_lost(kafka: Broker) -> None:
+async def test_ships_once_although_a_response_is_lost(kafka: Broker) -> None:
     kafka.disconnect("Produce", is_late=True)
     kafka.produce("payments", '{"order": 7}')
     await kafka.wait_until_consumed_async("payments", group="shipping")

@@ -27,7 +27,7 @@ def test_settles_an_order_in_a_transaction(kafka: Broker) -> None:
     assert (payment.key, payment.value) == (b"K.", b"25")
 
 
-def test_leaves_no_payment_of_what_was_no_amount(kafka: Broker) -> None:
+def test_an_invalid_amount_leaves_no_payment(kafka: Broker) -> None:
     kafka.produce("orders", "many")
     kafka.produce("orders", "3")
     kafka.wait_until_consumed("orders", group="settlement")

@@ -22,7 +22,7 @@ async def test_greets_by_name(kafka: Broker) -> None:
     assert greeting.value == b"Welcome, Barnabas"
 
 
-async def test_goes_on_after_a_message_that_is_no_registration(kafka: Broker) -> None:
+async def test_continues_after_an_invalid_message(kafka: Broker) -> None:
     kafka.produce("registrations", "?")
     kafka.produce("registrations", '{"name": "Olga"}')
     assert [each.value for each in await kafka.wait_for_records_async("greetings")] == [b"Welcome, Olga"]

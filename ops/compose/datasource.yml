@@ -1,4 +1,4 @@
-# Grafana of docker-compose.yml: where its Prometheus is.
+# The Prometheus data source for the Grafana of docker-compose.yml.
 apiVersion: 1
 datasources:
   - name: Prometheus

@@ -1,4 +1,4 @@
-# Each alert: silent while all is well, and there once it is not. `promtool test rules` runs it.
+# Checks that each alert is silent on a healthy cluster and fires on its fault. `promtool test rules` runs it.
 rule_files:
   - alerts.yml
 

@@ -97,7 +97,7 @@ def test_a_change_that_deletes_records_or_moves_keys_needs_a_confirmation(change
     assert target.apply(text, "-y").code == target.apply(text, "--dry-run").code == 0
 
 
-def test_all_that_cannot_be_done_is_reported_before_anything_changes(target):
+def test_all_impossible_changes_are_reported_before_anything_changes(target):
     target.apply(FILE)
     before = target.export()
     text = """\

@@ -1,4 +1,4 @@
-"""Subjects with several versions in one file, brokers that differ, what `export` leaves out, and unusual starts."""
+"""Subjects with several versions in one file, brokers that differ, omissions of `export`, and unusual starts."""
 
 import json
 import os
@@ -134,7 +134,7 @@ def test_versions_that_another_run_registers_meanwhile_are_no_conflict(target, r
     assert history(registry, "a-value") == [json.loads(version(number).schema) for number in (1, 2)]
 
 
-def test_export_warns_of_what_the_file_cannot_hold(target, registry):
+def test_export_warns_of_settings_that_the_file_cannot_express(target, registry):
     create(target, "a")
     registry.register("a-value", version(1))
     assert target.commands.run(f"export{target.registry}").errors == ""

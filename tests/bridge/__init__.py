@@ -1,1 +1,1 @@
-"""`barnabas bridge zookeeper` between real ones: ZooKeeper, Kafka's tools of 2.8, and what CMAK does with Curator."""
+"""Tests `barnabas bridge zookeeper` with a real ZooKeeper, Kafka 2.8's tools, and CMAK's Curator calls."""

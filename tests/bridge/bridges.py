@@ -1,4 +1,4 @@
-"""The bridge between real ones. `make bridge` runs this."""
+"""Tests the bridge with a real ZooKeeper and real tools. `make bridge` runs this."""
 
 from __future__ import annotations
 
@@ -85,7 +85,7 @@ def client(cluster: Cluster) -> Iterator[Client]:
 
 
 class OldTools:
-    """Kafka's tools of 2.8 with --zookeeper."""
+    """Kafka 2.8's tools, run with --zookeeper."""
 
     def __init__(self, address: str) -> None:
         self._address = address
@@ -112,7 +112,7 @@ def topics(client: Client) -> dict[str, list[list[int]]]:
     return {topic.name: [partition.replicas for partition in topic.partitions] for topic in all_topics(client)}
 
 
-def test_zookeeper_in_memory_answers_as_a_real_one(zookeeper: ZooKeeperServer) -> None:
+def test_the_in_memory_zookeeper_responds_like_a_real_one(zookeeper: ZooKeeperServer) -> None:
     def connect() -> KazooClient:
         client = KazooClient(zookeeper.address)
         client.start()
@@ -121,7 +121,7 @@ def test_zookeeper_in_memory_answers_as_a_real_one(zookeeper: ZooKeeperServer) -
     assert [*outcomes(connect)] == [*outcomes(MemoryZooKeeper().client)]
 
 
-def test_the_tools_of_kafka_2(
+def test_the_tools_of_kafka_2_work_through_the_bridge(
     tmp_path: Path, zookeeper: ZooKeeperServer, cluster: Cluster, client: Client, old_tools: OldTools
 ) -> None:
     run = old_tools.run
@@ -176,7 +176,9 @@ def _topic(tools: OldTools) -> str:
     return tools.run("TopicCommand", "--describe", "--topic", "a")
 
 
-def test_what_cmak_does(tmp_path: Path, zookeeper: ZooKeeperServer, cluster: Cluster, client: Client) -> None:
+def test_cmaks_operations_work_through_the_bridge(
+    tmp_path: Path, zookeeper: ZooKeeperServer, cluster: Cluster, client: Client
+) -> None:
     address = f"{zookeeper.address}/cmak"
     create_topic(client, NewTopic("there", assignment=[[1, 2]]))
     with bridge(tmp_path, address, cluster.bootstrap), curator_tool(address) as tool:
@@ -224,7 +226,7 @@ def _retention(client: Client, topic: str) -> str | None:
     return entry.value
 
 
-def test_whoever_dies_the_bridge_goes_on(tmp_path: Path, cluster: Cluster, client: Client) -> None:
+def test_the_bridge_recovers_from_the_death_of_any_process(tmp_path: Path, cluster: Cluster, client: Client) -> None:
     server = ZooKeeperServer(tmp_path / "zookeeper").start()
     address = f"{server.address}/kafka"
     first = BridgeProcess(tmp_path, address, cluster.bootstrap)
@@ -259,7 +261,7 @@ def test_whoever_dies_the_bridge_goes_on(tmp_path: Path, cluster: Cluster, clien
         server.kill()
 
 
-def test_a_zookeeper_with_tls_and_rights(tmp_path: Path, cluster: Cluster) -> None:
+def test_the_bridge_works_with_zookeeper_tls_and_acls(tmp_path: Path, cluster: Cluster) -> None:
     authority, (port,) = Authority(), free_ports(1)
     for name in ("server", "client"):
         (tmp_path / f"{name}.p12").write_bytes(key_store(authority.issue("localhost", common_name=name)))
@@ -289,15 +291,15 @@ zookeeper.ssl.keystore.password={PASSWORD}
     try:
         server.start()
         tool.start()
-        rights = [make_digest_acl("kafka", "secret", all=True)]
-        tool.create("/kafka", acl=rights)
+        acls = [make_digest_acl("kafka", "secret", all=True)]
+        tool.create("/kafka", acl=acls)
         options = ("--digest", str(tmp_path / "digest"), "--zk-tls-config-file", str(tls))
         with bridge(tmp_path, f"localhost:{port}/kafka", cluster.bootstrap, *options):
             assert tool.get_children("/kafka/brokers/ids") == ["1", "2", "3"]
-            assert tool.get_acls("/kafka/brokers/ids/1")[0] == rights
-        stranger = BridgeProcess(tmp_path, f"{server.address}/kafka", cluster.bootstrap)
-        assert stranger.process.wait(timeout=60) == 1
-        assert stranger.said("refuses this user")
+            assert tool.get_acls("/kafka/brokers/ids/1")[0] == acls
+        unauthorized = BridgeProcess(tmp_path, f"{server.address}/kafka", cluster.bootstrap)
+        assert unauthorized.process.wait(timeout=60) == 1
+        assert unauthorized.said("refuses this user")
     finally:
         tool.stop()
         tool.close()

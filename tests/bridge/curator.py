@@ -14,7 +14,7 @@ from tests.support.maven import libraries
 from tests.support.needs import needs_tool
 
 VERSION: Final = "2.12.0"
-"""What CMAK has."""
+"""The versions that CMAK uses."""
 SOURCE: Final = Path(__file__).with_name("CuratorTool.java")
 
 
@@ -46,7 +46,7 @@ class CuratorTool:
         return self._line()
 
     def data(self, path: str) -> Any:
-        """What the tool's caches have of a node; None if they do not have it."""
+        """Returns a znode's data from the tool's caches, or None if it is not cached."""
         text = self._do("data", path)
         return json.loads(text) if text else None
 

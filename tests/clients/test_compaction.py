@@ -1,4 +1,4 @@
-"""Compaction as users see it: topics shrink to their keys while clients go on, and nothing that counts is lost."""
+"""Compaction as users see it: topics shrink to their keys while clients run, and no latest value is lost."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ OFTEN = {
 
 
 def bytes_of(node: BarnabasNode, topic: str) -> int:
-    """How much the segments of a topic hold that are part of its logs."""
+    """Returns the total size of the topic's live segments."""
     size = 0
     for file in node.data.glob(f"{topic}-*/*.log"):
         with suppress(FileNotFoundError):  # It has just been replaced.
@@ -84,7 +84,7 @@ class Reader:
         self._consumer.close()
 
 
-def test_a_topic_shrinks_to_its_keys_while_clients_go_on(tmp_path: Path) -> None:
+def test_a_topic_shrinks_to_its_keys_while_clients_run(tmp_path: Path) -> None:
     with running_node(tmp_path / "node", OFTEN) as node:
         create(node, "latest", SMALL)
         writer, reader = Writer(node, "latest"), Reader(node, "latest", "swift")

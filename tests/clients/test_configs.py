@@ -1,7 +1,7 @@
-"""Configuration through the clients that are not Java's: described, changed, replaced, refused.
+"""Non-Java clients describe, alter and replace configurations, and invalid changes are rejected.
 
-What is set on the node that tests share concerns nobody else: how long a deleted key's mark stays, and how fast Apache
-Kafka's cleaner would look for work.
+The settings changed on the shared node affect no other test: the tombstone retention, and the backoff of Apache Kafka's
+cleaner.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def change(
 
 
 @pytest.mark.filterwarnings("ignore:.*alter_configs:DeprecationWarning")
-def test_librdkafka_and_a_topic(node: BarnabasNode, unique: Callable[[str], str]) -> None:
+def test_librdkafka_describes_and_alters_topic_configs(node: BarnabasNode, unique: Callable[[str], str]) -> None:
     client, topic = admin(node.bootstrap), unique("t")
     create_topic(node.bootstrap, topic)
     change(client, ResourceType.TOPIC, topic, "cleanup.policy", AlterConfigOpType.APPEND, "compact")
@@ -65,7 +65,7 @@ def test_librdkafka_and_a_topic(node: BarnabasNode, unique: Callable[[str], str]
         described(client, ResourceType.TOPIC, unique("unknown"))
 
 
-def test_librdkafka_and_the_broker(node: BarnabasNode) -> None:
+def test_librdkafka_describes_and_alters_broker_configs(node: BarnabasNode) -> None:
     client, key = admin(node.bootstrap), "log.cleaner.delete.retention.ms"
     (broker,) = client.list_topics(timeout=DEADLINE_S).brokers
     name = str(broker)
@@ -83,7 +83,7 @@ def test_librdkafka_and_the_broker(node: BarnabasNode) -> None:
         change(client, ResourceType.BROKER, name, "node.id", AlterConfigOpType.SET, "7")
 
 
-async def test_aiokafka(node: BarnabasNode, unique: Callable[[str], str]) -> None:
+async def test_aiokafka_describes_and_alters_configs(node: BarnabasNode, unique: Callable[[str], str]) -> None:
     topic = unique("t")
     create_topic(node.bootstrap, topic)
     client = AIOKafkaAdminClient(bootstrap_servers=node.bootstrap)
@@ -100,7 +100,7 @@ async def test_aiokafka(node: BarnabasNode, unique: Callable[[str], str]) -> Non
         await client.close()
 
 
-def test_kafka_python(node: BarnabasNode, unique: Callable[[str], str]) -> None:
+def test_kafka_python_describes_and_alters_configs(node: BarnabasNode, unique: Callable[[str], str]) -> None:
     topic, group, subscription = unique("t"), unique("g"), unique("m")
     create_topic(node.bootstrap, topic)
     client = KafkaAdminClient(bootstrap_servers=node.bootstrap)

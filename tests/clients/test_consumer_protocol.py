@@ -1,4 +1,4 @@
-"""Members that use the consumer protocol, and what commands and metrics say of their group."""
+"""A group that uses the consumer protocol, as commands and metrics show it."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class Shop(NamedTuple):
     members: list[Consumer]
 
     def is_shared(self) -> bool:
-        """Reads on. Whether each member has its half, and all records are committed."""
+        """Polls, and returns whether each member has half of the partitions and all records are committed."""
         messages = [message for member in self.members if (message := member.poll(0.05)) is not None]
         assert [message.error() for message in messages if message.error()] == []
         if messages or any(len(member.assignment()) != 2 for member in self.members):
@@ -83,7 +83,7 @@ def test_kafkas_command_shows_epochs(shop: Shop, capsys: pytest.CaptureFixture[s
         assert assigned.startswith("orders:")
 
 
-def test_why_it_has_rebalanced_is_explained(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_reason_for_a_rebalance_is_explained(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
     metrics = f"127.0.0.1:{shop.node.metrics_port}"
     (facts,) = answers(capsys, shop, "explain", "group", GROUP, "--metrics", metrics)
     assert facts["reason"] in ("a joins", "b joins")
@@ -93,7 +93,7 @@ def test_why_it_has_rebalanced_is_explained(shop: Shop, capsys: pytest.CaptureFi
     assert [(each["group"], each["state"], each["lag"]) for each in look["groups"]] == [(GROUP, "Stable", 0)]
 
 
-def test_the_group_is_counted(shop: Shop) -> None:
+def test_the_group_appears_in_the_metrics(shop: Shop) -> None:
     prefix = "kafka_server_group_coordinator_metrics_"
     found = {
         (each.name.removeprefix(prefix), *each.labels.values()): each.value

@@ -1,4 +1,4 @@
-"""What is over leaves the coordinators' logs for good: its records are in no file any more, also after a restart."""
+"""Expired and deleted state leaves the coordinators' logs: no file has its records, even after a restart."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ NODE = {
     "log.segment.delete.delay.ms": "0",
     "log.cleaner.enable": "false",
 }
-"""At first nothing is compacted, so that all can be seen that has to go."""
+"""Compaction is off at first, so that the test can see all records that must disappear."""
 SOON = {
     "log.cleaner.enable": "true",
     "offsets.retention.check.interval.ms": "100",
@@ -41,7 +41,7 @@ SOON = {
     "transaction.remove.expired.transaction.cleanup.interval.ms": "100",
 }
 OVER = ((OFFSETS, "expired"), (OFFSETS, "deleted"), (TRANSACTIONS, "unused"))
-"""What is there at first, and has to go."""
+"""The names that are in the logs at first, and must disappear."""
 FOR_EVER_MS, AT_ONCE_MS = -1, 0
 
 
@@ -54,7 +54,7 @@ def is_in_files(node: BarnabasNode, topic: str, name: str) -> bool:
 
 
 def commit(node: BarnabasNode, group: str, offset: int, retention_ms: int) -> None:
-    """Commits as clients did that chose for themselves how long an offset is kept."""
+    """Commits like the old clients that chose their own offset retention."""
     partition = OffsetCommitRequest.OffsetCommitRequestPartition(partition_index=0, committed_offset=offset)
     topic = OffsetCommitRequest.OffsetCommitRequestTopic(name="t", partitions=[partition])
     request = OffsetCommitRequest(group_id=group, retention_time_ms=retention_ms, topics=[topic])
@@ -89,7 +89,7 @@ def groups_of(node: BarnabasNode) -> list[str]:
     return [each.group_id for each in listed.valid]
 
 
-def test_what_is_over_leaves_the_disk(tmp_path: Path) -> None:
+def test_expired_and_deleted_state_is_removed_from_disk(tmp_path: Path) -> None:
     with running_node(tmp_path / "node", NODE) as node:
         for topic, config in ((OFFSETS, LOG), (TRANSACTIONS, LOG), ("t", {})):
             create_topic(node.bootstrap, topic, 1, config)
@@ -112,7 +112,7 @@ def test_what_is_over_leaves_the_disk(tmp_path: Path) -> None:
         written = 0
 
         def is_over() -> bool:
-            """Whether the names are gone from the logs, which others go on writing to."""
+            """Whether the names are gone from the logs, while other clients keep writing to them."""
             nonlocal written
             written += 1
             commit(node, "lasting", written, FOR_EVER_MS)

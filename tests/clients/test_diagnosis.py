@@ -1,5 +1,7 @@
-"""`barnabas doctor`, `explain`, `top` and `bundle` at a node of ours, in this process: a start of Python a command
-would take longer than all they do."""
+"""Runs `barnabas doctor`, `explain`, `top` and `bundle` against a Barnabas node.
+
+They run in this process, because starting Python for each would take longer than the commands themselves.
+"""
 
 from __future__ import annotations
 
@@ -56,7 +58,7 @@ def test_nothing_is_wrong_with_a_healthy_node(node: BarnabasNode, capsys: pytest
     assert capsys.readouterr().out == "Nothing is wrong: 1 broker, 2 partitions.\n"
 
 
-def test_where_nobody_answers_the_cause_is_told(capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_unreachable_cluster_is_reported_with_the_cause(capsys: pytest.CaptureFixture[str]) -> None:
     (port,) = free_ports(1)
     assert main(["doctor", "-b", f"127.0.0.1:{port}", "--table"]) == 1
     assert "nothing listens there" in capsys.readouterr().out
@@ -130,14 +132,14 @@ def test_a_damaged_log_that_cannot_be_opened_is_named_with_its_repair(
         assert "`barnabas doctor" in capsys.readouterr().out
 
 
-def test_top_tells_rates_and_lag(node: BarnabasNode, capsys: pytest.CaptureFixture[str]) -> None:
+def test_top_shows_rates_and_lag(node: BarnabasNode, capsys: pytest.CaptureFixture[str]) -> None:
     code, (look,) = answers(capsys, node, "top", "-n", "1", "-i", "0.2")
     assert code == 0
     assert {each["topic"] for each in look["topics"]} >= {"orders"}
     assert [(each["group"], each["lag"]) for each in look["groups"]] == [("readers", 6)]
 
 
-def test_a_bundle_has_what_helps_and_no_secret(
+def test_a_bundle_has_diagnostics_and_no_secret(
     node: BarnabasNode, capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
     properties = tmp_path / "server.properties"

@@ -1,7 +1,8 @@
-"""What a client gets that comes early: while its node starts, or as the first that needs an internal topic.
+"""Clients that connect while the node starts, or that are the first to need an internal topic.
 
-An application starts with its broker, and connects as soon as the port accepts. Whoever is told then that there is no
-broker, topic or coordinator yet asks again after a second, or after minutes."""
+An application starts with its broker, and connects as soon as the port accepts. A client that is told that there is no
+broker, topic or coordinator yet retries only after a second, or after minutes.
+"""
 
 from __future__ import annotations
 
@@ -55,7 +56,7 @@ def client(tmp_path: Path) -> Iterator[Client]:
         yield Client(node.port, "first")
 
 
-def test_the_first_of_each_is_served_without_asking_twice(client: Client) -> None:
+def test_the_first_request_of_each_kind_needs_no_retry(client: Client) -> None:
     topic = client.quietly("Metadata", 9, topics=[{"name": "new"}], allow_auto_topic_creation=True)["topics"][0]
     assert (topic["error_code"], topic["partitions"][0]["leader_id"]) == (0, 1)
     assert client.quietly("FindCoordinator", 3, key="readers", key_type=GROUP)["error_code"] == 0

@@ -1,4 +1,4 @@
-"""Consume, transform, produce: stock clients whose offsets are stored with the records that they stand for."""
+"""Consume-transform-produce: stock clients commit their offsets in the same transaction as their output."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def copier(node: BarnabasNode, transactional_id: str, group: str, source: str) -
 
 
 def copy_some(producer: Producer, consumer: Consumer, target: str, *, is_commit: bool) -> int:
-    """One transaction; how many records it has."""
+    """Runs one transaction, and returns its number of records."""
     messages = consumer.consume(PER_TRANSACTION, 1.0)
     if not messages:
         return 0
@@ -52,7 +52,7 @@ def copy_some(producer: Producer, consumer: Consumer, target: str, *, is_commit:
 
 
 def seek_back(consumer: Consumer) -> None:
-    """To what was committed last."""
+    """Seeks to the last committed offsets."""
     for partition in consumer.committed(consumer.assignment(), DEADLINE_S):
         offset = max(partition.offset, 0)
         consumer.seek(TopicPartition(partition.topic, partition.partition, offset))
@@ -74,7 +74,7 @@ def test_everything_is_copied_once_over_aborts_and_new_copiers(
         count = copy_some(producer, consumer, target, is_commit=is_commit)
         copied += count if is_commit else 0
         if turn == 5:
-            # Another takes over while a transaction is open; the first one is fenced.
+            # Another copier takes over while a transaction is open; the first one is fenced.
             producer.begin_transaction()
             producer.produce(target, b"of the fenced one")
             producer.flush(DEADLINE_S)
@@ -99,7 +99,7 @@ def test_offsets_and_records_outlive_a_killed_node_together(tmp_path: Path) -> N
         copied = 0
         while copied < COUNT // 2:
             copied += copy_some(producer, consumer, "target", is_commit=True)
-        # What is open when the node dies is aborted when the next producer of this id comes.
+        # The transaction that is open when the node dies is aborted when the next producer with this id starts.
         producer.begin_transaction()
         producer.produce("target", b"open")
         producer.send_offsets_to_transaction(

@@ -1,4 +1,4 @@
-"""The examples in help texts work as they stand, from the first to the last, at a new node."""
+"""The examples in help texts work as written, in order, on a new node."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ ELSEWHERE = (
     *("group delete", "group import", "group replay", "group seek", "schema delete", "topic delete", "user"),
     *("explain transaction", "txn abort", "txn describe"),
 )
-"""These want an authorizer, a backup or other nodes, somebody who answers or looks, or a transaction."""
+"""These need an authorizer, a backup, other nodes, an interactive user, or a transaction."""
 
 
 def test_examples_work_one_after_the_other(tmp_path: Path) -> None:

@@ -62,14 +62,14 @@ def _pipe(line: list[str], source: Path | None, sink: Path | None) -> None:
 
 
 def _described(node: BarnabasNode, version: str, group: str, topic: str) -> list[str]:
-    """Group, topic, partition, committed offset, end offset and lag, as the consumer groups' tool tells them."""
+    """Group, topic, partition, committed offset, end offset and lag, as the consumer groups' tool prints them."""
     text = run(version, "groups", "--bootstrap-server", node.bootstrap, "--describe", "--group", group)
     (row,) = [line.split() for line in text.splitlines() if topic in line]
     return row[:6]
 
 
 @versions
-def test_topics(node: BarnabasNode, unique: Callable[[str], str], version: str) -> None:
+def test_kafka_topics_manages_topics(node: BarnabasNode, unique: Callable[[str], str], version: str) -> None:
     topic = unique("t")
     boot = ("--bootstrap-server", node.bootstrap)
     run(version, "topics", *boot, "--create", "--topic", topic, "--partitions", "3", "--config", "retention.ms=1000")
@@ -87,7 +87,7 @@ def test_topics(node: BarnabasNode, unique: Callable[[str], str], version: str) 
 
 
 @versions
-def test_get_offsets(node: BarnabasNode, unique: Callable[[str], str], version: str) -> None:
+def test_kafka_get_offsets_prints_offsets(node: BarnabasNode, unique: Callable[[str], str], version: str) -> None:
     topic = unique("t")
     boot = ("--bootstrap-server", node.bootstrap)
     run(version, "console-producer", *boot, "--topic", topic, stdin=b"a\nb\nc\n")
@@ -161,7 +161,7 @@ def _verifiable_consume(node: BarnabasNode, version: str, topic: str, group: str
     )
     with subprocess.Popen(line, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True) as process:
         assert process.stdout is not None
-        # An event tells only of the partitions that were committed with it.
+        # An event lists only the partitions of its own commit.
         offsets: dict[int, int] = {}
         committed = 0
         deadline = time.monotonic() + 120

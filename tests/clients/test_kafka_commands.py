@@ -1,4 +1,4 @@
-"""Kafka's commands as start scripts and health checks call them, at a running node."""
+"""Kafka's commands as start scripts and health checks call them, against a running node."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.support.kafka_commands import DEADLINE_S, command, output, started, w
 from tests.support.node import ROOT, BarnabasNode
 
 
-def test_a_topic_is_made_once_and_listed(node: BarnabasNode) -> None:
+def test_a_topic_is_created_once_and_listed(node: BarnabasNode) -> None:
     server = f"--bootstrap-server {node.bootstrap}"
     create = f"kafka-topics {server} --create --topic made --partitions 2 --replication-factor 1"
     assert command(create) == (0, "Created topic made.\n", "")
@@ -26,7 +26,7 @@ def test_a_topic_is_made_once_and_listed(node: BarnabasNode) -> None:
     assert "made" in command(f"kafka-topics {server} --list").out.splitlines()
 
 
-def test_health_checks_tell_whether_the_node_is_there(node: BarnabasNode) -> None:
+def test_health_checks_report_whether_the_node_is_up(node: BarnabasNode) -> None:
     for check in (
         "kafka-topics --list --bootstrap-server {}",
         "kafka-broker-api-versions --bootstrap-server {}",
@@ -39,7 +39,7 @@ def test_health_checks_tell_whether_the_node_is_there(node: BarnabasNode) -> Non
     assert command("cub kafka-ready -b 127.0.0.1:1 1 1").code == 1
 
 
-# What would make a health check expensive.
+# Modules that would make a health check slow.
 NOT_FOR_A_CHECK = {
     "asyncio",
     "broker.environment.environment",
@@ -52,7 +52,7 @@ NOT_FOR_A_CHECK = {
 
 
 @pytest.mark.parametrize("check", ["kafka-topics --list", "topic list"])
-def test_a_health_check_loads_little(check: str, node: BarnabasNode) -> None:
+def test_a_health_check_imports_no_heavy_modules(check: str, node: BarnabasNode) -> None:
     python, *rest = words(f"{check} --bootstrap-server {node.bootstrap}")
     watched = [python, "-X", "importtime", *rest]
     done = subprocess.run(watched, capture_output=True, cwd=ROOT, timeout=DEADLINE_S, check=True)
@@ -62,7 +62,7 @@ def test_a_health_check_loads_little(check: str, node: BarnabasNode) -> None:
 
 
 def test_records_come_back_as_they_went_in(node: BarnabasNode) -> None:
-    """Whatever bytes they are; the last line needs no end."""
+    """Records may contain any bytes, and the last line needs no newline."""
     server = f"--bootstrap-server {node.bootstrap}"
     output(f"kafka-console-producer {server} --topic raw", b"a\n\xff\xfe\x1b[2J\n\nlast")
     assert output(f"kafka-console-producer {server} --topic raw", b"") == b""
@@ -70,7 +70,7 @@ def test_records_come_back_as_they_went_in(node: BarnabasNode) -> None:
     assert output(read) == b"a\n\xff\xfe\x1b[2J\n\nlast\n"
 
 
-def test_nobody_reads_past_a_damaged_record(node: BarnabasNode) -> None:
+def test_a_consumer_does_not_read_past_a_damaged_record(node: BarnabasNode) -> None:
     server = f"--bootstrap-server {node.bootstrap}"
     for line in (b"whole", b"damaged", b"behind"):
         output(f"kafka-console-producer {server} --topic broken", line)
@@ -96,11 +96,11 @@ def test_a_key_goes_where_javas_producer_sends_it(node: BarnabasNode) -> None:
     assert sorted(lines) == WHERE_JAVA_SENDS_THEM
 
 
-# As Apache Kafka's kafka-console-producer has them, with the same lines.
+# The partitions that Apache Kafka's kafka-console-producer chooses for the same lines.
 WHERE_JAVA_SENDS_THEM = [b"Partition:2\tcarol\t3", b"Partition:3\tbob\t2", b"Partition:4\talice\t1"]
 
 
-def test_who_stops_reading_loses_nothing_of_a_group(node: BarnabasNode) -> None:
+def test_a_closed_output_pipe_skips_no_records_of_a_group(node: BarnabasNode) -> None:
     server = f"--bootstrap-server {node.bootstrap}"
     count = 60_000
     output(f"kafka-console-producer {server} --topic many", b"".join(b"%d\n" % number for number in range(count)))
@@ -118,7 +118,7 @@ def test_who_stops_reading_loses_nothing_of_a_group(node: BarnabasNode) -> None:
 
 
 PIPE_BYTES = (1 << 16) + 4096
-"""So much may have been written that nobody has read: what a pipe holds, and the rest of the page that was begun."""
+"""The most that can be written but unread: the pipe's capacity, plus the rest of the partly read page."""
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
@@ -133,11 +133,11 @@ def test_a_signal_ends_a_consumer_cleanly(node: BarnabasNode, number: signal.Sig
         assert b"Processed a total of" in reader.stderr.read()
         assert reader.wait(DEADLINE_S) == 128 + number
     state = command(f"kafka-consumer-groups {server} --describe --group {group} --state").out
-    assert "Empty" in state  # It has left, and is not waited for.
+    assert "Empty" in state  # The consumer has left the group, so no rebalance waits for it.
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_a_signal_does_not_lose_what_a_producer_has_read(node: BarnabasNode, number: signal.Signals) -> None:
+def test_a_signal_loses_no_input_that_the_producer_has_read(node: BarnabasNode, number: signal.Signals) -> None:
     server = f"--bootstrap-server {node.bootstrap}"
     topic = f"typed-{number}"
     # The first is written at once; the others would wait for ten minutes.
@@ -154,14 +154,14 @@ def test_a_signal_does_not_lose_what_a_producer_has_read(node: BarnabasNode, num
 
 
 def await_empty(pipe: int) -> None:
-    """Until all that was written to it is read."""
+    """Waits until everything written to the pipe has been read."""
     deadline = time.monotonic() + DEADLINE_S
     while int.from_bytes(fcntl.ioctl(pipe, termios.FIONREAD, bytes(4)), sys.byteorder):
         assert time.monotonic() < deadline, "nobody reads"
         time.sleep(0.01)
 
 
-def test_without_the_library_the_way_to_install_it_is_told(node: BarnabasNode, tmp_path: Path) -> None:
+def test_a_missing_library_is_reported_with_install_instructions(node: BarnabasNode, tmp_path: Path) -> None:
     (tmp_path / "confluent_kafka.py").write_text("raise ImportError\n")
     line = f"kafka-console-producer --bootstrap-server {node.bootstrap} --topic x"
     done = command(line, {"PYTHONPATH": str(tmp_path)})

@@ -44,7 +44,7 @@ def test_offsets_from_the_end_by_count_and_by_time(node: BarnabasNode, unique: C
     )
 
 
-def test_group_consumer_goes_on_where_the_last_one_stopped(node: BarnabasNode, unique: Callable[[str], str]) -> None:
+def test_group_consumer_resumes_where_the_last_one_stopped(node: BarnabasNode, unique: Callable[[str], str]) -> None:
     topic, group = unique("t"), unique("g")
     kcat(node, "-P", "-t", topic, stdin=b"a\nb\nc\n")
     assert kcat(node, "-G", group, "-X", "auto.offset.reset=earliest", "-e", topic).split() == ["a", "b", "c"]
@@ -60,7 +60,7 @@ def test_idempotent_producer(node: BarnabasNode, unique: Callable[[str], str]) -
 
 
 @pytest.mark.parametrize("acks", ["0", "1", "all"])
-def test_acks(node: BarnabasNode, unique: Callable[[str], str], acks: str) -> None:
+def test_each_acks_setting_works(node: BarnabasNode, unique: Callable[[str], str], acks: str) -> None:
     topic = unique("t")
     kcat(node, "-P", "-t", topic, stdin=b"first\n")
     kcat(node, "-P", "-t", topic, "-X", f"acks={acks}", stdin=b"second\n")

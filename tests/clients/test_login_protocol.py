@@ -1,4 +1,4 @@
-"""Logins as bytes: what clients older and stranger than those of today may send, and when a login ends."""
+"""SASL at the byte level: requests of old and unusual clients, and session expiry."""
 
 from __future__ import annotations
 
@@ -68,7 +68,7 @@ class Client(Connection):
         return False
 
 
-def test_bare_tokens(ports: dict[str, int]) -> None:
+def test_sasl_tokens_without_request_headers_are_accepted(ports: dict[str, int]) -> None:
     client = Client(ports["CLIENTS"])
     assert client.ask("SaslHandshake", 0, mechanism="PLAIN") == {
         "error_code": 0,
@@ -84,14 +84,14 @@ def test_bare_tokens(ports: dict[str, int]) -> None:
 
 
 @pytest.mark.parametrize("api", ["Metadata", "Produce", "SaslAuthenticate", "CreateTopics"])
-def test_nothing_is_served_before(ports: dict[str, int], api: str) -> None:
+def test_nothing_is_served_before_authentication(ports: dict[str, int], api: str) -> None:
     client = Client(ports["CLIENTS"])
     assert client.ask("ApiVersions", 3, client_software_name="a", client_software_version="1")["error_code"] == 0
     client.send_body(KEYS[api], 1, b"\0" * 64)
     assert client.is_closed
 
 
-def test_a_mechanism_that_is_not_served(ports: dict[str, int]) -> None:
+def test_an_unsupported_mechanism_is_rejected(ports: dict[str, int]) -> None:
     client, began_s = Client(ports["CLIENTS"]), time.monotonic()
     answer = client.ask("SaslHandshake", 1, mechanism="GSSAPI")
     assert answer == {"error_code": ErrorCode.UNSUPPORTED_SASL_MECHANISM, "mechanisms": ["PLAIN", "SCRAM-SHA-256"]}
@@ -99,7 +99,7 @@ def test_a_mechanism_that_is_not_served(ports: dict[str, int]) -> None:
     assert client.is_closed
 
 
-def test_requests_behind_a_login_that_fails(ports: dict[str, int]) -> None:
+def test_requests_pipelined_after_a_failed_login_are_not_served(ports: dict[str, int]) -> None:
     client = Client(ports["CLIENTS"])
     client.ask("SaslHandshake", 1, mechanism="PLAIN")
     login = client.send("SaslAuthenticate", 2, {"auth_bytes": BOB[:-1] + b"x"})
@@ -109,7 +109,7 @@ def test_requests_behind_a_login_that_fails(ports: dict[str, int]) -> None:
     assert client.is_closed
 
 
-def test_large_frames_are_for_those_who_are_known(ports: dict[str, int]) -> None:
+def test_large_frames_require_authentication(ports: dict[str, int]) -> None:
     client = Client(ports["CLIENTS"])
     client.send_raw(struct.pack(">i", 512 * 1024 + 1))
     assert client.is_closed
@@ -121,7 +121,7 @@ def test_large_frames_are_for_those_who_are_known(ports: dict[str, int]) -> None
         client.receive_raw()
 
 
-def test_a_login_ends_at_the_next_request(ports: dict[str, int]) -> None:
+def test_an_expired_session_is_closed_at_the_next_request(ports: dict[str, int]) -> None:
     client = Client(ports["BRIEF"])
     assert client.log_in(ALICE) == (0, SESSION_MS)
     assert client.is_served
@@ -130,18 +130,18 @@ def test_a_login_ends_at_the_next_request(ports: dict[str, int]) -> None:
     assert client.is_closed
 
 
-def test_a_login_is_renewed(ports: dict[str, int]) -> None:
+def test_reauthentication_extends_a_session(ports: dict[str, int]) -> None:
     client = Client(ports["BRIEF"])
     client.log_in(ALICE)
     time.sleep(SESSION_MS / 1000 + 0.05)
-    assert client.log_in(ALICE) == (0, SESSION_MS)  # That is how a client comes back whose login has ended.
+    assert client.log_in(ALICE) == (0, SESSION_MS)  # This is how a client with an expired session authenticates again.
     assert client.is_served
-    # Not so often.
+    # Reauthentication is rate-limited.
     assert client.ask("SaslHandshake", 1, mechanism="PLAIN")["error_code"] == ErrorCode.ILLEGAL_SASL_STATE
     assert client.is_served
 
 
-def test_a_login_cannot_become_that_of_another(ports: dict[str, int]) -> None:
+def test_reauthentication_cannot_change_the_principal(ports: dict[str, int]) -> None:
     client = Client(ports["CLIENTS"])
     client.log_in(ALICE)
     assert client.log_in(BOB) == (ErrorCode.SASL_AUTHENTICATION_FAILED, 0)
@@ -151,7 +151,7 @@ def test_a_login_cannot_become_that_of_another(ports: dict[str, int]) -> None:
     assert client.log_in(b"n,,n=alice,r=abc", "SCRAM-SHA-256") == (ErrorCode.SASL_AUTHENTICATION_FAILED, 0)
 
 
-def test_where_nobody_logs_in(ports: dict[str, int]) -> None:
+def test_sasl_requests_are_rejected_on_a_listener_without_sasl(ports: dict[str, int]) -> None:
     client = Client(ports["OPEN"])
     assert client.ask("SaslHandshake", 1, mechanism="PLAIN")["error_code"] == ErrorCode.ILLEGAL_SASL_STATE
     assert client.ask("SaslAuthenticate", 2, auth_bytes=ALICE)["error_code"] == ErrorCode.ILLEGAL_SASL_STATE
@@ -159,7 +159,7 @@ def test_where_nobody_logs_in(ports: dict[str, int]) -> None:
 
 
 @pytest.mark.parametrize("version", [0, 1])
-def test_tokens_before_the_keys_of_their_issuer_are_there(tmp_path: Path, version: int) -> None:
+def test_tokens_are_not_accepted_before_the_issuers_keys_are_loaded(tmp_path: Path, version: int) -> None:
     keys, key = tmp_path / "keys.json", rsa.generate_private_key(public_exponent=65537, key_size=2048)
     properties = PROPERTIES | {
         "listener.name.clients.sasl.enabled.mechanisms": "OAUTHBEARER",
@@ -169,7 +169,7 @@ def test_tokens_before_the_keys_of_their_issuer_are_there(tmp_path: Path, versio
     }
 
     def begin(subject: str = "alice") -> Client:
-        """Sends a token behind a handshake, after which an old client sends no header."""
+        """Sends a token after a handshake. An old client sends it without a header."""
         now_s = int(time.time())
         token = encode_bearer(jwt.encode({"sub": subject, "iat": now_s, "exp": now_s + 60}, key, "RS256"), {})
         client = Client(ports_of(node)["CLIENTS"])
@@ -181,7 +181,7 @@ def test_tokens_before_the_keys_of_their_issuer_are_there(tmp_path: Path, versio
         return client
 
     with running_node(tmp_path / "node", properties) as node:
-        assert begin().is_closed  # Without an answer: it may come again.
+        assert begin().is_closed  # The node sends no response, so the client may retry.
         keys.write_text(json.dumps({"keys": [RSAAlgorithm.to_jwk(key.public_key(), as_dict=True)]}))
         time.sleep(0.15)
         client = begin()
@@ -189,7 +189,7 @@ def test_tokens_before_the_keys_of_their_issuer_are_there(tmp_path: Path, versio
         assert client.is_served
         client = begin(subject="")
         client.receive_raw()
-        client.send("ListGroups", 0, {})  # It overlooks what the answer says.
+        client.send("ListGroups", 0, {})  # This client ignores the error in the response.
         assert client.is_closed
         # The log is written by a thread of its own.
         said = "cannot be read", "its claim sub has no name"

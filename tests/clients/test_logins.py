@@ -1,4 +1,4 @@
-"""Stock clients log in by every mechanism, and those who may not are refused."""
+"""Stock clients authenticate with every mechanism, and invalid credentials are rejected."""
 
 from __future__ import annotations
 
@@ -91,15 +91,18 @@ def as_(node: BarnabasNode, login: Mapping[str, str]) -> tuple[str, ...]:
 
 
 def run_alone(tool: str, *arguments: str, stdin: bytes = b"") -> str:
-    """A tool in a process of its own. Java keeps the mechanisms that the first tool of a process has brought, and those
-    that came with another class loader know neither bearer tokens nor delegation tokens of later ones."""
+    """Runs a tool in its own process.
+
+    Java keeps the SASL mechanisms that the first tool in a process registered. They belong to another class loader, so
+    they recognize neither the bearer tokens nor the delegation tokens of later tools.
+    """
     line = command(KAFKA, tool, *arguments)
     return subprocess.run(line, input=stdin, capture_output=True, check=True, timeout=60).stdout.decode()
 
 
 @mechanisms
 @pytest.mark.extended
-def test_java(secured: BarnabasNode, unique: Callable[[str], str], mechanism: str) -> None:
+def test_java_clients_authenticate(secured: BarnabasNode, unique: Callable[[str], str], mechanism: str) -> None:
     topic, login = unique("t"), as_(secured, java(mechanism))
     tool = run_alone if mechanism == "OAUTHBEARER" else partial(run, KAFKA)
     tool("console-producer", *login, "--topic", topic, stdin=b"a\nb\n")
@@ -108,7 +111,7 @@ def test_java(secured: BarnabasNode, unique: Callable[[str], str], mechanism: st
 
 
 @mechanisms
-def test_librdkafka(secured: BarnabasNode, unique: Callable[[str], str], mechanism: str) -> None:
+def test_librdkafka_authenticates(secured: BarnabasNode, unique: Callable[[str], str], mechanism: str) -> None:
     topic, login = unique("t"), librdkafka(secured, mechanism)
     producer = Producer(login)
     producer.produce(topic, b"a")
@@ -129,7 +132,7 @@ class Tokens(AbstractTokenProvider):  # type: ignore[misc]
 
 
 @mechanisms
-async def test_aiokafka(secured: BarnabasNode, unique: Callable[[str], str], mechanism: str) -> None:
+async def test_aiokafka_authenticates(secured: BarnabasNode, unique: Callable[[str], str], mechanism: str) -> None:
     topic = unique("t")
     login = {
         "bootstrap_servers": secured.bootstrap,
@@ -146,7 +149,7 @@ async def test_aiokafka(secured: BarnabasNode, unique: Callable[[str], str], mec
 
 
 @mechanisms
-def test_our_own_commands(secured: BarnabasNode, unique: Callable[[str], str], mechanism: str) -> None:
+def test_barnabas_commands_authenticate(secured: BarnabasNode, unique: Callable[[str], str], mechanism: str) -> None:
     topic, login = unique("t"), " ".join(as_(secured, java(mechanism)))
     output(f"kafka-topics {login} --create --topic {topic}")
     assert topic in output(f"kafka-topics {login} --list").decode().splitlines()
@@ -156,7 +159,7 @@ def test_our_own_commands(secured: BarnabasNode, unique: Callable[[str], str], m
 
 @pytest.mark.parametrize("mechanism", WITH_PASSWORD)
 @pytest.mark.extended
-def test_wrong_passwords(secured: BarnabasNode, mechanism: str) -> None:
+def test_wrong_passwords_are_rejected(secured: BarnabasNode, mechanism: str) -> None:
     with pytest.raises(KafkaException):
         AdminClient(librdkafka(secured, mechanism, "wrong")).list_topics(timeout=1)
     for name in ("alice", "nobody"):
@@ -164,7 +167,7 @@ def test_wrong_passwords(secured: BarnabasNode, mechanism: str) -> None:
         assert "Authentication failed" in done.text
 
 
-def test_who_has_a_wrong_password_need_not_wait(secured: BarnabasNode) -> None:
+def test_a_wrong_password_fails_without_waiting(secured: BarnabasNode) -> None:
     """As with Kafka's commands, and with their exit codes."""
     login = " ".join(as_(secured, java("PLAIN", password="wrong")))
     read = command_of_ours(f"kafka-console-consumer {login} --topic any")
@@ -174,7 +177,7 @@ def test_who_has_a_wrong_password_need_not_wait(secured: BarnabasNode) -> None:
 
 
 @pytest.mark.extended
-def test_users_by_kafkas_tool(secured: BarnabasNode) -> None:
+def test_kafkas_tool_manages_scram_users(secured: BarnabasNode) -> None:
     bob = (*as_(secured, java("PLAIN")), "--entity-type", "users", "--entity-name", "bob")
     run(KAFKA, "configs", *bob, "--alter", "--add-config", "SCRAM-SHA-512=[iterations=4096,password=b]")
     assert "SCRAM-SHA-512=iterations=4096" in run(KAFKA, "configs", *bob, "--describe")
@@ -185,7 +188,7 @@ def test_users_by_kafkas_tool(secured: BarnabasNode) -> None:
 
 
 @pytest.mark.extended
-def test_delegation_tokens(secured: BarnabasNode) -> None:
+def test_delegation_tokens_authenticate(secured: BarnabasNode) -> None:
     alice, bob = as_(secured, java("PLAIN")), as_(secured, java("PLAIN", "bob", "other"))
     flags = ("--create", "--max-life-time-period", "-1", "--renewer-principal", "User:bob")
     row = run(KAFKA, "delegation-tokens", *alice, *flags).splitlines()[-1].split()
@@ -201,6 +204,6 @@ def test_delegation_tokens(secured: BarnabasNode) -> None:
     assert "Authentication failed" in attempt(KAFKA, "topics", *by_token, "--list").text
 
 
-def test_nothing_of_this_is_told(secured: BarnabasNode) -> None:
+def test_no_credential_is_logged(secured: BarnabasNode) -> None:
     text = secured.log_text()
     assert "secret" not in text and "the cluster's" not in text

@@ -1,4 +1,4 @@
-"""The page of a real node after real work: every row of the table is on it, and its numbers are what was done."""
+"""The metrics page of a real node after real work: it has every metric of the table, with the right values."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ def worked(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[BarnabasN
 
 
 def hold_back(node: BarnabasNode, admin: AdminClient) -> None:
-    """Has a client use more than each of its quotas. Its id is that of requests made by hand."""
+    """Makes a client exceed each of its quotas. It uses the client id of the raw requests."""
     quotas = {"producer_byte_rate": 1000.0, "consumer_byte_rate": 1.0, "request_percentage": 1e-4}
     with client_of(node) as client:
         alter_quotas(client, {"client-id": "test"}, {**quotas, "controller_mutation_rate": 0.01})
@@ -126,7 +126,7 @@ def test_every_row_of_the_table_is_on_the_page_with_its_type_and_labels(
         assert labels[metric.name] == (expected | {()} if metric.all_topics else expected), metric.name
 
 
-def test_topics_and_their_partitions(worked: tuple[BarnabasNode, Consumer]) -> None:
+def test_topic_and_partition_metrics_are_right(worked: tuple[BarnabasNode, Consumer]) -> None:
     node, _ = worked
     samples = page(node)
     topics = "kafka_server_brokertopicmetrics_"
@@ -143,7 +143,7 @@ def test_topics_and_their_partitions(worked: tuple[BarnabasNode, Consumer]) -> N
     assert [each.value for each in all_topics if not each.labels] == [total]
 
 
-def test_the_lag_of_a_group(worked: tuple[BarnabasNode, Consumer]) -> None:
+def test_group_lag_metrics_are_right(worked: tuple[BarnabasNode, Consumer]) -> None:
     node, _ = worked
     samples = page(node)
     of_group = {"consumergroup": "shop", "topic": "orders"}
@@ -156,7 +156,7 @@ def test_the_lag_of_a_group(worked: tuple[BarnabasNode, Consumer]) -> None:
     assert values(samples, "kafka_coordinator_group_groupmetadatamanager_numgroupsstable") == [1]
 
 
-def test_requests_and_errors(worked: tuple[BarnabasNode, Consumer]) -> None:
+def test_requests_and_errors_are_counted(worked: tuple[BarnabasNode, Consumer]) -> None:
     node, _ = worked
     before = page(node)
     admin = AdminClient({"bootstrap.servers": node.bootstrap})
@@ -181,7 +181,7 @@ def test_requests_and_errors(worked: tuple[BarnabasNode, Consumer]) -> None:
     assert fetches == consumers > 0, "nobody follows"
 
 
-def test_the_process_and_its_connections(worked: tuple[BarnabasNode, Consumer]) -> None:
+def test_process_and_connection_metrics_are_right(worked: tuple[BarnabasNode, Consumer]) -> None:
     needs_linux(NO_FIGURES)
     node, _ = worked
     samples = page(node)
@@ -198,8 +198,8 @@ def test_the_process_and_its_connections(worked: tuple[BarnabasNode, Consumer]) 
     assert 0 <= values(samples, "kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent")[0] <= 1
 
 
-def test_librdkafka_has_nothing_to_tell_its_user(worked: tuple[BarnabasNode, Consumer]) -> None:
-    """It asks which metrics it shall push, and says so only once there are some."""
+def test_librdkafka_logs_nothing_about_telemetry(worked: tuple[BarnabasNode, Consumer]) -> None:
+    """librdkafka asks which metrics to push, and logs this only if there are any."""
     node, _ = worked
     told: list[str] = []
     logger = logging.Logger("librdkafka")
@@ -229,7 +229,7 @@ def test_a_topic_that_is_deleted_leaves_the_page_and_stays_in_the_total(tmp_path
         assert values(samples, "kafka_server_brokertopicmetrics_messagesin_total") == [7]
 
 
-def test_what_clients_push_once_somebody_has_subscribed_to_it(tmp_path: Path) -> None:
+def test_clients_push_metrics_once_there_is_a_subscription(tmp_path: Path) -> None:
     with running_node(tmp_path / "node") as node:
         settings = {"metrics": "org.apache.kafka.producer.", "interval.ms": "200", "match": "client_id=push.*"}
         with client_of(node) as client:

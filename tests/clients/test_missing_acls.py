@@ -1,4 +1,4 @@
-"""A user with few rights is told which one is missing, by each command."""
+"""Each command tells a user with too few ACLs which permission is missing."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ PROPERTIES = {
 
 
 def run(node: BarnabasNode, user: str, line: str, stdin: str = "") -> str:
-    """Returns what a command says on standard error."""
+    """Returns the command's standard error."""
     file = node.data.parent / f"{user}.properties"
     file.write_text(
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n"
@@ -52,7 +52,7 @@ def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[BarnabasNode]:
         yield node
 
 
-def test_what_a_user_may_not_see_may_be_there(guarded: BarnabasNode) -> None:
+def test_hidden_resources_are_not_reported_as_absent(guarded: BarnabasNode) -> None:
     for user, told in ("bob", "There is no topic secret; or this user may not see it"), ("alice", "secret"):
         assert told in run(guarded, user, "topic describe secret")
 
@@ -81,12 +81,12 @@ def test_what_a_user_may_not_see_may_be_there(guarded: BarnabasNode) -> None:
         ("kafka-topics --delete --topic orders", "delete topic orders"),
     ],
 )
-def test_the_missing_right_is_named(guarded: BarnabasNode, line: str, right: str) -> None:
+def test_the_missing_permission_is_named(guarded: BarnabasNode, line: str, right: str) -> None:
     said = run(guarded, "bob", line, stdin="x\n")
     assert f"No right to {right}" in said and "FATAL" not in said and "idempoten" not in said.lower()
     if not line.startswith("kafka-"):
         assert f"`barnabas acl allow User:NAME {right}`" in said
 
 
-def test_a_record_for_a_name_that_no_topic_can_have(guarded: BarnabasNode) -> None:
+def test_producing_to_an_invalid_topic_name_is_reported(guarded: BarnabasNode) -> None:
     assert "The topic name 'my/orders' has characters other than" in run(guarded, "alice", "produce my/orders x")

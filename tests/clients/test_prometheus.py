@@ -1,5 +1,6 @@
-"""A real Prometheus scrapes a node under load: every query of our dashboard and alerts finds what it asks for, and so
-do those of dashboards that are customary for Apache Kafka.
+"""A real Prometheus scrapes a node under load.
+
+Every query of our dashboard and alerts finds data, and so do the queries of common Apache Kafka dashboards.
 """
 
 from __future__ import annotations
@@ -41,7 +42,7 @@ DEADLINE_S = 90.0
 TOPICS = ("orders", "payments")
 GROUP = "shop"
 
-# What Grafana fills in.
+# The variables that Grafana substitutes.
 VARIABLES = {
     "$__rate_interval": "10s",
     "$job": ".*",
@@ -91,7 +92,7 @@ STRIMZI_KRAFT = [
     "sum(kafka_controller_kafkacontroller_globalpartitioncount)",
     "sum(kafka_controller_kafkacontroller_metadataerrorcount)",
 ]
-# Grafana's board 7589, "Kafka Exporter Overview", and what its exporter's own rules ask.
+# Grafana dashboard 7589, "Kafka Exporter Overview", and the queries of that exporter's own rules.
 KAFKA_EXPORTER = [
     'sum(rate(kafka_topic_partition_current_offset{topic!~"__consumer_offsets|--kafka"}[1m])) by (topic)',
     'sum(kafka_consumergroup_lag{topic=~".+"}) by (consumergroup, topic)',
@@ -107,7 +108,7 @@ KAFKA_EXPORTER = [
     "kafka_topic_partition_in_sync_replica < kafka_topic_partition_replicas or kafka_topic_partition_leader >= 0",
     "kafka_topic_partition_leader_is_preferred == 1",
 ]
-# Boards that break latency down, such as Confluent's for the JMX exporter.
+# Dashboards that break latency down, such as Confluent's for the JMX exporter.
 REQUESTS = [
     'kafka_network_requestmetrics_totaltimems{request="Produce", quantile="0.99"}',
     'kafka_network_requestmetrics_totaltimems{request="FetchConsumer", quantile="0.50"}',
@@ -122,7 +123,7 @@ REQUESTS = [
 ]
 
 
-# What the boards of Confluent's jmx-monitoring-stacks ask for, and those of Grafana's mixin, beyond the above.
+# Further queries from the dashboards of Confluent's jmx-monitoring-stacks and of Grafana's mixin.
 CONFLUENT = [
     'sum without(instance,topic)(rate(kafka_server_brokertopicmetrics_bytesinpersec{topic!=""}[1m]))',
     'sum(rate(kafka_server_brokertopicmetrics_messagesinpersec{topic!=""}[1m])) > 0',
@@ -147,7 +148,7 @@ CONFLUENT = [
 
 
 class Load:
-    """Produces, consumes, changes metadata and asks for what is not there, until it is told to stop."""
+    """Produces, consumes, changes metadata and requests missing resources, until it is stopped."""
 
     def __init__(self, node: BarnabasNode) -> None:
         self._node = node
@@ -216,7 +217,7 @@ def watched(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Promethe
 
 
 def answered(prometheus: Prometheus, expression: str) -> bool:
-    """Whether the query finds a number, sooner or later."""
+    """Whether the query eventually returns a number."""
     deadline = time.monotonic() + DEADLINE_S
     while time.monotonic() < deadline:
         if any(value == value for _, value in prometheus.query(expression)):  # NaN is no answer
@@ -255,12 +256,14 @@ def test_every_variable_of_the_dashboard_has_values(watched: tuple[Prometheus, B
 
 
 @pytest.mark.parametrize("queries", [STRIMZI_KAFKA, STRIMZI_KRAFT, KAFKA_EXPORTER, REQUESTS, CONFLUENT])
-def test_queries_of_customary_dashboards(watched: tuple[Prometheus, BarnabasNode], queries: list[str]) -> None:
+def test_queries_of_common_kafka_dashboards_find_data(
+    watched: tuple[Prometheus, BarnabasNode], queries: list[str]
+) -> None:
     prometheus, _ = watched
     assert [query for query in queries if not answered(prometheus, query)] == []
 
 
-def test_alerts_are_silent_while_all_is_well_and_ask_for_what_is_there(
+def test_alerts_are_silent_on_a_healthy_node_and_query_existing_metrics(
     watched: tuple[Prometheus, BarnabasNode],
 ) -> None:
     prometheus, _ = watched
@@ -270,7 +273,7 @@ def test_alerts_are_silent_while_all_is_well_and_ask_for_what_is_there(
         time.sleep(0.2)
         rules = [rule for group in prometheus.api("rules")["groups"] for rule in group["rules"]]
     assert [rule["name"] for rule in rules if rule["health"] != "ok"] == []
-    # Nothing was measured for ten minutes yet, and how full and fast this machine is, is not the node's affair.
+    # There are not yet ten minutes of samples, and this machine's free space and speed do not depend on the node.
     of_the_host = {"NoMessageForTooLong", "KafkaRunningOutOfSpace", "EventLoopLag", "TooLargeConsumerGroupLag"}
     of_the_host.add("TooLargeShareGroupLag")
     firing = {alert["labels"]["alertname"] for alert in prometheus.api("alerts")["alerts"]}
@@ -281,7 +284,7 @@ def test_alerts_are_silent_while_all_is_well_and_ask_for_what_is_there(
         assert [name for name in names if not answered(prometheus, name)] == [], rule["query"]
 
 
-def test_what_the_page_says_is_so(watched: tuple[Prometheus, BarnabasNode]) -> None:
+def test_scraped_values_are_consistent(watched: tuple[Prometheus, BarnabasNode]) -> None:
     prometheus, node = watched
     total = 'sum(kafka_server_brokertopicmetrics_messagesin_total{topic=~"orders|payments"})'
     offsets = 'sum(kafka_topic_partition_current_offset{topic=~"orders|payments"})'
@@ -298,10 +301,10 @@ def test_what_the_page_says_is_so(watched: tuple[Prometheus, BarnabasNode]) -> N
 
 
 def test_promtool_accepts_the_page(watched: tuple[Prometheus, BarnabasNode]) -> None:
-    """It can be read; what it objects to beyond that is about names that are Kafka's."""
+    """The page parses. promtool's only other complaints are about names that come from Kafka."""
     _, node = watched
     done = promtool("check", "metrics", stdin=scrape(node.metrics_port))
-    assert done.returncode in (0, 3), done.stderr  # 3: nothing but style
+    assert done.returncode in (0, 3), done.stderr  # 3 means style problems only
     objections = [line.split(" ", 1) for line in (done.stdout + done.stderr).splitlines()]
     ours = [each for each in objections if each[0] in METRICS and METRICS[each[0]].origin in ("Barnabas", "customary")]
     assert [each for each in ours if "camelCase" not in each[1]] == []

@@ -17,7 +17,9 @@ DEADLINE_MS = 60_000
 
 
 @pytest.mark.parametrize("codec", [None, "gzip", "snappy", "lz4", "zstd"])
-async def test_aiokafka(node: BarnabasNode, unique: Callable[[str], str], codec: str | None) -> None:
+async def test_aiokafka_produces_and_consumes(
+    node: BarnabasNode, unique: Callable[[str], str], codec: str | None
+) -> None:
     topic = unique("t")
     values = [f"value {i}".encode() for i in range(500)]
     async with AIOKafkaProducer(
@@ -50,7 +52,9 @@ async def test_aiokafka_admin(node: BarnabasNode, unique: Callable[[str], str]) 
 
 
 @pytest.mark.parametrize("codec", [None, "gzip", "snappy", "lz4", "zstd"])
-def test_kafka_python(node: BarnabasNode, unique: Callable[[str], str], codec: str | None) -> None:
+def test_kafka_python_produces_and_consumes(
+    node: BarnabasNode, unique: Callable[[str], str], codec: str | None
+) -> None:
     topic, group = unique("t"), unique("g")
     values = [f"value {i}".encode() for i in range(500)]
     producer = KafkaProducer(bootstrap_servers=node.bootstrap, compression_type=codec, acks="all")

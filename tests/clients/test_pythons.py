@@ -1,6 +1,6 @@
-"""Pythons as people have them: a node takes records and gives them back by TLS, whatever its Python was built without.
+"""A node serves records over TLS even if its Python was built without optional features.
 
-Which of them runs the tests makes no difference here: what it has is taken from the node's.
+The Python that runs the tests does not matter: the features are removed from the node's Python.
 """
 
 from __future__ import annotations
@@ -24,11 +24,11 @@ WITHOUT_MODULES = """
 for name in ("_bz2", "_ctypes", "_curses", "_dbm", "_lzma", "_posixshmem", "_sqlite3", "_uuid", "_zstd", "readline"):
     sys.modules[name] = None
 """
-"""They are left out where Python is compiled on a machine that lacks a library, as pyenv does."""
+"""These modules are missing if Python is compiled, as pyenv does, on a machine that lacks their libraries."""
 WITHOUT_HELPER = """
 sys.modules["protocol.records._native"] = None
 """
-"""No C compiler was there."""
+"""Installed without a C compiler."""
 
 
 @pytest.mark.parametrize(
@@ -39,7 +39,7 @@ sys.modules["protocol.records._native"] = None
         pytest.param(WITHOUT_NAMES + WITHOUT_MODULES + WITHOUT_HELPER, id="sparse, without the helper"),
     ],
 )
-def test_records_come_back_by_tls(lacking: str, tmp_path: Path) -> None:
+def test_records_round_trip_over_tls(lacking: str, tmp_path: Path) -> None:
     authority = Authority()
     node = BarnabasNode(tmp_path / "node")
     node.properties |= {

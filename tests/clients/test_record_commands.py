@@ -1,4 +1,4 @@
-"""`barnabas produce`, `consume`, `group` and `txn` at a running node."""
+"""`barnabas produce`, `consume`, `group` and `txn` against a running node."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from tests.support.node import ROOT, BarnabasNode
 
 
 def said(node: BarnabasNode, *line: str, stdin: bytes = b"", code: int = 0) -> bytes:
-    """What a command prints, which ends with `code`."""
+    """Returns the output of a command, which must exit with `code`."""
     first, *rest = line
     done = subprocess.run(
         [*words(first), "-b", node.bootstrap, *rest], input=stdin, capture_output=True, cwd=ROOT, timeout=DEADLINE_S
@@ -60,12 +60,12 @@ def test_records_go_to_another_topic_as_they_were(node: BarnabasNode) -> None:
     assert b"There is no partition" not in said(node, "consume", "odd", "-p", "2", code=1)
 
 
-def test_a_folder_is_no_file_of_records(node: BarnabasNode, tmp_path: Path) -> None:
+def test_a_folder_is_rejected_as_an_input_file(node: BarnabasNode, tmp_path: Path) -> None:
     done = command(f"produce orders --file {tmp_path} -b {node.bootstrap}")
     assert (done.code, done.errors) == (1, f"barnabas: {tmp_path} cannot be read: Is a directory\n")
 
 
-def test_a_topic_that_is_made_for_a_record_is_told(node: BarnabasNode) -> None:
+def test_an_auto_created_topic_is_reported(node: BarnabasNode) -> None:
     for told in (b"Created topic made-anew with 1 partition.\n", b""):
         line = [*words("produce made-anew x"), "-b", node.bootstrap]
         done = subprocess.run(line, capture_output=True, cwd=ROOT, timeout=DEADLINE_S)
@@ -85,7 +85,7 @@ def test_a_damaged_record_hides_its_partition_alone(node: BarnabasNode) -> None:
     assert said(node, "consume", "torn", "-f", "%v ", code=1) == b"whole "
 
 
-def test_a_group_goes_on_where_it_was_set(node: BarnabasNode) -> None:
+def test_a_group_resumes_at_the_offsets_that_were_set(node: BarnabasNode) -> None:
     said(node, "produce", "steps", "-p", "0", "a", "b", "c")
     consume = ("consume", "steps", "-g", "walkers", "-f", r"%v\n")
     assert said(node, *consume, "-n", "2") == b"a\nb\n"
@@ -94,7 +94,7 @@ def test_a_group_goes_on_where_it_was_set(node: BarnabasNode) -> None:
     seek = ("group seek", "walkers", "--to", "start")
     (change,) = rows(said(node, *seek, "--dry-run"))
     assert (change["offset"], change["new_offset"]) == (2, 0)
-    said(node, *seek, code=1)  # Nobody could be asked.
+    said(node, *seek, code=1)  # There is no terminal to ask for confirmation.
     assert said(node, *consume, "-n", "1") == b"c\n"
     said(node, *seek, "-y")
     assert said(node, *consume, "-e") == b"a\nb\nc\n"
@@ -102,7 +102,7 @@ def test_a_group_goes_on_where_it_was_set(node: BarnabasNode) -> None:
     assert not rows(said(node, "group list", "walkers", code=1))
 
 
-def test_the_pattern_of_a_group_does_not_take_kafkas_own_topics(node: BarnabasNode) -> None:
+def test_a_topic_pattern_does_not_match_internal_topics(node: BarnabasNode) -> None:
     said(node, "produce", "own_offsets", "a", "b")
     for group in ("first", "second"):  # The first one writes to __consumer_offsets.
         consume = ("consume", "*_offsets", "-g", group, "-e", "-f", r"%t %v\n")

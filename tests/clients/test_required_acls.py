@@ -1,6 +1,7 @@
-"""The table of APIs says what each needs of its sender: the node asks its authorizer for that, and for nothing else.
+"""The node checks exactly the ACLs that the table of APIs lists for each request.
 
-The log of the authorizer tells what was asked."""
+The authorizer's log shows which ones were checked.
+"""
 
 from __future__ import annotations
 
@@ -27,16 +28,16 @@ SETTINGS = {"authorizer.class.name": STANDARD, "allow.everyone.if.no.acl.found":
 LEVEL = {"BARNABAS_LOG_LEVEL": "kafka.authorizer.logger=debug"}
 
 ON_DEMAND = ("CreateDelegationToken", "DescribeCluster", "DescribeDelegationToken")
-"""These ask only of users who have logged in, or where the request wants to know what its sender may do."""
+"""These are checked only for authenticated users, or if the request asks for its authorized operations."""
 FIRST_AND_LAST = [
     visit
     for number, visit in enumerate(VISITS)
     if not visit.permissions or VISITS[number + 1 : number + 2] == () or not VISITS[number + 1].permissions
 ]
-"""Of each API, those with no rights and with all."""
+"""For each API, the requests with no ACLs and with all ACLs."""
 
 
-def test_each_api_asks_for_what_its_row_says(tmp_path: Path) -> None:
+def test_each_api_checks_exactly_its_listed_acls(tmp_path: Path) -> None:
     node = BarnabasNode(tmp_path / "node", PROPERTIES | SETTINGS)
     with ExitStack() as stack:
         stack.callback(node.kill)
@@ -76,8 +77,8 @@ def test_each_api_asks_for_what_its_row_says(tmp_path: Path) -> None:
                 assert asked[name, listener] or not expected or name in ON_DEMAND, (name, listener)
 
 
-def test_who_may_not_alter_brokers_learns_nothing_by_trying(tmp_path: Path) -> None:
-    """CVE-2026-112375, which Apache Kafka 4.3.1 has: what a setting names was read before anybody asked for rights."""
+def test_an_unauthorized_broker_config_change_reveals_nothing(tmp_path: Path) -> None:
+    """CVE-2026-112375, which Apache Kafka 4.3.1 has: the target of a setting was read before authorization."""
     secret = tmp_path / "secret"
     secret.write_text("hidden")
     curious = (

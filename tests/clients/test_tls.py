@@ -69,7 +69,7 @@ def settings(node: BarnabasNode, directory: Path) -> dict[str, str]:
     }
 
 
-def test_librdkafka(secured: BarnabasNode, directory: Path) -> None:
+def test_librdkafka_works_over_tls(secured: BarnabasNode, directory: Path) -> None:
     values = [bytes([number % 256]) * 1000 for number in range(5000)]
     producer = Producer({**settings(secured, directory), "linger.ms": 5})
     for value in values:
@@ -85,7 +85,7 @@ def test_librdkafka(secured: BarnabasNode, directory: Path) -> None:
     assert read == values
 
 
-async def test_aiokafka_reads_what_was_written_in_plain_text(
+async def test_aiokafka_reads_records_written_in_plain_text(
     secured: BarnabasNode, directory: Path, authority: Authority
 ) -> None:
     context = Outgoing("SSL", {**authority.trust, **authority.identity("me")}).tls()
@@ -101,7 +101,7 @@ async def test_aiokafka_reads_what_was_written_in_plain_text(
 
 @pytest.mark.parametrize("version", ["4.4.0", "3.6.2"])
 @pytest.mark.extended
-def test_tools_of_java(secured: BarnabasNode, directory: Path, version: str) -> None:
+def test_java_tools_work_over_tls(secured: BarnabasNode, directory: Path, version: str) -> None:
     boot = ("--bootstrap-server", secured.bootstrap)
     config = str(directory / "client.properties")
     assert TOPIC in run(version, "topics", *boot, "--command-config", config, "--list").splitlines()
@@ -115,7 +115,7 @@ def test_tools_of_java(secured: BarnabasNode, directory: Path, version: str) -> 
     assert read.encode().splitlines() == OLD
 
 
-def test_our_own_commands(secured: BarnabasNode, directory: Path) -> None:
+def test_barnabas_commands_work_over_tls(secured: BarnabasNode, directory: Path) -> None:
     line = f"--bootstrap-server {secured.bootstrap} --command-config {directory}/client.properties"
     assert TOPIC in output(f"kafka-topics {line} --list").decode().splitlines()
     read = output(f"kafka-console-consumer {line} --topic {TOPIC} --from-beginning --max-messages 2")
@@ -137,4 +137,4 @@ def test_certificates_are_renewed_while_the_node_runs(
     run("4.4.0", "configs", *alter, f"{key}.location={directory}/next.jks,{key}.password=other-secret")
     wait_until(lambda: "listener SSL: keys and certificates are renewed" in secured.log_text())
     assert PASSWORD not in secured.log_text() and "other-secret" not in secured.log_text()
-    test_our_own_commands(secured, directory)
+    test_barnabas_commands_work_over_tls(secured, directory)

@@ -1,4 +1,4 @@
-"""Transactional producers: librdkafka's, over restarts of the node, and Kafka's own tool that looks at them."""
+"""Transactional producers: librdkafka's, over restarts of the node, and Kafka's own tool for inspecting them."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ def test_an_open_transaction_outlives_a_crash_of_the_node(tmp_path: Path) -> Non
         assert read(node.bootstrap, "t") == ["before", "during 1", "during 2", "after"]
 
 
-def test_what_takes_too_long_is_aborted(tmp_path: Path) -> None:
+def test_a_timed_out_transaction_is_aborted(tmp_path: Path) -> None:
     interval = {"transaction.abort.timed.out.transaction.cleanup.interval.ms": "200"}
     with running_node(tmp_path, interval) as node:
         create_topic(node.bootstrap, "t", 1)
@@ -105,7 +105,7 @@ def test_what_takes_too_long_is_aborted(tmp_path: Path) -> None:
 
 
 @pytest.mark.extended
-def test_kafka_s_own_tool(node: BarnabasNode, unique: Callable[[str], str]) -> None:
+def test_kafkas_transactions_tool_works(node: BarnabasNode, unique: Callable[[str], str]) -> None:
     topic, transactional_id = unique("t"), unique("x")
     create_topic(node.bootstrap, topic, 1)
     producer = transactional(node.bootstrap, transactional_id)

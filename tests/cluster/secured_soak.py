@@ -1,9 +1,9 @@
 """Kill the nodes of a secured cluster under load: `python -m tests.cluster.secured_soak --kills 100`.
 
-As `soak.py`, with everything on: clients come with SCRAM over TLS, nodes with certificates, ACLs say who may do what,
-and quotas are set. Each round gives one node a new certificate as well. All the while strangers try the doors: without
-a word of SASL, with a wrong password, as a user who was removed, with a certificate of another authority, and as a user
-without rights. Whoever gets in, or is told of a record, ends the run.
+Like `soak.py`, with all security enabled: clients use SCRAM over TLS, nodes use certificates, and ACLs and quotas are
+set. Each round also gives one node a new certificate. Meanwhile untrusted clients try to get in: without SASL, with a
+wrong password, as a deleted user, with a certificate from another CA, and as a user without ACLs. The run fails if one
+of them gets in or learns of a record.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ from tests.support.secured_cluster import (
 from tests.support.waiting import wait_until
 from tests.support.workload import RecordedLoad, assert_nothing_lost_or_duplicated, read_values
 
-WRITER, READER, GONE, STRANGER = "writer", "reader", "gone", "stranger"
+WRITER, READER, GONE, NO_ACLS = "writer", "reader", "gone", "stranger"
 NEW_CERTIFICATE_S = 30.0
 ATTEMPT_S = 5.0
 
@@ -63,7 +63,7 @@ def password(user: str) -> str:
 
 
 class Users:
-    """Who there is, and what they may."""
+    """The users and their ACLs."""
 
     def __init__(self, authority: CertificateFolder, admin: AdminClient) -> None:
         self.authority = authority
@@ -93,7 +93,7 @@ class Users:
 
 
 def set_quotas(cluster: SecuredCluster) -> None:
-    """For all users, above what the load needs: librdkafka cannot set any, so the command does."""
+    """Sets quotas for all users, above the load's needs. Uses the command, because librdkafka cannot set them."""
     file = cluster.directory / "admin.properties"
     module = "org.apache.kafka.common.security.scram.ScramLoginModule"
     file.write_text(
@@ -106,8 +106,8 @@ def set_quotas(cluster: SecuredCluster) -> None:
     assert main_of_commands(["kafka-configs", *where, "--alter", "--user-defaults", "--add-config", quotas]) == 0
 
 
-class Strangers:
-    """They try all doors until the end; `let_in` has who came through."""
+class UntrustedClients:
+    """Clients that keep trying to get in without permission. `let_in` lists the attempts that succeeded."""
 
     def __init__(self, cluster: SecuredCluster, users: Users) -> None:
         self.cluster = cluster
@@ -120,12 +120,12 @@ class Strangers:
             "with a certificate of another authority": lambda host, port: self._asks(host, port, certificate),
             "with a wrong password": lambda host, port: self._reads(cluster.client(WRITER, "wrong")),
             "removed": lambda host, port: self._reads(users.client(GONE)),
-            "without rights": lambda host, port: self._reads(users.client(STRANGER)),
+            "without rights": lambda host, port: self._reads(users.client(NO_ACLS)),
         }
         self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
 
-    def start(self) -> Strangers:
+    def start(self) -> UntrustedClients:
         self._thread.start()
         return self
 
@@ -143,7 +143,7 @@ class Strangers:
                 self._stopping.wait(0.1)
 
     def _asks(self, host: str, port: int, certificate: Path | None) -> bool:
-        """Whether a request for metadata is answered that comes before any word of SASL."""
+        """Whether a Metadata request that is sent before any SASL handshake gets a response."""
         context = ssl.create_default_context(cafile=str(self.cluster.authority.file))
         if certificate is not None:
             context.load_cert_chain(certificate)
@@ -159,7 +159,7 @@ class Strangers:
             return False
 
     def _reads(self, settings: Settings) -> bool:
-        """Whether a record, or where the records end, is told."""
+        """Whether the client gets a record or an end offset."""
         consumer = Consumer(
             {"bootstrap.servers": self.cluster.bootstrap, "group.id": "strangers", "log_level": 0, **settings}
         )
@@ -174,7 +174,7 @@ class Strangers:
 
 
 def serial(host: str, port: int, authority: CertificateFolder) -> int:
-    """Of the certificate that a node shows."""
+    """Returns the serial number of the certificate that a node presents."""
     context = ssl.create_default_context(cafile=str(authority.file))
     with (
         socket.create_connection((host, port), ATTEMPT_S) as raw,
@@ -189,7 +189,7 @@ class SecuredSoak(Soak):
     cluster: SecuredCluster
 
     def renew(self) -> str:
-        """One node that runs gets a new certificate, and shows it."""
+        """Gives one running node a new certificate, and checks that the node presents it."""
         node = self.draw.choice(self.cluster.running_brokers)
         before = serial(node.host, node.port, self.cluster.authority)
         self.cluster.authority.issue(node_name(node.id))
@@ -203,7 +203,7 @@ class SecuredSoak(Soak):
 
 
 def run(directory: Path, kills: int, seed: int, ending: Sequence[int] = ()) -> None:
-    """`ending` gets something in it when the run is to end before."""
+    """The run ends early once `ending` is not empty."""
     cluster = SecuredCluster(directory)
     with running_cluster(cluster):
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 2, **cluster.client()})
@@ -211,7 +211,7 @@ def run(directory: Path, kills: int, seed: int, ending: Sequence[int] = ()) -> N
         wait_until(lambda: len(alive(admin)) == NODES, "all brokers are alive")
         admin.create_topics([NewTopic(TOPIC, PARTITIONS, NODES, config={"min.insync.replicas": "2"})])[TOPIC].result(60)
         users = Users(cluster.authority, admin)
-        users.add(WRITER, READER, GONE, STRANGER)
+        users.add(WRITER, READER, GONE, NO_ACLS)
         users.allow(WRITER, ResourceType.TOPIC, TOPIC, AclOperation.WRITE)
         users.allow(READER, ResourceType.TOPIC, TOPIC, AclOperation.READ)
         users.allow(READER, ResourceType.GROUP, "*", AclOperation.READ)
@@ -221,22 +221,22 @@ def run(directory: Path, kills: int, seed: int, ending: Sequence[int] = ()) -> N
         settings: dict[str, Any] = {"burst": BURST, "pause_s": PAUSE_S, **users.client(WRITER)}
         load = RecordedLoad(cluster.bootstrap, TOPIC, PARTITIONS, **settings).start()
         soak.until_acknowledged(load)
-        strangers = Strangers(cluster, users).start()
+        untrusted = UntrustedClients(cluster, users).start()
         begun = time.monotonic()
         while soak.kills < kills and not ending:
             said = f"{soak.renew()}; {soak.round(load)}"
             say(f"[{soak.kills}] {len(load.acknowledged)} acknowledged: {said}")
-            assert not strangers.let_in, strangers.let_in
+            assert not untrusted.let_in, untrusted.let_in
         soak.until_in_sync()
         load.finish(DEADLINE_S)
-        strangers.stop()
-        assert not strangers.let_in, strangers.let_in
+        untrusted.stop()
+        assert not untrusted.let_in, untrusted.let_in
         assert not load.failures, f"{len(load.failures)} records failed, such as {load.failures[0]}"
         places = read_values(cluster.bootstrap, TOPIC, PARTITIONS, users.client(READER))
         assert_nothing_lost_or_duplicated(load, places)
-        drawn = ", ".join(f"{count} {what}" for what, count in sorted(soak.counts.items()))
-        tried = ", ".join(f"{count} {how}" for how, count in strangers.tried.items())
-        say(f"{soak.kills} kills ({drawn}) in {time.monotonic() - begun:.0f} s")
+        victims = ", ".join(f"{count} {what}" for what, count in sorted(soak.counts.items()))
+        tried = ", ".join(f"{count} {how}" for how, count in untrusted.tried.items())
+        say(f"{soak.kills} kills ({victims}) in {time.monotonic() - begun:.0f} s")
         say(f"{len(load.acknowledged)} acknowledged, 0 lost, 0 duplicated; nobody let in who tried {tried}")
 
 

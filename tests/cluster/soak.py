@@ -1,15 +1,14 @@
 """Kill real nodes under load, many times: `python -m tests.cluster.soak --kills 200`.
 
-Three combined nodes on loopback, a topic on all of them, an idempotent acks=all producer whose acknowledged records are
-written down. Each round kills the leader of a partition, the active controller, or a node drawn by chance, with kill
--9, and starts it again after a moment drawn by chance; in some rounds another node is stopped cleanly and started again
-as soon as the first is back, and rounds do not always wait until all replicas are in sync. Before a node starts again,
-its files have to be sound. In the end every record is read back: none that was acknowledged may be missing or elsewhere
-than it was said to be, none may stand twice. SIGINT (Ctrl-C) or SIGTERM end it after the round that is under way, with
-that check.
+Three combined nodes run on loopback, with a topic replicated to all of them and an idempotent acks=all producer that
+records its acknowledgements. Each round kills a partition leader, the active controller or a random node with kill -9,
+and restarts it after a random delay. In some rounds another node is stopped cleanly and restarted as soon as the first
+is back, and rounds do not always wait until all replicas are in sync. A node's files must be valid before it restarts.
+At the end every record is read back: no acknowledged record may be missing or at another offset, and no record may be
+duplicated. SIGINT (Ctrl-C) or SIGTERM ends the run after the current round, with the same check.
 
-The same seed draws the same rounds; what happens in them is the machine's affair. Exit code 1 and the nodes' logs are
-left where something was wrong, or where the replicas did not come back.
+The same seed gives the same rounds, but their timing depends on the machine. If a check fails or the replicas do not
+recover, the exit code is 1 and the nodes' logs are kept.
 """
 
 from __future__ import annotations
@@ -36,7 +35,7 @@ NODES = 3
 DEADLINE_S = 120.0
 GAP_MAX_S = 1.5
 BURST, PAUSE_S = 8, 0.01
-"""Of the producer: more would only make the end longer."""
+"""The producer's limit. A higher one would only make the end of the run longer."""
 
 
 class Soak:
@@ -128,9 +127,9 @@ def run(directory: Path, kills: int, seed: int, min_insync_replicas: int) -> Non
         spent_s = time.monotonic() - begun
         assert not load.failures, f"{len(load.failures)} records failed, such as {load.failures[0]}"
         assert_nothing_lost_or_duplicated(load, read_values(cluster.bootstrap, TOPIC, PARTITIONS))
-        drawn = ", ".join(f"{count} {what}" for what, count in sorted(soak.counts.items()))
+        victims = ", ".join(f"{count} {what}" for what, count in sorted(soak.counts.items()))
         told = f"{len(load.acknowledged)} acknowledged, 0 lost, 0 duplicated"
-        say(f"{soak.kills} kills ({drawn}) in {spent_s:.0f} s: {told}")
+        say(f"{soak.kills} kills ({victims}) in {spent_s:.0f} s: {told}")
 
 
 def main() -> int:

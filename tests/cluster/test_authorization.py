@@ -1,4 +1,4 @@
-"""A cluster that nobody enters without a certificate, with an authorizer on each node from its very first start.
+"""A cluster that requires client certificates, with an authorizer on each node from its first start.
 
 There are no ACLs then: the nodes and the administrator are super users. Clients get theirs from commands."""
 
@@ -54,7 +54,7 @@ def cluster(directory: Path, tmp_path_factory: pytest.TempPathFactory) -> Iterat
         yield started
 
 
-def test_a_new_cluster_comes_up_and_gives_rights(cluster: Cluster, directory: Path) -> None:
+def test_a_new_cluster_starts_and_accepts_acls(cluster: Cluster, directory: Path) -> None:
     servers = f"--bootstrap-server {cluster.bootstrap}"
 
     def as_user(name: str, line: str) -> Done:
@@ -69,7 +69,7 @@ def test_a_new_cluster_comes_up_and_gives_rights(cluster: Cluster, directory: Pa
     assert added.code == 0 and "principal=User:alice" in added.out, added
     done = as_user("alice", "consume orders --group hers")
     assert done.code == 1 and done.errors.startswith("barnabas: No right to read group hers;"), done
-    # Each broker hears of it from the metadata, and any of them may be asked.
+    # Each broker learns of the ACL from the metadata, and the client may ask any of them.
     for node in cluster.brokers:
         line = f"kafka-topics --list --bootstrap-server {node.bootstrap} --command-config {directory}"
         wait_until(lambda line=line: command(f"{line}/alice.properties").out.split() == ["orders"])  # type: ignore[misc]
@@ -79,11 +79,11 @@ def test_a_new_cluster_comes_up_and_gives_rights(cluster: Cluster, directory: Pa
     assert "Principal = User:node is Denied" not in log
 
 
-def test_groups_get_their_topic_whichever_broker_is_asked(cluster: Cluster, directory: Path) -> None:
-    """The broker asks the controller for it, which is another node, and may because it is a super user."""
+def test_any_broker_can_create_the_offsets_topic(cluster: Cluster, directory: Path) -> None:
+    """The broker asks the controller, which is another node. It is allowed to because it is a super user."""
     for name in ("consumer", "producer"):
-        rights = f"--allow-principal User:bob --topic greetings --{name}" + " --group readers" * (name == "consumer")
-        line = f"kafka-acls --add {rights} --bootstrap-server {cluster.bootstrap}"
+        acl_flags = f"--allow-principal User:bob --topic greetings --{name}" + " --group readers" * (name == "consumer")
+        line = f"kafka-acls --add {acl_flags} --bootstrap-server {cluster.bootstrap}"
         assert command(f"{line} --command-config {directory}/admin.properties").code == 0
     last = cluster.brokers[-1]
     assert not last.is_controller
@@ -100,11 +100,11 @@ def test_groups_get_their_topic_whichever_broker_is_asked(cluster: Cluster, dire
     assert read == b"hello\n"
 
 
-def test_a_broker_needs_no_more_rights_than_one_of_kafkas(cluster: Cluster, directory: Path) -> None:
-    """As docs/security.md has them. It leads, follows, coordinates a group and makes the topic that has its offsets."""
+def test_a_broker_needs_no_more_acls_than_a_kafka_broker(cluster: Cluster, directory: Path) -> None:
+    """With the ACLs of docs/security.md it leads, follows, coordinates a group and creates the offsets topic."""
     as_admin = f"--bootstrap-server {cluster.nodes[2].bootstrap} --command-config {directory}/admin.properties"
-    for rights in ("--cluster --operation ClusterAction --operation Create", "--topic * --operation Describe"):
-        added = command(f"kafka-acls --add --allow-principal User:broker {rights} {as_admin}")
+    for acl_flags in ("--cluster --operation ClusterAction --operation Create", "--topic * --operation Describe"):
+        added = command(f"kafka-acls --add --allow-principal User:broker {acl_flags} {as_admin}")
         assert added.code == 0, added
     node = cluster.add(5, BROKER, extra=stores(directory, "broker"))
     node.start()
@@ -121,7 +121,7 @@ def test_a_broker_needs_no_more_rights_than_one_of_kafkas(cluster: Cluster, dire
     del cluster.nodes[node.id]
 
 
-def test_rights_outlast_a_restart_of_all(cluster: Cluster, directory: Path) -> None:
+def test_acls_survive_a_restart_of_all_nodes(cluster: Cluster, directory: Path) -> None:
     as_admin = f"--bootstrap-server {cluster.bootstrap} --command-config {directory}/admin.properties"
     assert command(f"kafka-topics --create --topic kept --replication-factor 3 {as_admin}").code == 0
     added = command(f"kafka-acls --add --allow-principal User:alice --operation Describe --topic kept {as_admin}")

@@ -1,4 +1,4 @@
-"""An open cluster becomes a secured one, as docs/security.md tells: by rolling restarts, without a client failing."""
+"""An open cluster is secured by the rolling restarts of docs/security.md, and no client fails."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from tests.support.workload import RecordedLoad, assert_nothing_lost_or_duplicat
 
 TOPIC, PARTITIONS = "orders", 3
 FIRST_OF_NEW = 10**9
-"""Where the values of clients begin that know of security."""
+"""The first record value of the clients that use security."""
 OPEN = {"PLAINTEXT": "PLAINTEXT", "CONTROLLER": "PLAINTEXT"}
 SECURED = {"CLIENTS": "SASL_SSL", "BROKERS": "SSL", "CONTROLLERS": "SSL"}
 
@@ -80,7 +80,7 @@ class Change:
         }
 
     def until_in_sync(self) -> None:
-        """As anybody waits who restarts nodes one by one."""
+        """Waits for all replicas to be in sync, as an operator does during a rolling restart."""
 
         def is_in_sync() -> bool:
             partitions = cluster_of(self.admin, TOPIC).topics[TOPIC].partitions.values()

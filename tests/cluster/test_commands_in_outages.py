@@ -1,4 +1,4 @@
-"""The commands that show a cluster work during an outage, and mark what they cannot know."""
+"""The commands that show a cluster work during an outage, and mark unknown values."""
 
 import json
 import signal

@@ -28,7 +28,7 @@ def rows(done: Done) -> list[dict[str, Any]]:
 
 
 def bootstrap_for_nodes(cluster: Cluster) -> str:
-    """Where brokers talk to each other. At the listener for clients, a node of the secured cluster has no password."""
+    """Returns the inter-broker addresses. A node of the secured cluster has no password for the client listener."""
     found = re.findall(r"BROKERS://([\d.:]+)", " ".join(node.extra.get("listeners", "") for node in cluster.brokers))
     return ",".join(found) or cluster.bootstrap
 
@@ -68,7 +68,7 @@ def test_a_controller_is_replaced_by_one_command(kind: type[Cluster], tmp_path: 
         assert roles() == [(1, "votes"), (2, "votes"), (3, "votes")]
         assert run("cluster add-controller").out == "", "there is nothing left to do"
 
-        # One that is taken out comes back by its own file, which tells where the controllers are.
+        # A removed controller is added again with its own file, which has the controllers' addresses.
         rows(run("cluster remove-controller 3 -y"))
         assert roles() == [(1, "votes"), (2, "votes"), (3, "observer")]
         assert "run this on its host" in run("cluster add-controller 3 -y").errors
@@ -83,7 +83,7 @@ def test_a_controller_is_replaced_by_one_command(kind: type[Cluster], tmp_path: 
 
 
 def has_caught_up(describe: str, node: str) -> bool:
-    """Whether the leader says so of an observer, and has committed: it takes no new voter before."""
+    """Whether the leader reports the observer as caught up and has committed. It accepts no new voter earlier."""
     rows = [line.split() for line in command(describe).out.splitlines()[1:]]
     return any(row[0] == node and row[-1] == "Observer" and row[5] != "-1" for row in rows) and all(
         row[3] == "0" for row in rows

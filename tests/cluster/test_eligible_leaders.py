@@ -1,4 +1,4 @@
-"""Eligible leader replicas with real processes: the brokers go in turn, and the last one loses acknowledged records."""
+"""Eligible leader replicas on real nodes: the brokers stop in turn, and the last one loses acknowledged records."""
 
 from __future__ import annotations
 

@@ -1,5 +1,8 @@
-"""Leaders that hang, or are cut off, and come back: what they took meanwhile is not acknowledged, nothing that was is
-lost. How long clients stand still is measured by bench/stalls.py, and soak.py kills many more."""
+"""Leaders that hang or are cut off, and then come back.
+
+Records that they accepted meanwhile are not acknowledged, and no acknowledged record is lost. bench/stalls.py measures
+how long clients stall, and soak.py kills many more nodes.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,7 @@ from tests.support.workload import RecordedLoad, assert_nothing_lost_or_duplicat
 
 TOPIC = "t"
 SILENT = {"broker.session.timeout.ms": "3000", "broker.heartbeat.interval.ms": "500"}
-"""Who says nothing is missed soon."""
+"""Short timeouts, so that a silent node is detected quickly."""
 UNACKNOWLEDGED = 10**9
 """The value of the record that a deposed leader takes."""
 
@@ -87,13 +90,13 @@ def on_hosts(tmp_path: Path) -> Iterator[Cluster]:
         yield cluster
 
 
-def test_a_leader_that_hangs(tmp_path: Path) -> None:
+def test_a_hanging_leader_is_replaced_without_loss(tmp_path: Path) -> None:
     with running_cluster(Cluster(tmp_path, [COMBINED] * 3, SILENT)) as cluster:
         check(cluster, signal.SIGSTOP)
 
 
 @pytest.mark.extended
-def test_a_leader_that_is_cut_off_from_the_others(on_hosts: Cluster) -> None:
+def test_an_isolated_leader_is_replaced_without_loss(on_hosts: Cluster) -> None:
     check(on_hosts, None)
 
 

@@ -1,4 +1,4 @@
-"""Kafka's commands at three nodes: each question goes to the node that can answer, and none waits for a dead one."""
+"""Kafka's commands on three nodes: each request goes to the right node, and none waits for a dead one."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A cluster whose nodes log in at each other: controllers by PLAIN, brokers by SCRAM, again and again."""
+"""Nodes authenticate to each other repeatedly: controllers with PLAIN, brokers with SCRAM."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def client(cluster: Cluster, password: str = "a") -> dict[str, str | int | float
     }
 
 
-def test_nodes_log_in_at_each_other(tmp_path: Path) -> None:
+def test_nodes_authenticate_to_each_other(tmp_path: Path) -> None:
     with running_cluster(Cluster(tmp_path, [COMBINED] * 3, PROPERTIES, users=USERS)) as cluster:
         admin = AdminClient(client(cluster))
         wait_until(lambda: len(admin.list_topics(timeout=10).brokers) == 3, "all brokers are there")

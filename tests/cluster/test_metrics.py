@@ -1,5 +1,4 @@
-"""What the nodes of a cluster say of it: all together the lag of every group, and whoever is left that the quorum is
-lost."""
+"""Cluster metrics: the nodes together report every group's lag, and a surviving node reports a lost quorum."""
 
 from __future__ import annotations
 
@@ -45,7 +44,7 @@ def port_of(node: ClusterNode) -> int:
 
 
 def told(nodes: Sequence[ClusterNode], name: str, *by: str) -> dict[tuple[str, ...], list[float]]:
-    """What the pages of these nodes say together, by the values of these labels."""
+    """Returns the combined samples of these nodes' pages, keyed by the values of these labels."""
     found: dict[tuple[str, ...], list[float]] = {}
     for node in nodes:
         for each in samples_of(scrape(port_of(node))):
@@ -63,7 +62,7 @@ def sums_at(*nodes: ClusterNode) -> dict[tuple[str, ...], list[float]]:
 
 
 def fall_behind(cluster: Cluster, group: str) -> None:
-    """In every partition, by as many records as LAGS says."""
+    """Makes the group lag in every partition, by the number of records in LAGS."""
     admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
     created = admin.create_topics([NewTopic(name, PARTITIONS, replicas) for name, replicas in TOPICS.items()])
     for done in created.values():
@@ -80,7 +79,7 @@ def fall_behind(cluster: Cluster, group: str) -> None:
     consumer.close()
 
 
-def test_all_nodes_together_tell_the_lag_of_every_partition_once(cluster: Cluster) -> None:
+def test_all_nodes_together_report_the_lag_of_every_partition_once(cluster: Cluster) -> None:
     fall_behind(cluster, "shop")
     nodes = cluster.brokers
     expected = {(topic, str(partition)): [lag] for topic in TOPICS for partition, lag in enumerate(LAGS)}
@@ -93,7 +92,7 @@ def test_all_nodes_together_tell_the_lag_of_every_partition_once(cluster: Cluste
     lines = re.findall(r"^shop +(\S+) +(\d+) +\d+ +\d+ +(\d+) ", described, re.MULTILINE)
     assert {(topic, partition): [int(lag)] for topic, partition, lag in lines} == expected
 
-    # Where nobody leads, nobody knows.
+    # A partition without a leader has no known lag.
     [coordinator] = [node for node in nodes if lags_at(node)]
     victim = next(node for node in nodes if node is not coordinator)
     lost = {str(each.partition_index) for each in partitions_at(victim, "lone") if each.leader_id == victim.id}
@@ -114,7 +113,7 @@ def test_the_lag_of_a_queue_leaves_out_records_that_other_leaders_have_deleted(c
     assert run.rows("group describe workers")[0]["lag"] == sum(LAGS) * len(TOPICS)
 
 
-def test_whoever_follows_the_quorum_tells_of_its_requests(cluster: Cluster) -> None:
+def test_quorum_followers_report_their_requests(cluster: Cluster) -> None:
     nodes = cluster.brokers
     wait_until(lambda: all(readiness(node) == (200, "ready\n") for node in nodes), "all are ready")
     (leader_id,) = {value for node in nodes for [value] in told([node], LEADER).values()}
@@ -139,7 +138,7 @@ def readiness(node: ClusterNode) -> tuple[int, str]:
 
 
 @pytest.mark.parametrize("survivor_led", [False, True], ids=["a follower", "the leader"])
-def test_who_outlives_the_quorum_is_not_ready_and_names_no_leader(cluster: Cluster, survivor_led: bool) -> None:
+def test_a_node_without_a_quorum_is_not_ready_and_names_no_leader(cluster: Cluster, survivor_led: bool) -> None:
     nodes = cluster.brokers
     wait_until(lambda: all(readiness(node) == (200, "ready\n") for node in nodes), "all are ready")
 

@@ -1,4 +1,4 @@
-"""Clusters that were set up wrongly, or whose nodes cannot reach each other, say what is wrong, and keep what works."""
+"""Misconfigured clusters, and nodes that cannot reach each other, report the problem and keep working parts up."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from tests.support.waiting import wait_until
 
 @contextmanager
 def launched(*nodes: ClusterNode) -> Iterator[None]:
-    """Started, but not waited for."""
+    """Starts the node without waiting for it."""
     try:
         for node in nodes:
             node.launch()
@@ -55,7 +55,7 @@ def test_controllers_of_different_directory_ids_say_so_and_are_quiet(tmp_path: P
         assert text.count("\n") < 20
 
 
-def test_a_node_that_waits_for_the_others_says_for_whom(tmp_path: Path) -> None:
+def test_a_waiting_node_names_the_nodes_it_waits_for(tmp_path: Path) -> None:
     [port] = free_ports(1)
     cluster = Cluster(tmp_path, [COMBINED] * 3, {"metrics.port": str(port)})
     cluster.format()
@@ -84,7 +84,7 @@ def test_a_broker_that_finds_no_controller_names_the_address_and_ends(tmp_path: 
 
 
 def test_a_broker_stays_though_its_controller_cannot_reach_it(tmp_path: Path) -> None:
-    """As behind a firewall: nobody listens where it says that it does."""
+    """As behind a firewall: nothing listens at the broker's advertised address."""
     hidden = {"advertised.listeners": f"PLAINTEXT://127.0.0.1:{free_ports(1)[0]}"}
     cluster = Cluster(tmp_path, [CONTROLLER, BROKER, BROKER])
     cluster.nodes[2].extra |= hidden

@@ -32,7 +32,7 @@ IDS = {7, 1007, 2007, 3007}
 
 
 class Host:
-    """What `serve FILE --processes N` makes of one host, which is known by its address."""
+    """The nodes that `serve FILE --processes N` runs on one host, which is identified by its address."""
 
     def __init__(
         self, directory: Path, count: int = PROCESSES, *, address: str = "127.0.0.1", node_id: int = 7
@@ -79,7 +79,7 @@ class Host:
             )
 
     def stopped_cleanly(self) -> int:
-        """How many of the nodes."""
+        """Returns the number of nodes that stopped cleanly."""
         return len(list(self.directory.glob("data/*/.kafka_cleanshutdown")))
 
     def log_text(self) -> str:
@@ -129,7 +129,7 @@ def running(*hosts: Host) -> Iterator[Host]:
         for host in hosts:
             with suppress(psutil.Error):
                 nodes += host.nodes()
-        # Those above first, or they would start again what is killed.
+        # Kill the supervisors first, or they would restart the killed nodes.
         for process in (*(host.process for host in hosts), *nodes):
             with suppress(psutil.Error):
                 process.kill()
@@ -138,13 +138,16 @@ def running(*hosts: Host) -> Iterator[Host]:
 
 
 def known_topics(admin: AdminClient, names: set[str]) -> dict[str, TopicMetadata]:
-    """Nothing, where the broker that was asked has not heard of all of them."""
+    """Returns nothing if the queried broker does not know all the topics yet."""
     found = cluster_of(admin).topics
     return found if names <= set(found) else {}
 
 
 def test_no_two_replicas_of_a_partition_are_on_one_of_three_hosts(tmp_path: Path) -> None:
-    """Three addresses stand for the hosts; the name of this one, which is the rack of all, does not tell them apart."""
+    """Three addresses stand for three hosts.
+
+    All have this machine's name as their rack, so that cannot separate them.
+    """
     hosts = [Host(tmp_path / f"h{number}", 2, address=f"127.0.0.{number}", node_id=number) for number in (1, 2, 3)]
     for host in hosts:
         host.write({"controller.quorum.voters": ",".join(f"{each.node_id}@{each.controller}" for each in hosts)})
@@ -188,7 +191,7 @@ def consumed(host: Host, count: int, group: str) -> int:
     return found
 
 
-def test_one_of_four_that_is_killed_returns_by_itself_and_a_signal_stops_all(tmp_path: Path) -> None:
+def test_a_killed_node_is_restarted_and_a_signal_stops_all(tmp_path: Path) -> None:
     with running(Host(tmp_path)) as host:
         wait_until(lambda: host.brokers() == IDS, "each knows all")
         admin = AdminClient({"bootstrap.servers": host.bootstrap()})
@@ -219,7 +222,7 @@ def test_one_of_four_that_is_killed_returns_by_itself_and_a_signal_stops_all(tmp
         wait_until(lambda: host.brokers() == IDS, "each knows all")
 
 
-def test_nodes_stop_where_the_process_above_them_is_killed(tmp_path: Path) -> None:
+def test_nodes_stop_when_their_supervisor_is_killed(tmp_path: Path) -> None:
     with running(Host(tmp_path, 2)) as host:
         nodes = host.nodes()
         assert len(nodes) == 2
@@ -229,7 +232,7 @@ def test_nodes_stop_where_the_process_above_them_is_killed(tmp_path: Path) -> No
         assert host.stopped_cleanly() == 2
 
 
-def test_a_signal_to_every_process_of_a_service_is_one_wish_to_stop(tmp_path: Path) -> None:
+def test_a_signal_to_every_process_of_a_service_counts_as_one_stop_request(tmp_path: Path) -> None:
     """As systemd sends it."""
     with running(Host(tmp_path, 2)) as host:
         for process in (host.process, *host.nodes()):

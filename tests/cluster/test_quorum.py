@@ -40,7 +40,7 @@ def create(admin: AdminClient, name: str, partitions: int = 3, replication: int 
 
 
 def active_controller(cluster: Cluster) -> ClusterNode:
-    """The node that became active last, by the epoch that it said."""
+    """Returns the node that became active last, according to the epoch that it logged."""
     epochs = {node.id: [int(epoch) for epoch in ACTIVE.findall(node.log_text())] for node in cluster.controllers}
     return cluster.nodes[max((max(of_node), node_id) for node_id, of_node in epochs.items() if of_node)[1]]
 
@@ -50,7 +50,7 @@ def alive(admin: AdminClient) -> set[int]:
 
 
 def await_brokers(cluster: Cluster, brokers: Sequence[ClusterNode]) -> None:
-    """Until all that run say that these are alive."""
+    """Waits until all running nodes report these brokers as alive."""
     wanted = {node.id: node.port for node in brokers}
     wait_until(
         lambda: all(brokers_at(node) == wanted for node in cluster.running_brokers), f"alive are {sorted(wanted)}"
@@ -59,7 +59,7 @@ def await_brokers(cluster: Cluster, brokers: Sequence[ClusterNode]) -> None:
 
 @pytest.fixture(scope="module")
 def combined(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """For tests that leave all as it was."""
+    """A shared cluster, for tests that leave it unchanged."""
     cluster = Cluster(tmp_path_factory.mktemp("combined"), [COMBINED] * 3, racks=("a", "b", "c"))
     with running_cluster(cluster) as running:
         yield running
@@ -121,7 +121,7 @@ def test_a_cluster_outlives_its_controller(tmp_path: Path, is_static: bool) -> N
         assert partitions_at(first, "before") and partitions_at(first, "after"), "it knows all"
 
 
-def test_a_rolling_restart(tmp_path: Path) -> None:
+def test_a_cluster_survives_a_rolling_restart(tmp_path: Path) -> None:
     with running_cluster(Cluster(tmp_path, [COMBINED] * 3)) as cluster:
         create(admin_of(*cluster.brokers), "t", 6, 2)
         for node in cluster.brokers:
@@ -158,7 +158,7 @@ def test_all_stop_at_once_and_start_again(tmp_path: Path) -> None:
         assert "The other controllers have stopped: there is none to hand over to." in said[last.id]
 
 
-def test_controllers_and_brokers_apart(tmp_path: Path) -> None:
+def test_dedicated_controllers_and_brokers_form_a_cluster(tmp_path: Path) -> None:
     cluster = Cluster(tmp_path, [CONTROLLER, CONTROLLER, CONTROLLER, BROKER, BROKER])
     with running_cluster(cluster):
         admin = admin_of(*cluster.brokers)
@@ -175,8 +175,8 @@ def test_controllers_and_brokers_apart(tmp_path: Path) -> None:
         active.start()
 
 
-def test_a_voter_comes_and_another_goes(tmp_path: Path) -> None:
-    """By the tool, and by itself where it is told to join."""
+def test_voters_are_added_and_removed(tmp_path: Path) -> None:
+    """A voter is added with the tool, or joins by itself if it is configured to."""
     with running_cluster(Cluster(tmp_path, [COMBINED])) as cluster:
         added = cluster.add(2, CONTROLLER)
         added.start()
@@ -211,8 +211,8 @@ def test_a_voter_comes_and_another_goes(tmp_path: Path) -> None:
         create(admin_of(cluster.nodes[1]), "t", 1, 1)
 
 
-def test_a_controller_that_lost_its_disk_joins_anew(tmp_path: Path) -> None:
-    """The others take it for their leader when it comes back, with nothing, in its own place."""
+def test_a_controller_that_lost_its_disk_rejoins(tmp_path: Path) -> None:
+    """The others still consider it their leader when it comes back, empty, at the same address."""
     joins = {"controller.quorum.auto.join.enable": "true"}
     with running_cluster(Cluster(tmp_path, [COMBINED] * 3, joins)) as cluster:
         create(admin_of(*cluster.brokers), "t")
@@ -229,7 +229,7 @@ def test_a_controller_that_lost_its_disk_joins_anew(tmp_path: Path) -> None:
 
 
 def _voting(node: ClusterNode) -> dict[int, str]:
-    """The directory of each voter, as the leader says."""
+    """Returns each voter's directory id, as the leader reports it."""
     partition = DescribeQuorumRequest.PartitionData(partition_index=0)
     topic = DescribeQuorumRequest.TopicData(topic_name=METADATA_TOPIC_NAME, partitions=[partition])
     answer = wire.ask(node.bootstrap, DescribeQuorumRequest(topics=[topic]), 2, DescribeQuorumResponse)

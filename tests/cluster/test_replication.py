@@ -1,4 +1,4 @@
-"""Partitions of several replicas in a cluster of real processes: what is acknowledged survives kill -9."""
+"""Replicated partitions in a cluster of real processes: acknowledged records survive kill -9."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def create(admin: AdminClient, name: str, partitions: int = PARTITIONS, **config
 
 
 def await_in_sync(cluster: Cluster, topic: str, partitions: int = PARTITIONS, replicas: Set[int] = ALL) -> None:
-    """Until every broker that runs says so, the leaders among them."""
+    """Waits until every running broker, including the leaders, reports the replicas as in sync."""
     wanted = [replicas] * partitions
     wait_until(
         lambda: in_sync(cluster.running_brokers, topic) == wanted, f"in sync are {replicas}, as all brokers know"
@@ -74,7 +74,7 @@ def test_leaders_are_killed_under_load(cluster: Cluster) -> None:
     assert_equal(cluster, "t")
 
 
-def test_too_few_in_sync_replicas(cluster: Cluster) -> None:
+def test_writes_are_rejected_with_too_few_in_sync_replicas(cluster: Cluster) -> None:
     create(admin_of(*cluster.brokers), "t", 1, min_insync_replicas="3")
     leader = leader_of(cluster, "t")
     victim = next(node for node in cluster.brokers if node is not leader)
@@ -117,7 +117,7 @@ def test_a_partition_moves_to_another_broker_under_load(cluster: Cluster, tmp_pa
     wait_until(lambda: not (cluster.nodes[1].data / "t-0").exists(), "where it was nothing is left")
 
 
-def test_a_group_goes_on_where_it_was(cluster: Cluster) -> None:
+def test_a_group_resumes_at_its_committed_offsets(cluster: Cluster) -> None:
     admin = admin_of(*cluster.brokers)
     create(admin, "t", 1)
     load = RecordedLoad(cluster.bootstrap, "t", 1).start()
@@ -139,9 +139,12 @@ def test_a_group_goes_on_where_it_was(cluster: Cluster) -> None:
     again.close()
 
 
-def test_in_sync_replicas_that_go_while_an_append_waits(tmp_path: Path) -> None:
-    """As long as there are too few, nothing is acknowledged: the high watermark does not move (KIP-966), so that the
-    producer is told after its time, and not of NOT_ENOUGH_REPLICAS_AFTER_APPEND; what comes then is refused."""
+def test_an_append_is_not_acknowledged_if_the_isr_shrinks_while_it_waits(tmp_path: Path) -> None:
+    """Nothing is acknowledged while too few replicas are in sync.
+
+    The high watermark does not move (KIP-966), so the producer gets a timeout instead of
+    NOT_ENOUGH_REPLICAS_AFTER_APPEND. Later writes are rejected.
+    """
     properties = {"replica.lag.time.max.ms": "1500"}
     with running_cluster(Cluster(tmp_path, [COMBINED] * 3, properties)) as cluster:
         admin = admin_of(*cluster.brokers)
@@ -162,7 +165,7 @@ def test_in_sync_replicas_that_go_while_an_append_waits(tmp_path: Path) -> None:
 
 
 def code_of(leader: ClusterNode, *, timeout_ms: int) -> int | None:
-    """What the leader answers to one record; None for nothing bad."""
+    """Returns the leader's error code for one record, or None on success."""
     answer = Client(leader.port, "replication").quietly(
         "Produce",
         9,

@@ -1,4 +1,4 @@
-"""A secured cluster whose nodes are killed: nothing is lost, and nobody is in who should not be."""
+"""A secured cluster whose nodes are killed: nothing is lost, and no unauthorized client gets in."""
 
 from __future__ import annotations
 

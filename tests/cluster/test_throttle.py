@@ -1,4 +1,4 @@
-"""A reassignment that is held to a rate by Apache Kafka's own tool, and what its tool for comparing replicas says."""
+"""A reassignment that Apache Kafka's own tool throttles, checked with its replica verification tool."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from tests.support.waiting import wait_until
 RECORDS, RECORD = 60, bytes(100_000)
 
 
-def test_a_reassignment_is_throttled_until_it_is_let_go(tmp_path: Path) -> None:
+def test_a_reassignment_is_throttled_until_the_throttle_is_removed(tmp_path: Path) -> None:
     with running_cluster(Cluster(tmp_path, [COMBINED] * 3, {"replica.fetch.max.bytes": "200000"})) as cluster:
         admin = admin_of(*cluster.brokers)
         wait_until(lambda: alive(admin) == {1, 2, 3}, "all brokers are alive")

@@ -1,4 +1,4 @@
-"""Somebody dies at the steps of a transaction's end; `make soak-transactions` kills at all steps, and many more."""
+"""Kills a process at each step of ending a transaction. `make soak-transactions` covers all steps, many times."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ VICTIMS = {
 }
 
 
-def test_somebody_is_killed_while_transactions_end(tmp_path: Path) -> None:
+def test_transactions_survive_kills_while_they_end(tmp_path: Path) -> None:
     rounds = [(step, VICTIMS[step.name]) for step in STEPS if step.name in VICTIMS]
     assert len(rounds) == len(VICTIMS)
     run(tmp_path, random.Random(1), ("java", "lib-1"), rounds)

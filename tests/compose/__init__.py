@@ -1,1 +1,1 @@
-"""The image and docker-compose.yml on a real Docker engine: `make compose-test`; __main__.py tells how."""
+"""The image and docker-compose.yml on a real Docker engine: `make compose-test`; see __main__.py."""

@@ -17,7 +17,7 @@ from confluent_kafka import Consumer, KafkaError, Message, Producer
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from tests.compose.engine import DEADLINE_S, ROOT, Check, Failure, Project, say
+from tests.compose.engine import DEADLINE_S, ROOT, Check, CheckError, Project, say
 from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
 
@@ -52,7 +52,7 @@ def check(*, grafana: bool, keep: bool) -> Check:
 
 
 class Load:
-    """Produces, one record after the other, and remembers what was acknowledged."""
+    """Produces, one record after the other, and remembers the acknowledged ones."""
 
     def __init__(self, bootstrap: str) -> None:
         settings = {"bootstrap.servers": bootstrap, "acks": "all", "enable.idempotence": True, "linger.ms": 2}
@@ -110,11 +110,11 @@ def consumed(bootstrap: str, wanted: set[bytes]) -> list[bytes]:
 
 
 def until_in_sync(admin: AdminClient, when: str) -> None:
-    """Every replica of the topic; else which are not."""
+    """Waits until every replica of the topic is in sync, or fails and names the others."""
     deadline = time.monotonic() + DEADLINE_S
     while short := replicas_missing(admin):
         if time.monotonic() > deadline:
-            raise Failure(f"not within {DEADLINE_S} s, {when}: every replica is in sync\n{short}")
+            raise CheckError(f"not within {DEADLINE_S} s, {when}: every replica is in sync\n{short}")
         time.sleep(0.1)
 
 
@@ -149,11 +149,11 @@ def _nodes_die_under_load(project: Project, bootstrap: str) -> str:
 
 def all_consumed(bootstrap: str, load: Load) -> str:
     if load.failed:
-        raise Failure(f"{len(load.failed)} records failed, such as: {load.failed[0]}")
+        raise CheckError(f"{len(load.failed)} records failed, such as: {load.failed[0]}")
     found = consumed(bootstrap, load.acknowledged)
     lost, twice = load.acknowledged - set(found), len(found) - len(set(found))
     if lost or twice:
-        raise Failure(f"of {len(load.acknowledged)} acknowledged records {len(lost)} were lost, {twice} came twice")
+        raise CheckError(f"of {len(load.acknowledged)} acknowledged records {len(lost)} were lost, {twice} came twice")
     return f"{len(found)} records acknowledged, and each consumed once"
 
 
@@ -174,5 +174,5 @@ def _prometheus_sees_it(port: int) -> str:
     rules = [rule for group in ask("rules")["groups"] for rule in group["rules"]]
     bad = [rule["name"] for rule in rules if rule["health"] == "err"]
     if not rules or bad:
-        raise Failure(f"rules: {len(rules)}, with errors: {bad}")
+        raise CheckError(f"rules: {len(rules)}, with errors: {bad}")
     return f"Prometheus reaches {', '.join(sorted(wanted))}, and evaluates {len(rules)} alerts"

@@ -16,7 +16,7 @@ from confluent_kafka.cimpl import NewTopic
 
 from protocol.ids import uuid_to_string
 from tests.compose.cluster import TOPIC, Load, all_consumed, until_in_sync
-from tests.compose.engine import Check, Failure, Project, docker, say, wait_for
+from tests.compose.engine import Check, CheckError, Project, docker, say, wait_for
 from tests.compose.files import free_variables, project_of
 from tests.support.librdkafka import cluster_of
 from tests.zookeeper.brokers import voters_at
@@ -96,7 +96,7 @@ class _Run:
                 say(f"{name}: whole again after {time.monotonic() - began:.0f} s")
         found = {self._meta(name)["cluster.id"] for name in NODES}
         if found != {cluster_id}:
-            raise Failure(f"the cluster was {cluster_id}, and the disks are of {found}")
+            raise CheckError(f"the cluster was {cluster_id}, and the disks are of {found}")
         return f"one cluster; {all_consumed(self._bootstrap, load)}"
 
     def _until_whole(self, load: Load, when: str) -> None:
@@ -131,7 +131,7 @@ class _Run:
             self._empty(*emptied)
         compose("up", "--detach", "--force-recreate", *NODES)
         if set(before.values()) & set(self._addresses().values()):
-            raise Failure(f"the brokers had {before}, and have {self._addresses()}")
+            raise CheckError(f"the brokers had {before}, and have {self._addresses()}")
 
     def _empty(self, *services: str) -> None:
         self._project.compose("kill", *services)

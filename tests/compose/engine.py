@@ -1,4 +1,4 @@
-"""Docker, as the checks use it: commands, a project of Compose, and what a check is."""
+"""Docker helpers for the checks: commands, Compose projects, and the definition of a check."""
 
 from __future__ import annotations
 
@@ -16,17 +16,17 @@ DEADLINE_S = 60.0
 PAUSE_S = 2.0
 T = TypeVar("T")
 
-# Of its own name, so that nobody's `barnabas` is replaced. docker-compose.yml reads it from the environment.
+# A separate name, so that the user's `barnabas` image is kept. docker-compose.yml reads it from the environment.
 IMAGE = os.environ.get("BARNABAS_IMAGE") or "barnabas-test"
 
 
-class Failure(AssertionError):
-    """Something is not as it should be; the text says what."""
+class CheckError(AssertionError):
+    """A check failed. The message says why."""
 
 
 class Check(NamedTuple):
-    name: str  # chosen by its beginning: part/group/name
-    run: Callable[[], str]  # gives what was seen, or raises Failure
+    name: str  # selected by prefix: part/group/name
+    run: Callable[[], str]  # returns a summary, or raises CheckError
 
 
 def say(text: str) -> None:
@@ -39,7 +39,7 @@ def wait_for(condition: Callable[[], T | None], what: str, deadline_s: float = 2
     deadline = time.monotonic() + deadline_s
     while not (found := condition()):
         if time.monotonic() > deadline:
-            raise Failure(f"not within {deadline_s:g} s: {what}")
+            raise CheckError(f"not within {deadline_s:g} s: {what}")
         time.sleep(PAUSE_S)
     return found
 
@@ -49,12 +49,12 @@ def docker(*arguments: str, variables: Mapping[str, str] | None = None, stdin: s
     environ = {**os.environ, "BARNABAS_IMAGE": IMAGE, **(variables or {})}
     done = subprocess.run(line, cwd=ROOT, env=environ, input=stdin, capture_output=True, text=True, check=False)
     if done.returncode != 0:
-        raise Failure(f"{' '.join(line)}: {done.returncode}\n{done.stdout}\n{done.stderr}")
+        raise CheckError(f"{' '.join(line)}: {done.returncode}\n{done.stdout}\n{done.stderr}")
     return done.stdout
 
 
 class Project:
-    """A compose file under a name of its own: in the end all of it is removed, after a failure its log is told."""
+    """A compose file under its own project name. It is removed at the end, and its log is printed after a failure."""
 
     def __init__(self, name: str, file: Path, variables: Mapping[str, str], *, keep: bool = False) -> None:
         self.name = f"barnabas-test-{os.getpid()}-{name}"
@@ -76,7 +76,7 @@ class Project:
         return docker("compose", *where, *arguments, variables=self._variables, stdin=stdin)
 
     def containers(self, *services: str) -> list[dict[str, Any]]:
-        """Those that run and those that have ended, as `docker compose ps` tells of them."""
+        """Returns the running and the exited containers, as `docker compose ps` reports them."""
         return [json.loads(line) for line in self.compose("ps", "--all", "--format", "json", *services).splitlines()]
 
     def health(self, service: str) -> str:
@@ -84,8 +84,10 @@ class Project:
 
 
 def chosen(checks: Sequence[Check], beginnings: Sequence[str]) -> list[Check]:
-    """In their own order; every beginning has to name one at least."""
+    """Returns the selected checks in their defined order. Every prefix must match at least one."""
     for beginning in beginnings:
         if not any(check.name.startswith(beginning) for check in checks):
-            raise Failure(f"no check begins with {beginning}; there are: {', '.join(check.name for check in checks)}")
+            raise CheckError(
+                f"no check begins with {beginning}; there are: {', '.join(check.name for check in checks)}"
+            )
     return [check for check in checks if not beginnings or check.name.startswith(tuple(beginnings))]

@@ -8,24 +8,24 @@ from confluent_kafka import Consumer, KafkaException, Producer
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from tests.compose.engine import DEADLINE_S, Failure, Project
+from tests.compose.engine import DEADLINE_S, CheckError, Project
 
 FROM_HOST = "from-the-host"
 FROM_INSIDE = "from-inside"
 
 
 def through_host(bootstrap: str) -> None:
-    """With a group, so that its offsets have a place, too."""
+    """Uses a group, so that offset storage is tested too."""
     admin = AdminClient({"bootstrap.servers": bootstrap})
     try:
         [future] = admin.create_topics([NewTopic(FROM_HOST, 3)], operation_timeout=30).values()
         future.result()
     except KafkaException as error:
-        raise Failure(f"{bootstrap}: no topic could be created: {error}") from error
+        raise CheckError(f"{bootstrap}: no topic could be created: {error}") from error
     producer = Producer({"bootstrap.servers": bootstrap, "message.timeout.ms": int(DEADLINE_S * 1000)})
     producer.produce(FROM_HOST, b"hello")
     if producer.flush(DEADLINE_S):
-        raise Failure(f"{bootstrap}: no record could be produced")
+        raise CheckError(f"{bootstrap}: no record could be produced")
     consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": FROM_HOST, "auto.offset.reset": "earliest"})
     consumer.subscribe([FROM_HOST])
     try:
@@ -34,16 +34,16 @@ def through_host(bootstrap: str) -> None:
             message = consumer.poll(0.5)
             if message is not None and message.error() is None:
                 if message.value() != b"hello":
-                    raise Failure(f"{bootstrap}: {message.value()!r} was consumed")
+                    raise CheckError(f"{bootstrap}: {message.value()!r} was consumed")
                 consumer.commit(message=message, asynchronous=False)
                 return
-        raise Failure(f"{bootstrap}: the record was not consumed")
+        raise CheckError(f"{bootstrap}: the record was not consumed")
     finally:
         consumer.close()
 
 
 def through_inside(project: Project, service: str, bootstrap: str) -> set[str]:
-    """By Kafka's commands in a container of the project; gives the topics that are there."""
+    """Uses Kafka's commands in a container of the project. Returns the existing topics."""
     deadline_ms = int(DEADLINE_S * 1000)
     script = f"""
         set -e
@@ -55,5 +55,5 @@ def through_inside(project: Project, service: str, bootstrap: str) -> set[str]:
     """
     consumed, *topics = project.compose("exec", "--no-TTY", service, "sh", "-c", script).splitlines()
     if consumed != "hello":
-        raise Failure(f"{bootstrap}, inside: {consumed!r} was consumed")
+        raise CheckError(f"{bootstrap}, inside: {consumed!r} was consumed")
     return set(topics)

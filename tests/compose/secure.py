@@ -1,4 +1,4 @@
-"""docker-compose.secure.yml, whole: up with one command, its user gets in with what it has made, and nobody else."""
+"""docker-compose.secure.yml starts with one command, and admits only its user with the generated credentials."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from confluent_kafka import KafkaException, Producer
 from confluent_kafka.admin import AdminClient
 
 from tests.compose.cluster import PORT_VARIABLES
-from tests.compose.engine import DEADLINE_S, ROOT, Check, Failure, Project, say
+from tests.compose.engine import DEADLINE_S, ROOT, Check, CheckError, Project, say
 from tests.support.librdkafka import read_all
 from tests.support.ports import free_ports
 
@@ -54,15 +54,15 @@ def _only_the_user_gets_in(bootstrap: str, clients: Path) -> str:
     for number in range(100):
         producer.produce(TOPIC, str(number).encode())
     if producer.flush(DEADLINE_S):
-        raise Failure("records were left")
+        raise CheckError("records were left")
     found = read_all(bootstrap, TOPIC, 3, settings={**settings, "group.id": "app.readers"})
     if sorted(int(each.value) for each in found) != list(range(100)):
-        raise Failure(f"{len(found)} records of 100 were read")
+        raise CheckError(f"{len(found)} records of 100 were read")
     for wrong in ({"sasl.password": "wrong"}, {"security.protocol": "SSL"}):
-        stranger = AdminClient({"bootstrap.servers": bootstrap, "log_level": 0, **settings, **wrong})
+        untrusted = AdminClient({"bootstrap.servers": bootstrap, "log_level": 0, **settings, **wrong})
         try:
-            stranger.list_topics(timeout=3)
+            untrusted.list_topics(timeout=3)
         except KafkaException:
             continue
-        raise Failure(f"somebody was let in with {wrong}")
+        raise CheckError(f"somebody was let in with {wrong}")
     return "100 records written and read by the one user; nobody else was let in"

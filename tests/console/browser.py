@@ -18,7 +18,7 @@ from tests.support.node import ROOT
 
 FLAGS: Final = (
     *("--no-sandbox", "--disable-gpu", "--no-first-run"),
-    # Without these, Chromium calls its makers.
+    # Without these, Chromium contacts Google's servers.
     *("--disable-quic", "--disable-background-networking", "--disable-component-update", "--disable-sync"),
 )
 DEADLINE_MS: Final = 60_000
@@ -42,7 +42,7 @@ def chromium() -> Iterator[Browser]:
 
 @contextmanager
 def tab(browser: Browser, address: str, **options: Any) -> Iterator[Page]:
-    """A visitor with cookies of its own. A script's error, a dialog, or a request to another host fails the test."""
+    """A user with separate cookies. A script's error, a dialog, or a request to another host fails the test."""
     complaints: list[str] = []
 
     def hear(message: ConsoleMessage) -> None:

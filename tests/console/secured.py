@@ -1,4 +1,4 @@
-"""A node with logins and ACLs. Tests set it up by its open listener, and visitors come by the one with SASL."""
+"""A node with logins and ACLs. Tests set it up through its open listener, and users connect to the SASL one."""
 
 from __future__ import annotations
 

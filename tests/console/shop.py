@@ -32,10 +32,10 @@ def payment_schema(*fields: dict[str, Any]) -> str:
 
 
 def produce_order(producer: Producer, number: int) -> None:
-    drawn = random.Random(number)
-    customer = {"name": drawn.choice(("Ada", "Grace", "Linus", "Edsger")), "city": CITIES[number % len(CITIES)]}
-    order = {"id": number, "customer": customer, "total": drawn.randrange(500, 20_000) / 100, "paid": number % 7 > 0}
-    headers: dict[str, str | bytes | None] = {"source": "web", "trace": f"{drawn.getrandbits(48):012x}"}
+    rng = random.Random(number)
+    customer = {"name": rng.choice(("Ada", "Grace", "Linus", "Edsger")), "city": CITIES[number % len(CITIES)]}
+    order = {"id": number, "customer": customer, "total": rng.randrange(500, 20_000) / 100, "paid": number % 7 > 0}
+    headers: dict[str, str | bytes | None] = {"source": "web", "trace": f"{rng.getrandbits(48):012x}"}
     producer.produce("orders", json.dumps(order, ensure_ascii=False), f"customer-{number % 50}", headers=headers)
 
 

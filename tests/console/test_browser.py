@@ -153,7 +153,7 @@ def test_a_phone_has_the_whole_menu_and_chooses_dead_letters(at_night: Page) -> 
 
 
 @pytest.mark.long
-def test_a_phone_in_the_dark_has_the_pages_for_a_quick_look(browser: Browser, address: str) -> None:
+def test_the_main_pages_work_on_a_phone_in_dark_mode(browser: Browser, address: str) -> None:
     with tab(browser, address, color_scheme="dark", **PHONE) as page:
         for each in ("/", "/topics", "/group?id=analytics", "/topics/odd"):
             visit(page, each)
@@ -163,7 +163,7 @@ def test_a_phone_in_the_dark_has_the_pages_for_a_quick_look(browser: Browser, ad
         assert faults(page) == []
 
 
-def test_axe_finds_a_fault_that_is_there(page: Page) -> None:
+def test_axe_finds_a_planted_fault(page: Page) -> None:
     visit(page, "/new-topic")
     page.evaluate("document.querySelector('form').append(document.createElement('input'))")
     assert ["label:" in each for each in faults(page)] == [True]
@@ -193,7 +193,7 @@ def test_older_records_follow_and_all_can_be_saved(page: Page) -> None:
     ("kind", "text", "count"),
     [("Text", "KRAKÓW", 100), ("Regular expression", r'"id": 1\d,', 10), ("JSON field", "customer.city=Oslo", 100)],
 )
-def test_a_search_goes_on_by_itself(page: Page, kind: str, text: str, count: int) -> None:
+def test_a_search_continues_automatically(page: Page, kind: str, text: str, count: int) -> None:
     visit(page, "/topics/orders")
     page.get_by_label("Kind of search").select_option(label=kind)
     page.get_by_label("Search", exact=True).fill(text)
@@ -202,7 +202,7 @@ def test_a_search_goes_on_by_itself(page: Page, kind: str, text: str, count: int
     assert page.locator(ROWS).count() == count and "zone" not in page.url
 
 
-def test_a_search_shows_its_progress_stops_and_goes_on(page: Page) -> None:
+def test_a_search_shows_its_progress_stops_and_resumes(page: Page) -> None:
     held: list[Route] = []
     page.route("**/*cursor=*", lambda route: held.append(route))
     visit(page, "/topics/orders?q=Oslo")
@@ -229,7 +229,7 @@ def test_live_records_come_on_top_and_the_figures_follow(page: Page, producer: P
     expect(page.get_by_text("Go on")).to_be_visible()
 
 
-def test_lag_and_its_chart_move_by_themselves(page: Page, served: Served) -> None:
+def test_lag_and_its_chart_update_automatically(page: Page, served: Served) -> None:
     with served.connect() as client:
         commit(client, "slow", {TopicPartition("odd", 0): 1})
         visit(page, "/group?id=slow")
@@ -246,7 +246,7 @@ def test_a_group_without_consumers_has_a_page(page: Page) -> None:
     expect(page.locator("#list td").nth(2)).to_have_text("0")
 
 
-def test_the_keyboard_is_enough(page: Page) -> None:
+def test_the_console_works_with_the_keyboard_alone(page: Page) -> None:
     visit(page, "/")
     page.keyboard.type("gt")
     page.wait_for_url("**/topics")
@@ -371,9 +371,9 @@ def test_each_of_three_users_sees_only_what_the_cluster_allows(browser: Browser,
         serving("console", "-b", served.for_users) as console,
         tab(browser, console) as admin,
         tab(browser, console) as reader,
-        tab(browser, console) as stranger,
+        tab(browser, console) as no_acls,
     ):
-        pages = dict(zip(USERS, (admin, reader, stranger), strict=True))
+        pages = dict(zip(USERS, (admin, reader, no_acls), strict=True))
         for user, page in pages.items():
             assert "Log in" in visit(page, "/topics?sort=name")
             log_in(page, f"of {user}", user)
@@ -386,14 +386,14 @@ def test_each_of_three_users_sees_only_what_the_cluster_allows(browser: Browser,
                 for user, words in secrets.items():
                     answer = pages[user].request.get(each)
                     assert answer.status in (200, 400, 403, 404), (user, each)
-                    # A refusal repeats the name that the visitor has asked for, and a form has examples.
+                    # A refusal repeats the name that the user has asked for, and a form has examples.
                     seen = answer.text().replace("orders, orders-*", "")
                     assert [word for word in words if word in seen and word not in each] == [], (user, each)
         assert "analytics" in visit(reader, "/") and '"customer"' in visit(reader, "/topics/orders")
         assert "acl allow User:reader describe topic payments" in visit(reader, "/topics/payments", 403)
-        assert "no topics yet that you may see" in visit(stranger, "/topics")
+        assert "no topics yet that you may see" in visit(no_acls, "/topics")
         for each in ("/topics/orders/download", "/topics/orders/records/0/0/value"):
-            assert (reader.request.get(each).status, stranger.request.get(each).status) == (200, 403)
+            assert (reader.request.get(each).status, no_acls.request.get(each).status) == (200, 403)
         visit(reader, "/topics/orders/delete")
         reader.get_by_role("button", name="Delete the topic").click()
         expect(reader.get_by_role("alert")).to_contain_text("No right to delete topic orders")

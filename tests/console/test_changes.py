@@ -1,4 +1,4 @@
-"""What visitors change, by the forms of the pages."""
+"""Changes that users make through the console's forms."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def create(served: Served, name: str, **fields: str) -> None:
     assert (answer.status, answer.headers["location"]) == (303, f"/topics/{name}")
 
 
-def test_a_topic_comes_changes_and_goes(served: Served) -> None:
+def test_a_topic_is_created_changed_and_deleted(served: Served) -> None:
     create(served, "letters", partitions="2", policy="compact", settings="retention.ms = 90000\r\n")
     assert "letters" in ask(served.app, "/topics").text
     assert send(served.app, "/topics/letters/extend", partitions="3").status == 303
@@ -50,7 +50,7 @@ def test_a_topic_comes_changes_and_goes(served: Served) -> None:
     assert "letters" not in ask(served.app, "/topics").text
 
 
-def test_a_refusal_keeps_what_was_typed_and_says_why(served: Served) -> None:
+def test_a_rejected_form_keeps_its_input_and_says_why(served: Served) -> None:
     for fields, why in (
         ({"name": "a/b"}, "a/b"),
         ({"name": "ab", "partitions": "many"}, "is not a number of partitions"),
@@ -113,7 +113,7 @@ def test_dead_letters_are_listed_and_replayed(served: Served) -> None:
         assert "not replayed" not in ask(served.app, "/group/dead-letters?id=senders").text
 
 
-def test_a_topic_that_others_have_just_made_is_there(served: Served) -> None:
+def test_a_topic_that_another_client_just_created_is_shown(served: Served) -> None:
     assert ask(served.app, "/topics/fresh").status == 404
     with served.connect() as client:
         shop.create(client, NewTopic("fresh", 1))
@@ -160,7 +160,7 @@ def test_offsets_are_set_as_they_were_shown(served: Served) -> None:
     assert "is not a number" in ask(served.app, f"{group}&to=offset&at=x&topic=read").text
 
 
-def test_where_nothing_may_change_there_are_no_forms(served: Served) -> None:
+def test_a_read_only_console_has_no_forms(served: Served) -> None:
     create(served, "seen")
     for change in CHANGES:
         address = change.path.replace("{topic}", "seen")
@@ -180,7 +180,7 @@ def test_a_form_of_another_page_changes_nothing(served: Served) -> None:
     assert "kept" in ask(served.app, "/topics").text
 
 
-def test_a_user_comes_gets_another_password_and_goes(served: Served) -> None:
+def test_a_user_is_created_given_a_new_password_and_deleted(served: Served) -> None:
     def is_accepted(password: str) -> bool:
         return send(served.with_logins, "/login", user="a=b c", password=password).status == 303
 
@@ -196,8 +196,8 @@ def test_a_user_comes_gets_another_password_and_goes(served: Served) -> None:
     assert ask(served.app, "/access/users/delete?name=nobody").status == 404
 
 
-def test_a_right_is_given_and_removed_alone(served: Served) -> None:
-    def rights() -> set[tuple[str | None, str, str]]:
+def test_an_acl_is_added_and_removed_individually(served: Served) -> None:
+    def current_acls() -> set[tuple[str | None, str, str]]:
         with served.connect() as client:
             acls = describe_acls(client, EVERYTHING).items()
         return {(pattern.name, pattern.pattern.name, each.operation.name) for pattern, some in acls for each in some}
@@ -206,11 +206,11 @@ def test_a_right_is_given_and_removed_alone(served: Served) -> None:
         fields = {"principal": "anna", "kind": "topic", "name": name, "may-consume": "1"}
         assert send(served.app, "/access/rights/new", **fields).status == 303
     literal = {("logs", "LITERAL", "READ"), ("logs", "LITERAL", "DESCRIBE")}
-    assert rights() == literal | {("logs", "PREFIXED", "READ"), ("logs", "PREFIXED", "DESCRIBE")}
+    assert current_acls() == literal | {("logs", "PREFIXED", "READ"), ("logs", "PREFIXED", "DESCRIBE")}
     (address,) = (each for each in _links(served, "/access/rights", "Remove") if "prefixed" in each)
     assert "Tick the operations" in send(served.app, address).text
     assert send(served.app, address, **{f"may-{Operation.READ.value}": "1"}).status == 303
-    assert rights() == literal | {("logs", "PREFIXED", "DESCRIBE")}
+    assert current_acls() == literal | {("logs", "PREFIXED", "DESCRIBE")}
     for wrong, why in (({"host": "example.org"}, "is not an IP address"), ({"kind": "cluster"}, "is about a topic")):
         assert why in send(served.app, "/access/rights/new", **{**fields, **wrong}).text
 

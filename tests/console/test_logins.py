@@ -1,4 +1,4 @@
-"""Visitors log in to a real node."""
+"""Console users log in to a real node."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def _topics_of(user: AuthenticatedUser) -> list[str]:
         return list(topic_names(client))
 
 
-def test_each_kind_of_user_gets_in_and_has_only_its_own_rights(node: Secured) -> None:
+def test_each_kind_of_user_gets_in_and_has_only_its_own_permissions(node: Secured) -> None:
     node.set_password("anna", "ü,=1")
     node.set_password("bert", "2", "SCRAM-SHA-512")
     logins = Logins(node.addresses, WITHOUT_CREDENTIALS)

@@ -90,7 +90,7 @@ def test_a_reading_begins_at_an_offset_or_a_time(app: ASGIApp) -> None:
     assert "is not a time" in ask(app, "/topics/orders?from=time&at=soon").text
 
 
-def test_a_search_finds_what_fits(app: ASGIApp) -> None:
+def test_a_search_finds_matching_records(app: ASGIApp) -> None:
     assert len(whole(app, "/topics/orders?q=CUSTOMER-7")) == ORDERS / 50
     assert len(whole(app, "/topics/orders?q=total%3E69.85&by=field")) == 1
     assert len(whole(app, "/topics/orders?q=%5Ecustomer-4%5B0-4%5D%24&by=regex")) == ORDERS / 10
@@ -99,7 +99,7 @@ def test_a_search_finds_what_fits(app: ASGIApp) -> None:
     assert whole(app, "/topics/orders?q=nothing-like-that") == []
 
 
-def test_what_others_wrote_stays_text(app: ASGIApp) -> None:
+def test_markup_in_user_data_stays_text(app: ASGIApp) -> None:
     record = ask(app, "/topics/odd/records/0/0").text
     for text in (
         ask(app, "/topics/odd").text,
@@ -112,7 +112,7 @@ def test_what_others_wrote_stays_text(app: ASGIApp) -> None:
     assert len(ask(app, "/topics/odd/records/0/1").text) > 900_000
 
 
-def test_a_download_is_no_page(app: ASGIApp) -> None:
+def test_a_download_is_not_served_as_a_page(app: ASGIApp) -> None:
     answer = ask(app, "/topics/odd/records/0/0/value")
     assert (answer.text, answer.headers["content-type"]) == (SCRIPT, "application/octet-stream")
     assert answer.headers["content-disposition"].startswith("attachment")
@@ -195,13 +195,13 @@ def test_a_record_links_to_its_schema_in_a_context_and_by_guid(served, tmp_path)
             assert 'name="subject" value=":.team:linked-value"' in ask(app, unescape(link)).text
 
 
-def test_a_record_that_is_not_there_is_told(app: ASGIApp) -> None:
+def test_a_missing_record_is_reported(app: ASGIApp) -> None:
     assert "has no record at offset 99" in ask(app, "/topics/odd/records/0/99").text
     for address in ("/topics/odd/records/7/0", f"/topics/odd/records/0/{10**30}", f"/topics/odd/records/{10**30}/0"):
         assert ask(app, address).status == 404
 
 
-def test_settings_stand_beside_what_held_otherwise(app: ASGIApp) -> None:
+def test_settings_are_shown_beside_the_values_they_override(app: ASGIApp) -> None:
     text = ask(app, "/topics/orders/settings").text
     own = text[text.index('<tr class="own">') :]
     assert "retention.ms" in own[:200] and "86400000" in own[:300] and "604800000" in own[:500]
@@ -214,11 +214,11 @@ def test_a_group_shows_its_lag_and_why(app: ASGIApp) -> None:
     assert ask(app, "/group?id=nobody").status == 404
 
 
-def test_the_nodes_are_there(app: ASGIApp) -> None:
+def test_the_nodes_are_listed(app: ASGIApp) -> None:
     text = ask(app, "/nodes").text
     assert "works as Apache Kafka" in text and "active controller" in ask(app, "/nodes/quorum").text
 
 
-def test_the_overview_has_what_doctor_finds(app: ASGIApp) -> None:
+def test_the_overview_shows_doctors_findings(app: ASGIApp) -> None:
     assert "barnabas doctor" in ask(app, "/findings").text
     assert "Groups by lag" in ask(app, "/").text

@@ -109,9 +109,7 @@ def test_guesses_at_the_own_password_are_limited_under_any_name(
     assert send(app, "/login", password="right").status == 429
 
 
-def test_the_registry_gets_the_visitors_login_and_never_the_consoles(
-    served: Served, registry: RefusingRegistry
-) -> None:
+def test_the_registry_gets_the_users_login_and_never_the_consoles(served: Served, registry: RefusingRegistry) -> None:
     app = console_of(
         parse_addresses(served.for_users),
         WITHOUT_CREDENTIALS,

@@ -1,4 +1,4 @@
-"""Compaction and death: no latest value of a key is lost, and what is on the disk is sound, wherever it was cut off.
+"""Crashes during compaction: no key loses its latest value, and the files are valid after a crash at any point.
 
 In memory a whole node goes down before a step that changes the disk, as in test_steps.py; a real one is killed by
 signals, and so are the processes that compact for it.
@@ -45,7 +45,7 @@ FATES: dict[str, tuple[bool, Callable[[Machine], None]]] = {
 
 
 class Table:
-    """What a compacted topic was told: the latest value of each key, acknowledged or perhaps in flight."""
+    """The writes to a compacted topic: the latest value of each key, acknowledged or possibly in flight."""
 
     def __init__(self) -> None:
         self.acknowledged: dict[bytes, int] = {}
@@ -69,7 +69,7 @@ class Table:
 
 
 class Scenario:
-    """A table that is written to and compacted, over two lives."""
+    """A table that is written to and compacted, across one restart."""
 
     def __init__(self, machine: Machine) -> None:
         self.machine = machine
@@ -106,7 +106,7 @@ async def _compacted(life: Life) -> None:
 
 
 def crash_at(step: int, fate: str) -> bool:
-    """Returns False if the scenario was over before."""
+    """Returns False if the scenario ended before that step."""
     is_torn, go_down = FATES[fate]
     machine = Machine(SEED + step, {"log.cleaner.backoff.ms": "2"}, is_torn=is_torn)
     scenario = Scenario(machine)

@@ -1,8 +1,8 @@
 """A crash before every step of moves between log directories, with records written and deleted meanwhile.
 
 As test_steps.py: the scenario is played once to count its steps, and then with the machine going down at step k, by a
-killed process, a power cut, or one that leaves some of what was not synced. What was acknowledged is there after the
-next start, what was deleted does not come back, there is one log of the partition, and moves go on to work.
+killed process, a power cut, or one that keeps some unsynced data. After the next start, acknowledged records exist,
+deleted ones do not come back, the partition has one log, and moves still work.
 """
 
 from __future__ import annotations
@@ -108,7 +108,7 @@ async def _nothing(life: Life) -> None:
 
 
 def crash_at(step: int, fate: str) -> bool:
-    """False if the scenario was over before."""
+    """Returns False if the scenario ended before that step."""
     is_torn, go_down = FATES[fate]
     machine = Machine(SEED + step, PROPERTIES, is_torn=is_torn)
     machine.run(_nothing)

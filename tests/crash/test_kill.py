@@ -1,4 +1,4 @@
-"""kill -9 at random moments under load: what was acknowledged is there, once, in order; the node starts again.
+"""kill -9 at random moments under load: the node restarts, and has each acknowledged record once and in order.
 
 BARNABAS_KILLS sets how often (a handful by default; `BARNABAS_KILLS=200 make crash` asks for hundreds).
 """

@@ -1,11 +1,12 @@
-"""The power fails at random moments under load, and takes with it what was not synced: with flush.messages=1 nothing
-that was acknowledged is lost, doubled or given twice.
+"""Power cuts at random moments under load, which discard unsynced data.
 
-Whole nodes over a disk in memory (tests/support/node_in_memory.py), a life after the other on what the cut left. Each
-life checks first what the lives before were promised, then goes on: producers send again, in order, what was in flight,
-as clients do. BARNABAS_POWER_CUT_SEEDS sets how many histories (three by default), BARNABAS_SEED the first of them;
-each has ten cuts. What is lost without flush.messages is counted and logged, not judged; but the log that is left
-must be a whole beginning of what was written.
+With flush.messages=1, nothing that was acknowledged is lost, duplicated or assigned twice.
+
+Whole nodes run on an in-memory disk (tests/support/node_in_memory.py). Each run starts on the files that the last cut
+left, checks everything that earlier runs acknowledged, and then continues the load. Producers resend their in-flight
+batches in order, as clients do. BARNABAS_POWER_CUT_SEEDS sets the number of histories (three by default) and
+BARNABAS_SEED the first seed; each history has ten cuts. Records lost without flush.messages are counted and logged but
+allowed. The remaining log must still be a complete prefix of the written records.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ IN_FLIGHT = 3
 SYNCED = {"flush.messages": "1", "internal.segment.bytes": "20000"}
 LOOSE = {"internal.segment.bytes": "20000"}
 PROPERTIES = {
-    # Checkpoints come many times in a life.
+    # Many checkpoints are written in each run.
     "replica.high.watermark.checkpoint.interval.ms": "50",
     "log.flush.offset.checkpoint.interval.ms": "30",
     "log.initial.task.delay.ms": "20",
@@ -54,7 +55,7 @@ logger = logging.getLogger(__name__)
 
 
 class History:
-    """A load, and what it was promised, over many lives."""
+    """A load and its acknowledgements, across many restarts."""
 
     def __init__(self, seed: int) -> None:
         self.machine = Machine(seed, PROPERTIES, delay_s_max=0.002)
@@ -64,14 +65,14 @@ class History:
         self.loose_lost = self.loose_acknowledged = 0
         self.producer_ids: set[int] = set()
         self.topics: dict[str, Uuid | None] = {}
-        """Id or, deleted, None; what a cut left open is not in it."""
+        """The topic's id, or None if it is deleted. Topics whose state a cut left unknown are omitted."""
         self.committed = self.commits_tried = 0
         self.epoch = self.broker_epoch = self.metadata_offset = -1
         self.unsent: dict[str, tuple[int, int, list[Batch]]] = {}
         """By producer: its id, its next number, its batches in flight."""
         self.writers = self.unrecognized = 0
 
-    # a life
+    # one run of the node
 
     def run(self) -> None:
         self.machine.run(self._set_up)
@@ -99,7 +100,7 @@ class History:
 
     async def _live(self, life: Life) -> None:
         if self.rng.random() < 0.3:
-            self._cut_soon(life)  # also while what was is still being looked at
+            self._cut_soon(life)  # may also strike while the earlier state is being checked
             await self._check(life)
         else:
             await self._check(life)
@@ -117,7 +118,7 @@ class History:
             asyncio.get_running_loop().call_later(rng.uniform(0.0, 0.3), disk.die)
         elif kind < 0.9:
             disk.crash_at_step = disk.steps + rng.randint(1, 400)
-        # else: this life ends well
+        # otherwise this run ends with a clean stop
 
     def _loads(self, life: Life) -> list[Coroutine[Any, Any, None]]:
         idempotent = [self._idempotent(life, f"i{number}", number) for number in range(2)]
@@ -139,7 +140,7 @@ class History:
         return [b"%s %d %s" % (writer.encode(), number + n, b"x" * self.rng.randint(0, 700)) for n in range(count)]
 
     async def _idempotent(self, life: Life, writer: str, partition: int) -> None:
-        """Several batches in flight; after a cut the same are sent again, and must land where they stand, or anew."""
+        """Keeps several batches in flight. Resent after a cut, they must keep their offsets or be appended anew."""
         expected = self.partitions["idempotent", partition]
         client = await life.connect()
         if writer not in self.unsent:
@@ -170,9 +171,11 @@ class History:
         client.close()
 
     async def _unrecognized(self, client: Client, partition: int, batch: Batch) -> int:
-        """Where a batch stands that was refused when it was sent again: the last one before a segment was rolled is all
-        that a producer snapshot, in Kafka's format, tells of the producer; those before are known no more, as with
-        Kafka. It must be there, once."""
+        """Finds a batch that was rejected when it was resent, and checks that the log has it once.
+
+        A producer snapshot in Kafka's format holds only the producer's last batch before the segment was rolled.
+        Earlier batches are forgotten, as in Kafka.
+        """
         values = await read_all(client, "idempotent", partition)
         assert batch.values[0] in values, f"{batch} was refused, and is not there"
         base_offset = values.index(batch.values[0])
@@ -219,7 +222,7 @@ class History:
         client.close()
 
     async def _churn(self, life: Life) -> None:
-        """Topics come, get a record and go; the names are few, so that they come again."""
+        """Creates, writes to and deletes topics. There are few names, so that they are reused."""
         client = await life.connect()
         await new_producer_id(client, self.producer_ids)
         for _ in range(4):
@@ -232,7 +235,7 @@ class History:
                 continue
             topic_id = await create(client, name, SYNCED)
             if topic_id is None:
-                continue  # it was open whether it is there
+                continue  # it was unknown whether the topic exists
             self.topics[name] = topic_id
             self.partitions[name, 0] = expected = Expected()
             self.writers += 1
@@ -243,7 +246,7 @@ class History:
             expected.acknowledge(offset, values)
         client.close()
 
-    # what was promised
+    # checks of the acknowledged state
 
     async def _check(self, life: Life) -> None:
         raft = life.node.quorum.raft

@@ -2,8 +2,8 @@
 commits, snapshots and retention of the metadata, checkpoints, retention, deletion, clean stop, clean restart.
 
 The scenario is played once to count its steps, and then again and again with the machine going down at step k, by a
-killed process (all that was written is there), a power cut (nothing that was not synced is), or one that leaves some of
-it, torn. What was acknowledged must be there after the next start, and the clean stops and starts that follow keep it.
+killed process (all writes survive), a power cut (no unsynced write survives), or a power cut that keeps some torn
+writes. Acknowledged data must exist after the next start, and after the clean stops and starts that follow.
 
 BARNABAS_STEP_STRIDE is the distance between the steps that are tried: 1 for all of them (some thousand lives, minutes);
 by default few enough for `make test`, beginning at BARNABAS_SEED.
@@ -41,7 +41,7 @@ KEPT = {"flush.messages": "1", "internal.segment.bytes": "1500", "file.delete.de
 SHRINKING = {**KEPT, "retention.bytes": "1600"}
 PROPERTIES = {
     "metadata.max.retention.bytes": "3000",
-    # Nothing happens by the clock, all by the scenario.
+    # No timer fires; the scenario triggers everything.
     "replica.high.watermark.checkpoint.interval.ms": "3600000",
     "log.initial.task.delay.ms": "3600000",
     "log.retention.ms": "-1",
@@ -56,7 +56,7 @@ logger = logging.getLogger(__name__)
 
 
 class Scenario:
-    """The lives up to the crash, and what they were promised."""
+    """The node's runs up to the crash, and their acknowledgements."""
 
     def __init__(self, machine: Machine) -> None:
         self.machine = machine
@@ -109,7 +109,7 @@ class Scenario:
         client.close()
 
     async def _maintain(self, life: Life) -> None:
-        """What the clock would bring about."""
+        """Runs the maintenance that timers would normally trigger."""
         maintenance = life.node.broker.maintenance
         await maintenance.checkpoint_offsets()
         await maintenance.checkpoint_high_watermarks()
@@ -124,7 +124,7 @@ class Scenario:
             if self.in_flight is None:
                 self.in_flight = Batch(self.sequence, [b"i %d %s" % (self.sequence, b"x" * 200)])
                 self.kept.sent.update(self.in_flight.values)
-            # After a crash it is sent again, and must land where it stands, if it does.
+            # After a crash the batch is resent. If it is already in the log, it must keep its offset.
             code, offset = await produce(client, "plain", 0, self.in_flight, producer_id=self.producer_id)
             assert code == ErrorCode.NONE, code
             self.kept.acknowledge(offset, self.in_flight.values)
@@ -151,7 +151,7 @@ class Scenario:
     # afterwards
 
     def recover(self) -> None:
-        """Twice: after the crash, and after the clean stop that follows."""
+        """Recovers twice: after the crash, and after the clean stop that follows."""
         for _ in range(2):
             self.machine.run(self._recovered_life)
             assert self.stopped_cleanly
@@ -200,7 +200,7 @@ class Scenario:
 
 
 def crash_at(step: int, fate: str) -> bool:
-    """False if the scenario was over before."""
+    """Returns False if the scenario ended before that step."""
     is_torn, go_down = FATES[fate]
     machine = Machine(SEED + step, PROPERTIES, is_torn=is_torn)
     scenario = Scenario(machine)

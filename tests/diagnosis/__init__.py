@@ -1,5 +1,5 @@
-"""Clusters that are each broken in one known way, and what `barnabas doctor` says of them.
+"""Clusters that are each broken in one known way, and the findings of `barnabas doctor` for them.
 
-`broken.py` makes them, of nodes of ours or of Apache Kafka's. `python -m tests.diagnosis.record` writes down what the
-command has seen of each, in `recorded/`; the test of these needs no nodes. A few are made anew in every run.
+`broken.py` builds them from Barnabas or Apache Kafka nodes. `python -m tests.diagnosis.record` saves the command's
+observations of each in `recorded/`, so that their test needs no nodes. A few are rebuilt in every run.
 """

@@ -10,6 +10,6 @@ from tests.diagnosis.broken import OURS, broken, is_right, seen
 
 
 @pytest.mark.parametrize("name", ["client-without-tls", "transaction-hangs"])
-def test_what_is_wrong_with_a_real_cluster_is_found(name: str, tmp_path: Path) -> None:
+def test_doctor_finds_the_faults_of_a_real_cluster(name: str, tmp_path: Path) -> None:
     with broken(OURS, name, tmp_path) as (site, scenario):
         assert is_right(seen(site, scenario), scenario)

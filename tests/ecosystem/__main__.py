@@ -2,9 +2,9 @@
 
     python -m tests.ecosystem [--kills N] [--seed N] [--only TEXT] [--broker barnabas|kafka] [--nodes N]
 
-What must come out follows from what went in, and is compared record by record. The same seed draws the same input and
-the same rounds; what happens in them is the machine's affair. Exit code 1, and all data and logs left, where something
-was wrong. With `--broker kafka` the nodes are Apache Kafka's, to see whether it is they who are wrong.
+The expected output is computed from the input, and compared record by record. The same seed gives the same input and
+the same rounds, but their timing depends on the machine. If a check fails, the exit code is 1 and all data and logs are
+kept. `--broker kafka` uses Apache Kafka's nodes, to find out whether the broker is at fault.
 """
 
 from __future__ import annotations
@@ -79,9 +79,9 @@ def main() -> int:
             say(f"data and logs are left in {directory}")
         else:
             shutil.rmtree(directory)
-        drawn = f"{_listed(faults.counts)}; the nodes were {_listed(faults.roles_hit)}"
+        victims = f"{_listed(faults.counts)}; the nodes were {_listed(faults.roles_hit)}"
         spent_s = time.monotonic() - began
-        say(f"{name}: {faults.kills} kills ({drawn}) in {spent_s:.0f} s, {faults.seen} records as they must be")
+        say(f"{name}: {faults.kills} kills ({victims}) in {spent_s:.0f} s, {faults.seen} records as they must be")
     return 0
 
 

@@ -11,11 +11,14 @@ CLEANING = {
     "log.cleaner.min.cleanable.ratio": "0.01",
     "log.cleaner.delete.retention.ms": str(int(2 * DEADLINE_S * 1000)),
 }
-"""Has compacted topics cleaned all the while, those of the brokers among them. Tombstones stay for longer than any node
-is away, for one that misses them keeps what they delete, on Apache Kafka too."""
+"""Cleans compacted topics continuously, internal ones included.
+
+Tombstones are kept for longer than any node is down, because a node that misses them keeps the deleted keys, on Apache
+Kafka too.
+"""
 
 MISSED_SOON = {"broker.session.timeout.ms": "3000", "broker.heartbeat.interval.ms": "500"}
-"""Has Apache Kafka miss a broker that was killed before transactions time out, which their programs do not survive."""
+"""Makes Apache Kafka detect a killed broker before transactions time out, which the programs do not survive."""
 
 
 def broker_settings(nodes: int = 3) -> dict[str, str]:

@@ -1,4 +1,4 @@
-"""What an application must have committed, given what went in: once each and, where it matters, in order."""
+"""Checks an application's committed output against its input: each result once and, where required, in order."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from tests.support.librdkafka import Read
 
 
 def check_counts(records: Sequence[Read], words: Mapping[str, int]) -> None:
-    """Every update is written: a word that stands there three times has the counts 1, 2 and 3."""
+    """Every update is written: a word that occurs three times has the counts 1, 2 and 3."""
     counts: dict[str, list[int]] = defaultdict(list)
     for each in records:
         assert each.key is not None
@@ -24,7 +24,7 @@ def check_pairs(records: Sequence[Read], pairs: Counter[str]) -> None:
 
 
 def check_numbers(records: Sequence[Read], numbers: Mapping[str, Sequence[int]]) -> None:
-    """A record says whose number it is, and the number."""
+    """A record has the name of its counter, and the number."""
     found: dict[str, list[int]] = defaultdict(list)
     for each in records:
         name, number = each.value.decode().split()

@@ -2,8 +2,8 @@
 connectors paused, stopped, restarted and reconfigured by REST meanwhile.
 
 A connector with several tasks (Numbers.java) counts, and FileStreamSource reads a file that grows; both write exactly
-once. FileStreamSink writes into a file what the first has written. In the end every number and every line must be in
-its topic once, in order, and the offsets that Connect keeps must say the same.
+once. FileStreamSink writes into a file the output of the first. In the end every number and every line must be in its
+topic once, in order, and the offsets that Connect keeps must say the same.
 """
 
 from __future__ import annotations
@@ -31,13 +31,13 @@ WORKERS = 2
 COUNTERS, TASKS = 3, 2
 TENDED_EVERY_S = 2.0
 FAR, FURTHER, BACK = 10**9, 100, 10
-"""Where the counters end before anybody has said it; how far they go in the end; how far one is sent back."""
+"""The counters' initial limit; how much further they count at the end; how far one is rewound."""
 ALL = NUMBERS, LINES, SINK = "numbers", "lines", "sink"
 TOPICS = {NUMBERS: 3, LINES: 1}
 OFFSETS_TOPIC, OFFSETS_PARTITIONS = "connect-offsets", 3
 STRINGS = "org.apache.kafka.connect.storage.StringConverter"
 
-# As a user would who wants to see a dead worker replaced within seconds.
+# The settings of a user who wants a dead worker replaced within seconds.
 SETTINGS = {
     "group.id": GROUP,
     "key.converter": STRINGS,
@@ -55,7 +55,7 @@ SETTINGS = {
     "heartbeat.interval.ms": "1000",
     "scheduled.rebalance.max.delay.ms": "1000",
     "offset.flush.interval.ms": "1000",
-    # Workers that start read past no transaction that is open, and one that has died may have left one.
+    # A starting worker cannot read past an open transaction, and a dead worker may have left one.
     "transaction.timeout.ms": "5000",
     "producer.transaction.timeout.ms": "5000",
     "consumer.isolation.level": "read_committed",
@@ -77,7 +77,7 @@ class GrowingFile:
 
 
 class Tended:
-    """Counts what is committed, and looks after the connectors meanwhile."""
+    """Counts the committed records, and restarts failed connectors meanwhile."""
 
     def __init__(self, connectors: Connectors, reader: Reader) -> None:
         self._connectors = connectors
@@ -154,7 +154,7 @@ def begin(connectors: Connectors, source: GrowingFile, sink: Path) -> None:
 
 
 def count_to_one_end(connectors: Connectors) -> int:
-    """Has all counters go a little further than the first of them is, and returns how far."""
+    """Lets all counters run to a common limit a little beyond the leading one, and returns that limit."""
     connectors.stop(NUMBERS)
     end = max(offset["next"] for _, offset in connectors.offsets(NUMBERS)) + FURTHER
     connectors.configure(NUMBERS, numbers_source(NUMBERS, TOPICS[NUMBERS], COUNTERS, end, TASKS))
@@ -163,7 +163,7 @@ def count_to_one_end(connectors: Connectors) -> int:
 
 
 def check_offsets(bootstrap: str, connectors: Connectors, end: int) -> None:
-    """What Connect tells, and what is in the topic where it keeps them."""
+    """Checks the offsets that Connect reports, and those in its offsets topic."""
     expected = {str(counter): end for counter in range(COUNTERS)}
     assert {partition["counter"]: offset["next"] for partition, offset in connectors.offsets(NUMBERS)} == expected
     kept: dict[str, int] = {}
@@ -183,7 +183,7 @@ def check_topics(bootstrap: str, end: int, lines: int) -> None:
 
 
 def check_sink(sink: Path, end: int) -> None:
-    """A sink may write twice what it did not live to commit."""
+    """A sink may write a record twice if it died before the commit."""
     expected = {f"{counter} {number}" for counter in range(COUNTERS) for number in range(end)}
     wait_until(lambda: expected <= set(sink.read_text().splitlines()), "all numbers are in the file", DEADLINE_S)
 

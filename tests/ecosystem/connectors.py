@@ -1,4 +1,4 @@
-"""Connectors, and what administrators do with them by REST while they work."""
+"""Connectors, and the REST operations that administrators run on them while they work."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ class Connectors:
         self._rest = rest
 
     def configure(self, name: str, config: Mapping[str, str]) -> None:
-        """A connector that is not there is made."""
+        """Creates the connector if it does not exist."""
         self._rest.ask("PUT", f"/connectors/{name}/config", config)
 
     def pause(self, name: str) -> None:
@@ -83,7 +83,7 @@ class Connectors:
         wait_until(lambda: name not in self._rest.get("/connectors"), f"{name} is gone", DEADLINE_S)
 
     def change(self, name: str, draw: random.Random) -> str:
-        """What does no harm, drawn by chance."""
+        """Makes a random harmless change."""
         what = draw.choice(("pause", "stop", "restart", "reconfigure"))
         if what == "pause":
             self.pause(name)
@@ -103,7 +103,7 @@ class Connectors:
         wait_until(lambda: self.states().get(name) == {state}, f"{name} is {state}", DEADLINE_S)
 
     def states(self) -> dict[str, set[str]]:
-        """By connector, those of itself and its tasks. What Connect has failed is restarted."""
+        """Returns the states of each connector and its tasks. Restarts any that Connect itself has failed."""
         found: dict[str, set[str]] = {}
         for name, connector in self._rest.get("/connectors?expand=status").items():
             parts = [connector["status"]["connector"], *connector["status"]["tasks"]]
@@ -119,15 +119,15 @@ class Connectors:
         return {name: each["info"]["config"] for name, each in self._rest.get("/connectors?expand=info").items()}
 
     def offsets(self, name: str) -> list[tuple[dict[str, str], dict[str, int]]]:
-        """What each partition of the source, or of the sink's topics, is at."""
+        """Returns the offset of each partition of the source, or of the sink's topics."""
         found = self._rest.get(f"/connectors/{name}/offsets")["offsets"]
         return [(each["partition"], each["offset"]) for each in found]
 
     def set_offset(self, name: str, partition: Mapping[str, str], offset: Mapping[str, int]) -> None:
-        """Of a connector that is stopped."""
+        """The connector must be stopped."""
         body = {"offsets": [{"partition": partition, "offset": offset}]}
         self._rest.ask("PATCH", f"/connectors/{name}/offsets", body)
 
     def forget_offsets(self, name: str) -> None:
-        """Of a connector that is stopped."""
+        """The connector must be stopped."""
         self._rest.ask("DELETE", f"/connectors/{name}/offsets")

@@ -1,8 +1,8 @@
-"""Who is killed while an application works, and for how long: drawn from a seed.
+"""Chooses from a seed which processes are killed while an application runs, and for how long.
 
 Processes of the application and nodes of the cluster are killed with kill -9 and started again. The nodes are those
 that the application needs most: leaders of partitions, coordinators of its groups and transactions, the active
-controller. Often the application must go on while somebody is still missing.
+controller. Often the application must continue while a process is still down.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ from tests.support.librdkafka import cluster_of
 DEADLINE_S = 180.0
 GAP_MAX_S = 3.0
 MORE = 50
-"""So many results show that the application goes on."""
+"""This many results show that the application makes progress."""
 
 
 class Node(Protocol):
@@ -46,12 +46,12 @@ class Node(Protocol):
 
 
 class Process(Protocol):
-    """Of the application."""
+    """A process of the application."""
 
     def kill(self) -> None: ...
     def start(self) -> None: ...
     def check(self) -> None:
-        """It must not end by itself."""
+        """Checks that it has not exited by itself."""
         ...
 
 
@@ -62,8 +62,10 @@ class Victim(NamedTuple):
 
 
 class Faults:
-    """`results` counts what the application has committed so far; `group` is the group of its consumers. `queue` names
-    the topic of a share group."""
+    """`results` counts the application's committed results; `group` is the group of its consumers.
+
+    `queue` names the topic of a share group.
+    """
 
     def __init__(
         self,
@@ -102,7 +104,7 @@ class Faults:
         return self.counts.total()
 
     def round(self) -> str:
-        """Kills, waits, and starts again; returns what it did."""
+        """Kills, waits, and restarts. Returns a description of the round."""
         victims = self._victims()
         killed = [victim.target for victim in victims]
         for victim in victims:
@@ -124,8 +126,10 @@ class Faults:
         return said
 
     def begin_anew(self, check: Callable[[], object]) -> None:
-        """Kills all processes and a node. They must come to what `check` wants to see without the node, if there are
-        others, and again when it is back."""
+        """Kills all processes and a node.
+
+        The processes must pass `check` without the node, if there are other nodes, and again when it is back.
+        """
         node = self._nodes[self._next_node()[0]]
         for program in self._programs:
             program.kill()
@@ -143,7 +147,7 @@ class Faults:
         self.until_results(self._results() + count)
 
     def until_results(self, count: int) -> None:
-        """A busy machine may take long, but there must be more all the while."""
+        """A busy machine may take long, but the number of results must keep growing."""
         last, last_s = -1, 0.0
         while (there := self._results()) < count:
             for program in self._programs:

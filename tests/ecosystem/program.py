@@ -34,7 +34,7 @@ class AnyProgram:
         self._process: subprocess.Popen[bytes] | None = None
 
     def start(self) -> None:
-        """Does not wait until it is of use: `await_line` does."""
+        """Does not wait until the program is ready; `await_line` does."""
         with self._log_file.open("ab") as log:
             self._process = subprocess.Popen(
                 self._command, stdout=log, stderr=log, stdin=subprocess.DEVNULL, start_new_session=True
@@ -51,7 +51,7 @@ class AnyProgram:
         return self._log_file.read_text(errors="replace")
 
     def check(self) -> None:
-        """It must not end by itself."""
+        """Checks that it has not exited by itself."""
         if self._process is not None and self._process.poll() is not None:
             raise AssertionError(f"{self.name} ended by itself: {self._process.returncode}\n{self.log_text()[-4000:]}")
 
@@ -74,7 +74,7 @@ class AnyProgram:
 
 
 class Program(AnyProgram):
-    """A program of Java. `first` comes first on its class path."""
+    """A Java program. `first` comes first on its class path."""
 
     def __init__(
         self, directory: Path, main_class: str, settings: Mapping[str, str], version: str, first: Sequence[Path] = ()

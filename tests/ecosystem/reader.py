@@ -1,4 +1,4 @@
-"""Reads topics while they grow, as a consumer that sees only what is committed."""
+"""Reads topics while they grow, as a read_committed consumer."""
 
 from __future__ import annotations
 

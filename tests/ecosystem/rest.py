@@ -13,7 +13,7 @@ DEADLINE_S = 120.0
 TIMEOUT_S = 30.0
 CONFLICT = 409
 LEADER_IS_GONE = "IO Error trying to forward REST request"
-"""What a worker says that has not yet noticed the death of the one that decides."""
+"""The errors of a worker that has not yet noticed the leader's death."""
 
 
 class Rest:
@@ -24,7 +24,7 @@ class Rest:
         return self.ask("GET", path)
 
     def ask(self, method: str, path: str, body: object = None) -> Any:
-        """Asks one worker after the other until one answers that it is done; what is refused for good is an error."""
+        """Tries each worker in turn until one succeeds. A permanent rejection is an error."""
         deadline = time.monotonic() + DEADLINE_S
         while True:
             address = self._addresses[0]

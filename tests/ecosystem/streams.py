@@ -1,8 +1,8 @@
 """Kafka Streams with exactly_once_v2 (WordsAndPairs.java) over three nodes; its processes and the nodes are killed.
 
-Lines, and records to be joined, are written all the while. In the end what the application has committed must be what
-follows from them: since every update is written out, each word has the counts 1, 2, 3, ... in that order and once each,
-and each pair of records that belong together is there once.
+Lines, and records to be joined, are written all the while. At the end the application's committed output must match
+them. Since every update is written out, each word has the counts 1, 2, 3, ... in that order and once each, and each
+pair of records that belong together is there once.
 """
 
 from __future__ import annotations
@@ -43,10 +43,10 @@ SETTINGS = {
     "statestore.cache.max.bytes": "0",
     "window.ms": str(WINDOW_MS),
 }
-# As a user would who wants to see a dead process replaced within seconds.
+# The settings of a user who wants a dead process replaced within seconds.
 TIMINGS = {"session.timeout.ms": "3000", "heartbeat.interval.ms": "1000"}
 PURGE_INTERVAL_MS = {
-    "3.6.2": 86_400_000,  # never: it deletes what it has read and not yet committed (KAFKA-17635)
+    "3.6.2": 86_400_000,  # never: it deletes records that it has read but not committed (KAFKA-17635)
     "4.3.1": 2000,
     "4.4.0": 2000,
 }
@@ -54,7 +54,7 @@ PURGE_INTERVAL_MS = {
 
 
 class Input:
-    """Writes to the topics until stopped, and knows what the application must make of it."""
+    """Writes to the topics until stopped, and tracks the application's expected output."""
 
     def __init__(
         self, bootstrap: str, draw: random.Random, lines_a_second: int = 50, reader: Reader | None = None

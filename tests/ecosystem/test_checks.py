@@ -1,4 +1,4 @@
-"""The checks notice what is missing, there twice, or out of order."""
+"""The checks detect missing, duplicated and reordered records."""
 
 from __future__ import annotations
 
@@ -21,26 +21,26 @@ def values(*texts: str) -> list[Read]:
     return [Read(0, offset, None, text.encode()) for offset, text in enumerate(texts)]
 
 
-def test_what_is_right_passes() -> None:
+def test_correct_output_passes() -> None:
     check_counts(counts(1, 2, 3), {"word": 3})
     check_pairs(values("b", "a", "a"), Counter(a=2, b=1))
     check_numbers(values("x 0", "y 0", "x 1"), {"x": range(2), "y": range(1)})
 
 
 @pytest.mark.parametrize("numbers", [(1, 2), (1, 2, 2, 3), (1, 3, 2), (1, 2, 3, 4), ()])
-def test_counts_that_are_wrong(numbers: Sequence[int]) -> None:
+def test_wrong_counts_are_detected(numbers: Sequence[int]) -> None:
     with pytest.raises(AssertionError):
         check_counts(counts(*numbers), {"word": 3})
 
 
 @pytest.mark.parametrize("found", [("a", "b"), ("a", "a", "a", "b"), ("a", "a"), ("a", "a", "b", "c")])
-def test_pairs_that_are_wrong(found: Sequence[str]) -> None:
+def test_wrong_pairs_are_detected(found: Sequence[str]) -> None:
     with pytest.raises(AssertionError):
         check_pairs(values(*found), Counter(a=2, b=1))
 
 
 @pytest.mark.parametrize("found", [("x 0",), ("x 0", "x 0", "x 1"), ("x 1", "x 0"), ("x 0", "x 1", "y 0")])
-def test_numbers_that_are_wrong(found: Sequence[str]) -> None:
+def test_wrong_numbers_are_detected(found: Sequence[str]) -> None:
     with pytest.raises(AssertionError):
         check_numbers(values(*found), {"x": range(2)})
 

@@ -1,4 +1,4 @@
-"""Kafka Streams, Kafka Connect and a queue lose a process and a node: once what `make ecosystem` does many times."""
+"""Kafka Streams, Kafka Connect and a queue lose a process and a node: one round of `make ecosystem`."""
 
 from __future__ import annotations
 
@@ -19,18 +19,18 @@ def seed() -> int:
     return random.randrange(10**6)
 
 
-def test_streams(tmp_path: Path, seed: int) -> None:
+def test_kafka_streams_survives_kills(tmp_path: Path, seed: int) -> None:
     with running_cluster(Cluster(tmp_path, properties=broker_settings())) as cluster:
         streams.run(tmp_path, cluster.nodes, "4.3.1", kills=KILLS, seed=seed, say=print)
 
 
 @pytest.mark.long
-def test_a_queue(tmp_path: Path, seed: int) -> None:
+def test_a_queue_survives_kills(tmp_path: Path, seed: int) -> None:
     with running_cluster(Cluster(tmp_path, properties=broker_settings())) as cluster:
         queues.run(tmp_path, cluster.nodes, kills=4 * KILLS, seed=seed, say=print)
 
 
 @pytest.mark.long
-def test_connect(tmp_path: Path, seed: int) -> None:
+def test_kafka_connect_survives_kills(tmp_path: Path, seed: int) -> None:
     with running_cluster(Cluster(tmp_path, properties=broker_settings())) as cluster:
         connect.run(tmp_path, cluster.nodes, kills=KILLS, seed=seed, say=print)

@@ -2,8 +2,8 @@
 
     python -m tests.fuzz.compiled [--seconds N] [--runs N] [--seed N]
 
-Inputs that reach new code are kept, and damaged further. What the helper accepts has to mean the same to the general
-decoder. A fault ends the run with the input that has it: it is to become a test in tests/unit/protocol/records.
+Inputs that reach new code are kept, and mutated further. Any input that the extension accepts must mean the same to the
+general decoder. A failure ends the run and prints its input, which should become a test in tests/unit/protocol/records.
 """
 
 from __future__ import annotations
@@ -55,11 +55,11 @@ KEPT_MAX: Final = 5000
 INPUT_BYTES_MAX: Final = 4096
 
 Run = Callable[[Any, Any], None]
-"""Is given the helper and an input in memory of just its size, so that a look beyond its end is noticed."""
+"""Gets the extension and an input in a buffer of exactly its size, so that a read past the end is detected."""
 
 
 def any_crc(*_: object) -> int:
-    """Finds the checksum that all batches here have, whatever has become of them."""
+    """Returns the checksum that all batches here carry, however they were mutated."""
     return 0
 
 
@@ -167,7 +167,7 @@ def read_fetch(native: Any, data: array[int]) -> None:
 
 
 def read_batches(native: Any, data: array[int]) -> None:
-    """What is read of logs: by fetches, by compaction and by coordinators."""
+    """Reads batches as fetches, compaction and coordinators do."""
     assert -1 <= native.skip_batches(data, 5, len(data)) <= len(data) or data
     key_map, output, places = bytearray(64 + 24 * 64), bytearray(2 * len(data) + 999), bytearray(24 * 9)
     native.new_key_map(key_map, bytes(16), 64, 40)
@@ -344,7 +344,8 @@ def main() -> int:
             **os.environ,
             "CC": compiler,
             "LD_PRELOAD": sanitizer.strip(),
-            "PYTHONMALLOC": "malloc",  # Else Python's objects lie side by side, where nothing notices a step too far.
+            # Otherwise Python packs its objects together, and the sanitizers miss an overrun.
+            "PYTHONMALLOC": "malloc",
             "ASAN_OPTIONS": "detect_leaks=0",
         }
         command = [sys.executable, "-m", "tests.fuzz.compiled", "--library", str(library), "--seed", str(options.seed)]

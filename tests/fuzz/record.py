@@ -33,7 +33,7 @@ FRAME_BYTES_MAX = 4000
 
 
 class Recorder:
-    """A proxy on a port of its own; `client` names who is talking."""
+    """A proxy on its own port. `client` names the client that is being recorded."""
 
     def __init__(self) -> None:
         self.frames: dict[tuple[str, int, int], bytes] = {}
@@ -71,7 +71,7 @@ class Recorder:
             key, version = struct.unpack_from(">hh", frame)
             if size <= FRAME_BYTES_MAX:
                 known = self.frames.get((self.client, key, version), b"")
-                # Of requests of a kind the largest says the most.
+                # The largest request of each kind has the most fields.
                 self.frames[self.client, key, version] = max(known, frame, key=len)
         return data
 

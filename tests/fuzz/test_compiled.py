@@ -1,4 +1,4 @@
-"""The C extension keeps within what it is given, and reads as the general decoders do.
+"""The C extension stays within its buffers, and decodes like the general decoders.
 
 `make fuzz` looks for longer."""
 
@@ -11,7 +11,7 @@ import sys
 from tests.support.needs import needs
 
 
-def test_damaged_requests_and_batches() -> None:
+def test_damaged_requests_and_batches_cause_no_fault() -> None:
     needs(shutil.which("cc") is not None, "a C compiler")
     sanitizer = subprocess.check_output(["cc", "-print-file-name=libasan.so"], text=True)
     needs("/" in sanitizer, "the sanitizers of gcc")

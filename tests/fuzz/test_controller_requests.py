@@ -1,4 +1,4 @@
-"""Nonsense for the controller: what it cannot decide it refuses, and nothing makes it write what cannot be read."""
+"""Nonsensical controller requests: the controller rejects invalid ones, and never writes an unreadable record."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from broker.api.api import CONTROL, ListenerKind, served_on
 from protocol.apis import request_class
 from protocol.errors import ApiError
 from protocol.schema import Message, encode
-from tests.fuzz.mutations import drawn
+from tests.fuzz.mutations import random_message
 from tests.support.controller import CLUSTER_ID, uuid
 from tests.unit.broker.controller.test_controller import Node, creation
 
 APIS = tuple(
     api for api in served_on(ListenerKind.CONTROLLER).values() if api.on_controller == CONTROL or api.key == 63
 )
-# So that what is drawn comes past the first checks.
+# Likely values, so that generated requests pass the first checks.
 LIKELY: dict[str, st.SearchStrategy[Any]] = {
     "cluster_id": st.just(CLUSTER_ID),
     "broker_id": st.sampled_from((1, 2, 2, 3, -1)),
@@ -49,7 +49,7 @@ def likely(draw: st.DrawFn, message: Any) -> Any:
 def requests(draw: st.DrawFn) -> tuple[Message, int]:
     api = draw(st.sampled_from(APIS))
     version = draw(st.integers(api.lowest_version, api.highest_version))
-    return likely(draw, drawn(draw, request_class(api.key), version)), version
+    return likely(draw, random_message(draw, request_class(api.key), version)), version
 
 
 async def handle_all(asked: list[tuple[Message, int]]) -> None:

@@ -1,4 +1,4 @@
-"""Handshakes of TLS and SASL gone wrong, at a running node: it hangs up, keeps its memory, and lets in nobody by it."""
+"""Broken TLS and SASL handshakes: the node disconnects, leaks no memory, and authenticates nobody."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Guarded]:
 
 
 def assert_serving(house: SecuredBroker) -> None:
-    """Through the doors that were tried."""
+    """Checks that the fuzzed listeners still serve clients."""
     for endpoint in (FRONT, CLEAR):
         client = house.client(endpoint, "mallory", "serving")
         assert client.quietly("ApiVersions", client_software_name="test", client_software_version="1")["api_keys"]
@@ -63,8 +63,7 @@ def frame(request: Message, version: int) -> bytes:
 
 @cache
 def exchanges() -> list[list[bytes]]:
-    """What clients send at first, mechanism by mechanism, as frames of the protocol and, after the old handshake, as
-    they are."""
+    """Returns the first messages of clients for each mechanism: as requests, and raw after the old handshake."""
     found = []
     for mechanism in ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"):
         token = next(plain("mallory", "wrong") if mechanism == "PLAIN" else scram(mechanism, "mallory", PASSWORD))
@@ -102,7 +101,7 @@ MANY = settings(
 
 
 def send(house: SecuredBroker, endpoint: Endpoint, parts: list[bytes]) -> None:
-    """All of it, and nothing more: the node has to hang up, whatever it had hoped for."""
+    """Sends all of it and nothing more. The node must disconnect, even if it expected more."""
     with connect(house, endpoint) as connection, contextlib.suppress(ConnectionError):
         for part in parts:
             connection.sendall(part)
@@ -113,7 +112,7 @@ def send(house: SecuredBroker, endpoint: Endpoint, parts: list[bytes]) -> None:
 
 @MANY
 @given(parts=damaged(exchanges))
-def test_damaged_sasl(guarded: Guarded, parts: list[bytes]) -> None:
+def test_damaged_sasl_exchanges_are_disconnected(guarded: Guarded, parts: list[bytes]) -> None:
     node, house = guarded
     before = resident_bytes(node)
     send(house, CLEAR, parts)
@@ -123,7 +122,7 @@ def test_damaged_sasl(guarded: Guarded, parts: list[bytes]) -> None:
 
 @MANY
 @given(parts=damaged(lambda: [[client_hello(), b"\x14\x03\x03\x00\x01\x01", b"\x17\x03\x03\x40\x00" + bytes(100)]]))
-def test_damaged_tls(guarded: Guarded, parts: list[bytes]) -> None:
+def test_damaged_tls_handshakes_are_disconnected(guarded: Guarded, parts: list[bytes]) -> None:
     node, house = guarded
     before = resident_bytes(node)
     send(house, FRONT, parts)
@@ -131,8 +130,8 @@ def test_damaged_tls(guarded: Guarded, parts: list[bytes]) -> None:
     assert_serving(house)
 
 
-def test_strangers_have_small_frames(guarded: Guarded) -> None:
-    """CVE-2022-34917: what a stranger announces is neither waited for nor made room for."""
+def test_unauthenticated_clients_are_limited_to_small_frames(guarded: Guarded) -> None:
+    """CVE-2022-34917: the node neither awaits nor allocates the size that an unauthenticated client announces."""
     node, house = guarded
     before = resident_bytes(node)
     for size in (-1, PRE_AUTHENTICATION_BYTES + 1, 100 * MEGABYTE, 2**31 - 1):
@@ -147,7 +146,7 @@ def test_strangers_have_small_frames(guarded: Guarded) -> None:
         assert resident_bytes(node) - before < 20 * MEGABYTE
 
 
-def test_handshakes_that_do_not_go_on_cost_little(guarded: Guarded) -> None:
+def test_stalled_handshakes_cost_little(guarded: Guarded) -> None:
     node, house = guarded
     assert_serving(house)
     before = resident_bytes(node)

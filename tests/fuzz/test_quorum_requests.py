@@ -1,4 +1,4 @@
-"""Nonsense for Raft: a step that fails stops a node, so no request may make one fail, whatever its fields hold."""
+"""Nonsensical Raft requests. A failing step stops the node, so no field value may make a step fail."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from protocol.apis import request_class
 from protocol.ids import METADATA_TOPIC_ID
 from protocol.schema import Message
 from raft.events import METADATA_TOPIC_PARTITION, Effect, RequestArrived, SendRecords, SendResponse, SendSnapshot
-from tests.fuzz.mutations import drawn
+from tests.fuzz.mutations import random_message
 from tests.support.raft_simulation import CLUSTER_ID, LISTENER
 from tests.unit.raft.test_quorum import Machine, elected, following
 
 APIS = tuple(api for api in served_on(ListenerKind.CONTROLLER).values() if api.on_controller == RAFT)
 EPOCHS = st.sampled_from((-1, 0, 1, 2, 5, 6, 7, 2**31 - 1))
-# So that what is drawn comes past the first checks.
+# Likely values, so that generated requests pass the first checks.
 FIXED = {
     "cluster_id": st.sampled_from((None, CLUSTER_ID, CLUSTER_ID, "another")),
     "topic_name": st.just(METADATA_TOPIC_PARTITION.topic),
@@ -38,7 +38,7 @@ FIXED = {
 
 
 def settled(draw: st.DrawFn, message: Any) -> Any:
-    """The message with one entry in each of its outer lists, and likelier values in what Raft looks at first."""
+    """Returns the message with one entry in each outer list, and likely values in the fields that Raft checks first."""
     for name in message.__struct_fields__:
         value = getattr(message, name)
         if name in FIXED and value is not None:
@@ -57,7 +57,7 @@ def settled(draw: st.DrawFn, message: Any) -> Any:
 def requests(draw: st.DrawFn) -> tuple[Message, int]:
     api = draw(st.sampled_from(APIS))
     version = draw(st.integers(api.lowest_version, api.highest_version))
-    return settled(draw, drawn(draw, request_class(api.key), version)), version
+    return settled(draw, random_message(draw, request_class(api.key), version)), version
 
 
 def machine_in(state: str) -> Machine:
@@ -82,7 +82,7 @@ def is_answer(effect: Effect) -> bool:
     asked=st.lists(requests(), min_size=1, max_size=6),
 )
 def test_no_request_makes_a_step_fail(state: str, asked: list[tuple[Message, int]]) -> None:
-    """CVE-2026-83525: whatever a node asks of the quorum, and in whichever state, the controller goes on."""
+    """CVE-2026-83525: the controller survives any quorum request, in any state."""
     machine = machine_in(state)
     for number, (request, version) in enumerate(asked, 1000):
         machine.step(RequestArrived(number, request, version, LISTENER))

@@ -1,4 +1,4 @@
-"""Bad peers of a running node: it sheds them, keeps serving the others, and keeps its memory."""
+"""Misbehaving clients: a running node disconnects them, keeps serving the others, and leaks no memory."""
 
 from __future__ import annotations
 
@@ -63,7 +63,7 @@ def is_closed(connection: socket.socket) -> bool:
     max_examples=200, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture, HealthCheck.too_slow]
 )
 @given(frames=st.lists(damaged_frames(), min_size=1, max_size=5), lie=st.sampled_from([0, 0, 0, 1, -1, 1000]))
-def test_damaged_frames(node: BarnabasNode, frames: list[bytes], lie: int) -> None:
+def test_damaged_frames_do_not_harm_the_node(node: BarnabasNode, frames: list[bytes], lie: int) -> None:
     with connect(node) as connection, contextlib.suppress(ConnectionError):
         for each in frames:
             connection.sendall(struct.pack(">i", max(len(each) + lie, 0)) + each)
@@ -101,14 +101,14 @@ def test_idle_connections_cost_little(node: BarnabasNode) -> None:
     assert_serving(node)
 
 
-def test_half_a_request_and_gone(node: BarnabasNode) -> None:
+def test_a_disconnect_in_the_middle_of_a_request_does_no_harm(node: BarnabasNode) -> None:
     for each in recorded():
         with connect(node) as connection:
             connection.sendall((struct.pack(">i", len(each)) + each)[: len(each) // 2])
     assert_serving(node)
 
 
-def test_many_requests_and_no_reading(node: BarnabasNode) -> None:
+def test_a_client_that_never_reads_costs_little_memory(node: BarnabasNode) -> None:
     """A client that only sends: the node stops reading from it, and keeps nothing for it."""
     request = frame(ApiVersionsRequest(client_software_name="test", client_software_version="1"), 3)
     before = resident_bytes(node)
@@ -123,7 +123,7 @@ def test_many_requests_and_no_reading(node: BarnabasNode) -> None:
         assert resident_bytes(node) - before < 32 * MEGABYTE
 
 
-def test_noise(node: BarnabasNode) -> None:
+def test_random_bytes_do_not_harm_the_node(node: BarnabasNode) -> None:
     for prefix in (b"GET / HTTP/1.1\r\n\r\n", b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", os.urandom(1000)):
         with connect(node) as connection:
             connection.sendall(prefix)

@@ -8,9 +8,9 @@
     {"do": "log", "node": ID}   the answer has the `text` since the node's last start
     {"do": "end"}
 
-An id that is both is a combined node. A cluster is formed in place of the one before. The answer to `form` and `add` is
-what the nodes have: the properties that the test wants with ports and directories of their own. An answer with `error`
-tells what went wrong. The nodes end with this process, and it with its input.
+An id in both maps is a combined node. A new cluster replaces the previous one. The response to `form` and `add` has the
+nodes' properties: those of the test, plus their own ports and directories. A response with `error` describes a failure.
+The nodes exit with this process, and this process exits when its input ends.
 """
 
 from __future__ import annotations
@@ -30,16 +30,16 @@ from tests.support.ports import free_ports
 
 Properties = dict[str, str]
 
-# For all that a test leaves open: as Kafka's harness, and one that is quick.
+# Defaults for settings that a test omits: those of Kafka's harness, and one for speed.
 DEFAULTS = {"offsets.topic.num.partitions": "50", "metrics.port": "0", "log.cleaner.dedupe.buffer.size": "2097152"}
-# What a test says of the cluster that it expects, and this one decides.
+# Settings that a test may pass, but that this host decides itself.
 DECIDED_HERE = ("advertised.listeners", "controller.quorum.voters", "controller.quorum.bootstrap.servers")
 # For tests that have Kafka keep the state of share groups nowhere. It is always kept here, also by a single broker.
 STATE_ON_ONE_BROKER = {
     f"share.coordinator.state.topic.{name}": "1" for name in ("num.partitions", "replication.factor", "min.isr")
 }
 DIRECTORIES = ("log.dirs", "log.dir", "metadata.log.dir")
-# Keys of what is not served that a test sets only to see how they are described.
+# Keys of unsupported features, which a test sets only to see how they are described.
 ONLY_SHOWN = ("ssl.truststore.password",)
 
 

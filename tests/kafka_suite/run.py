@@ -71,7 +71,7 @@ class Suite:
         return [f"{detection}.enabled=true", f"{detection}.include=*.OnlyStreamsProtocol", "-cp", path]
 
     def run(self, name: str) -> dict[table.Test, tuple[str, str]] | None:
-        """Test to outcome and message, None for a class that did not come to its end or is none."""
+        """Returns each test's outcome and message, or None if the class did not finish or does not exist."""
         class_name, _, prefix = name.partition("#")
         reports = self.work / "reports" / name
         command = ["java", "-Xmx1g", *JVM, f"-Djava.io.tmpdir={self.scratch}", *self.properties]
@@ -132,7 +132,7 @@ def _outcome(case: ElementTree.Element) -> tuple[str, str]:
         problem = case.find(kind)
         if problem is not None:
             text = problem.text or ""
-            # A loop of the test that tries again may have wrapped what means "not here".
+            # A retry loop in the test may have wrapped the exception that means "not supported here".
             missing = re.search(MISSING, text)
             outcome = table.LACKS + missing[1] if missing else table.SKIP if kind == "skipped" else table.FAIL
             return outcome, problem.get("message") or text
@@ -158,8 +158,7 @@ def run_class(suite: Suite, name: str) -> dict[table.Test, str] | None:
 
 
 def run_classes(suite: Suite, names: list[str], *, write: bool) -> int:
-    """How many classes did not come to their end or have a test that falls short without a reason. What has run is
-    written down class by class."""
+    """Returns how many classes did not finish or have an unexplained failure. Results are saved after each class."""
     bad = 0
     for name in names:
         results = run_class(suite, name)

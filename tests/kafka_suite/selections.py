@@ -1,5 +1,8 @@
-"""Which of Kafka's test classes are run. Left out are those that need what no process outside the tests' JVM can give:
-a clock or a broker of the test's own, its log or its JVM's metrics, TLS or SASL listeners of the harness."""
+"""Selects the Kafka test classes to run.
+
+Classes are left out if no process outside the tests' JVM can serve them: they need their own clock or broker, the
+broker's log or JVM metrics, or the harness's TLS or SASL listeners.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What came of each test, on Apache Kafka and here, and the document that tells it: `outcomes.md`.
+"""The outcome of each test on Apache Kafka and on Barnabas, and the document that lists them: `outcomes.md`.
 
 `outcomes.tsv` holds class, test, the outcome on Apache Kafka and here, and is written by the runner. `reasons.tsv` is
 kept by hand: a pattern of `class#test`, whether the tests are run here at all, and why they do not pass.
@@ -21,7 +21,7 @@ DOCUMENT = HERE / "outcomes.md"
 
 PASS, FAIL, SKIP, NOT_RUN = "pass", "fail", "skip", "not run"
 LACKS = "lacks "
-"""Followed by what of a broker's inside the test wanted that nobody outside of its process can tell."""
+"""Followed by the broker internals that the test needs, and that no other process can see."""
 KAFKA, BARNABAS = "kafka", "barnabas"
 
 Test = tuple[str, str]
@@ -65,7 +65,7 @@ def is_of(test: Test, name: str) -> bool:
 
 
 def merged(old: Outcomes, broker: str, name: str, new: Mapping[Test, str]) -> Outcomes:
-    """`old` with what a run of `name` on `broker` gave; its tests that did not run lose what they had."""
+    """Returns `old` updated with a run of `name` on `broker`. Its tests that did not run lose their outcomes."""
     outcomes = {test: dict(each) for test, each in old.items()}
     for test, each in outcomes.items():
         if is_of(test, name):

@@ -19,7 +19,7 @@ def host(tmp_path: Path) -> Iterator[Host]:
     host.end()
 
 
-def test_a_cluster_is_what_was_asked_for(host: Host, tmp_path: Path) -> None:
+def test_a_cluster_has_the_requested_nodes_and_properties(host: Host, tmp_path: Path) -> None:
     of_first = {"listeners": "PLAINTEXT://localhost:0", "log.dir": str(tmp_path / "first"), "num.io.threads": "3"}
     of_controller = {"num.partitions": "7"}
     formed: dict[int, Properties] = host.form({"1000": of_controller}, {}, {"transaction.version": 1}, is_static=True)
@@ -45,7 +45,7 @@ def test_a_cluster_is_what_was_asked_for(host: Host, tmp_path: Path) -> None:
     assert [pid for pid in pids if os.path.exists(f"/proc/{pid}/exe")] == []
 
 
-def test_what_cannot_be_done_is_told(host: Host) -> None:
+def test_an_impossible_request_returns_an_error(host: Host) -> None:
     wrong = {"0": {"num.partitions": "none"}}
     answer = host.answer({"do": "form", "controllers": wrong, "brokers": {}, "features": {}, "is_static": True})
     assert "num.partitions" in str(answer)

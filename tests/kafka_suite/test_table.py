@@ -1,4 +1,4 @@
-"""The table of Kafka's tests is written down, and every test that falls short has a reason that is still one."""
+"""The table of Kafka's tests is up to date, and every failing test has a reason that still applies."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def test_the_document_is_up_to_date() -> None:
     assert table.DOCUMENT.read_text() == table.document(table.read_outcomes()), "make docs"
 
 
-def test_whatever_passes_on_kafka_and_not_here_has_a_reason() -> None:
+def test_every_test_that_passes_only_on_kafka_has_a_reason() -> None:
     assert table.unexplained(table.read_outcomes()) == []
 
 
@@ -75,7 +75,7 @@ def test_a_report_is_read(tmp_path: Path) -> None:
     }
 
 
-def test_a_run_replaces_what_its_tests_had_on_that_broker() -> None:
+def test_a_run_replaces_the_earlier_outcomes_on_that_broker() -> None:
     before = {
         ("A", "gone"): {KAFKA: NOT_RUN, BARNABAS: PASS},
         ("A", "kept"): {KAFKA: PASS, BARNABAS: PASS},

@@ -42,10 +42,10 @@ SERVER: Final = """[kdcdefaults]
 class Kdc:
     directory: Path
     environment: Mapping[str, str]
-    """What processes need that ask this KDC."""
+    """The environment of processes that use this KDC."""
 
     def keytab(self, principal: str) -> Path:
-        """Returns the key of a principal, which is made when it is asked for first."""
+        """Returns a principal's keytab, which is created on first use."""
         file = self.directory / f"{principal.replace('/', '-')}.keytab"
         if not file.exists():
             self.run("kadmin.local", "-r", REALM, "addprinc", "-randkey", principal)

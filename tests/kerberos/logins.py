@@ -70,22 +70,24 @@ def output(line: list[str], kdc: Kdc, *, fails: bool = False) -> str:
     return done.stdout + done.stderr
 
 
-def test_own_commands(kdc: Kdc, node: BarnabasNode) -> None:
+def test_barnabas_commands_authenticate_with_kerberos(kdc: Kdc, node: BarnabasNode) -> None:
     tool = [sys.executable, "-m", "broker", "kafka-topics"]
     output([*tool, *login(kdc, node, "alice"), "--create", "--topic", "own"], kdc)
     assert "own" in output([*tool, *login(kdc, node, "alice"), "--list"], kdc)
-    # The ticket says who it is: another user sees nothing.
+    # The ticket determines the principal, so another user sees nothing.
     assert "own" not in output([*tool, *login(kdc, node, "bob"), "--list"], kdc)
 
 
-def test_java(kdc: Kdc, node: BarnabasNode) -> None:
+def test_java_clients_authenticate_with_kerberos(kdc: Kdc, node: BarnabasNode) -> None:
     arguments = login(kdc, node, "alice")
     line = command(KAFKA, "topics", *arguments, "--create", "--topic", "java")
     line.insert(1, f"-Djava.security.krb5.conf={kdc.environment['KRB5_CONFIG']}")
     assert "Created topic java" in output(line, kdc)
 
 
-def test_nodes_of_a_cluster(kdc: Kdc, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_nodes_authenticate_to_each_other_with_kerberos(
+    kdc: Kdc, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     for name, value in kdc.environment.items():
         monkeypatch.setenv(name, value if name != "PATH" else os.environ["PATH"])
     module = jaas(kdc.keytab("kafka/127.0.0.1"), "kafka/127.0.0.1")

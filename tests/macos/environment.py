@@ -1,4 +1,4 @@
-"""A Python environment in which every process takes itself for one on a Mac (`sitecustomize.py` says how).
+"""A Python environment in which every process behaves as on a Mac (see `sitecustomize.py`).
 
 python -m tests.macos.environment /tmp/mac && /tmp/mac/bin/python -m broker serve
 """

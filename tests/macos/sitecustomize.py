@@ -1,7 +1,7 @@
-"""Makes Python on Linux as one finds it on a Mac, as far as this project may notice.
+"""Makes Python on Linux behave like Python on a Mac, in the ways that matter to this project.
 
-Every process of an environment that `environment.py` makes runs this file before anything else, as its
-`sitecustomize`. What it cannot show: kqueue, the drivers of disks, signals, and a file system that ignores letter case.
+Every process of an environment that `environment.py` makes runs this file before anything else, as its `sitecustomize`.
+It cannot emulate kqueue, the drivers of disks, signals, and a file system that ignores letter case.
 """
 
 import errno
@@ -28,7 +28,7 @@ ONLY_ON_LINUX: dict[Any, str] = {
     socket: "AF_(NETLINK|PACKET|VSOCK)|SOCK_(CLOEXEC|NONBLOCK)|TCP_(DEFER_ACCEPT|QUICKACK|USER_TIMEOUT)",
 }
 FILES_MAX = 10240
-"""kern.maxfilesperproc of a small Mac. The hard limit that it tells is endless."""
+"""kern.maxfilesperproc of a small Mac. The hard limit that it reports is unlimited."""
 BUFFER_BYTES_MAX = 8 * 1024 * 1024
 """kern.ipc.maxsockbuf"""
 F_FULLFSYNC = 51
@@ -52,7 +52,7 @@ def stat(path: Any, **options: Any) -> os.stat_result:
 
 
 def control(file: Any, command: int, argument: Any = 0) -> Any:
-    """fcntl, with the layout that a Mac has for locks, and its way to a disk that keeps what it is given."""
+    """fcntl, with a Mac's lock layout and its command for a durable sync."""
     if command == F_FULLFSYNC:
         os.fsync(file)
         return 0
@@ -94,7 +94,7 @@ def setsockopt(self: socket.socket, level: int, option: int, value: Any, *rest: 
 
 
 class FindCompiled:
-    """Finds the helper that was compiled without what is Linux' own."""
+    """Finds the C extension that was compiled without Linux-specific features."""
 
     @staticmethod
     def find_spec(name: str, path: Any = None, target: Any = None) -> Any:

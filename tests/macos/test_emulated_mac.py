@@ -48,7 +48,7 @@ def python(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(autouse=True)
 def _processes_on_a_mac(python: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """All that tests start in Python starts there."""
+    """Every Python process that the tests start runs in the emulated environment."""
     monkeypatch.setattr(sys, "executable", str(python))
 
 
@@ -67,12 +67,12 @@ def test_a_node_serves_and_its_files_can_be_checked(tmp_path: Path) -> None:
         assert checked.returncode == 0, checked.stdout + checked.stderr
 
 
-def test_nodes_do_not_outlive_the_process_above_them(tmp_path: Path) -> None:
-    """Linux would tell them of its end."""
-    test_processes.test_nodes_stop_where_the_process_above_them_is_killed(tmp_path)
+def test_nodes_do_not_outlive_their_supervisor(tmp_path: Path) -> None:
+    """On Linux the kernel would signal the parent's death to them."""
+    test_processes.test_nodes_stop_when_their_supervisor_is_killed(tmp_path)
 
 
 @pytest.mark.parametrize("program", [OF_A_TEST, OF_A_CLUSTER], ids=["broker", "cluster"])
-def test_brokers_for_tests(program: str) -> None:
+def test_fixture_brokers_start_on_a_mac(program: str) -> None:
     done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr

@@ -47,7 +47,7 @@ def environ_of(node: str, **variables: str) -> dict[str, str]:
     return {**image_environment(), **{name: str(value) for name, value in settings.items()}}
 
 
-def test_the_variables_of_each_node_are_a_configuration_without_a_fault() -> None:
+def test_the_variables_of_each_node_are_a_valid_configuration() -> None:
     loaded = [load_node_config(None, environ_of(node)) for node in NODES]
     assert [each.warnings for each in loaded] == [[], [], []]
     configs = [each.config for each in loaded]
@@ -64,7 +64,7 @@ def test_the_variables_of_each_node_are_a_configuration_without_a_fault() -> Non
 
 
 @pytest.mark.parametrize("variables", [{}, {"NODE1_PORT": "1001", "NODE2_PORT": "1002", "NODE3_PORT": "1003"}])
-def test_what_is_advertised_to_this_host_is_published_on_it(variables: dict[str, str]) -> None:
+def test_advertised_host_ports_are_published(variables: dict[str, str]) -> None:
     services = compose(**variables)["services"]
     published = []
     for node in NODES:
@@ -85,18 +85,18 @@ def test_every_port_is_open_on_this_host_only() -> None:
     assert all(port.startswith("127.0.0.1:") for port in ports)
 
 
-def test_data_lies_in_a_volume_for_each_node() -> None:
+def test_each_node_has_a_data_volume() -> None:
     declared = set(compose()["volumes"])
     volumes = [compose()["services"][node]["volumes"] for node in NODES]
     assert volumes == [[f"{node}:/var/lib/barnabas/data"] for node in NODES]
     assert set(NODES) < declared
     for node in NODES:
-        # The image works in the folder above, and data/ is where a node without a file keeps what it has.
+        # The image's working directory is the parent folder, and a node without a file stores its data in data/.
         assert re.search(r"^WORKDIR /var/lib/barnabas$", DOCKERFILE, re.MULTILINE)
         assert load_node_config(None, environ_of(node)).config.original["log.dirs"] == "data"
 
 
-def test_every_mounted_file_is_there_and_what_it_names_too() -> None:
+def test_every_mounted_file_and_the_files_it_names_exist() -> None:
     services = compose()["services"]
     mounted: dict[str, str] = {}
     for name in ("prometheus", "grafana"):
@@ -119,14 +119,14 @@ def test_prometheus_asks_every_node_and_grafana_asks_prometheus() -> None:
     [job] = prometheus["scrape_configs"]
     configs = {node: load_node_config(None, environ_of(node)).config for node in NODES}
     assert job["static_configs"][0]["targets"] == [f"{node}:{config.metrics_port}" for node, config in configs.items()]
-    assert job["job_name"] == "barnabas"  # what the alerts ask for
+    assert job["job_name"] == "barnabas"  # the label that the alerts query
     assert prometheus["rule_files"] == ["alerts.yml"]
     [source] = yaml.safe_load((ROOT / "ops/compose/datasource.yml").read_text())["datasources"]
     assert source["url"] == "http://prometheus:9090"
     assert "prometheus" in compose()["services"]
 
 
-def test_what_the_dockerfile_copies_is_there_and_sent_to_the_builder() -> None:
+def test_files_that_the_dockerfile_copies_are_in_the_build_context() -> None:
     sources = [
         source
         for arguments in re.findall(r"^COPY (?!--from)(.*)$", DOCKERFILE, re.MULTILINE)
@@ -141,7 +141,7 @@ def test_what_the_dockerfile_copies_is_there_and_sent_to_the_builder() -> None:
         assert (ROOT / path).exists(), path
 
 
-def test_the_wheel_can_be_made_of_what_is_sent_to_the_builder() -> None:
+def test_the_wheel_can_be_built_from_the_build_context() -> None:
     pyproject = (ROOT / "pyproject.toml").read_text()
     sent = [line[1:] for line in (ROOT / ".dockerignore").read_text().splitlines() if line.startswith("!")]
     for source in re.findall(r'^"(\w+)" = "barnabas/_app/\w+"$', pyproject, re.MULTILINE):
@@ -150,7 +150,7 @@ def test_the_wheel_can_be_made_of_what_is_sent_to_the_builder() -> None:
         assert any(fnmatch.fnmatch(name, pattern) for pattern in sent), name
 
 
-def test_the_image_has_what_every_command_needs() -> None:
+def test_the_image_has_the_dependencies_of_every_command() -> None:
     """kafka-console-producer and kafka-console-consumer are librdkafka's, and zookeeper.connect needs kazoo."""
     assert re.search(r"pip .*install .*/src\[client,zookeeper\]", DOCKERFILE)
 
@@ -173,14 +173,14 @@ def test_every_command_of_kafka_is_there_under_its_name() -> None:
 
 
 def entrypoint(*arguments: str, **environ: str) -> str:
-    """What the entry point has of the variable that it may set, when it begins the command."""
+    """Returns the value that the entry point gives its one variable before it runs the command."""
     program = f'barnabas() {{ echo "$* ${{KAFKA_ADVERTISED_LISTENERS-unset}}"; }}\nset -- {" ".join(arguments)}\n'
     program += (ROOT / "docker/entrypoint.sh").read_text().replace("exec barnabas", "barnabas")
     done = subprocess.run(["sh", "-c", program], env=environ, capture_output=True, text=True, check=True, timeout=60)
     return done.stdout.strip()
 
 
-def test_a_container_of_which_nothing_is_said_is_found_on_localhost() -> None:
+def test_an_unconfigured_container_advertises_localhost() -> None:
     assert entrypoint("serve") == "serve PLAINTEXT://localhost:9092"
     assert entrypoint("serve", KAFKA_LISTENERS="PLAINTEXT://:1") == "serve unset"
     assert entrypoint("serve", KAFKA_ADVERTISED_LISTENERS="A://b:1") == "serve A://b:1"
@@ -222,7 +222,7 @@ def health(port: int, **environ: str) -> int:
     return subprocess.run(program, env=environ, capture_output=True, timeout=60).returncode
 
 
-def test_the_health_check_says_what_readyz_says() -> None:
+def test_the_health_check_follows_readyz() -> None:
     with answering(200) as port:
         assert health(port) == 0
     assert health(port) == 1  # nobody listens any more

@@ -17,7 +17,7 @@ from zookeeper.discovery.roster import Member, Presence, Roster, View
 from zookeeper.discovery.settings import OldSettings, Placement
 from zookeeper.discovery.starting import FoundCluster, JoinCluster, StartingNode, decide
 
-# Where more than variables says how the node is set up.
+# These set the node up with more than variables.
 MORE = frozenset({"apache/own-properties-file", "bitnami/own-properties-file", "zookeeper/apache-own-file"})
 ALL = {f"{path.stem}/{file['name']}": file for path in sorted(HERE.glob("*.yml")) for file in documents(path)}
 FILES = {name: file for name, file in ALL.items() if name not in MORE}
@@ -25,7 +25,7 @@ WITH_ZOOKEEPER = [name for name, file in FILES.items() if any(map(zookeeper_of, 
 
 
 def nodes(file: dict[str, Any]) -> dict[str, dict[str, str]]:
-    """The variables of those that start a node: others create topics."""
+    """Returns the variables of the services that start a node. The other services create topics."""
     ports = {name: str(20000 + number) for number, name in enumerate(PORTS)}
     services = json.loads(string.Template(json.dumps(file["services"])).safe_substitute(ports))
     return {

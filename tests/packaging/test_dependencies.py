@@ -1,4 +1,4 @@
-"""What is installed along with Barnabas, on each kind of system."""
+"""The packages that are installed with Barnabas on each platform."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def build_hooks() -> ModuleType:
 
 
 @pytest.mark.parametrize(("system", "has_client"), [("manylinux_2_28_x86_64", True), ("musllinux_1_2_x86_64", False)])
-def test_what_has_no_wheel_keeps_nothing_else_out(
+def test_a_dependency_without_a_wheel_excludes_no_other(
     system: str, has_client: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     hooks = build_hooks()

@@ -41,7 +41,7 @@ BITNAMI = {
     **{f"KAFKA_CFG_{name.removeprefix('KAFKA_')}": value for name, value in KRAFT.items() if name != "CLUSTER_ID"},
 }
 
-# What a container is given, the command, the folder that somebody has mounted, and where in it the data then lies.
+# A container's variables, its command, the mounted folder, and the data's expected location in it.
 CONTAINERS = {
     "apache/kafka, of which nothing is said": ({}, "/etc/kafka/docker/run", "/var/lib/barnabas/data", "."),
     "apache/kafka": (
@@ -82,7 +82,7 @@ CONTAINERS = {
 
 
 @pytest.mark.parametrize("name", CONTAINERS)
-def test_a_container_starts_as_in_the_place_of(name: str) -> None:
+def test_a_container_starts_like_the_image_that_it_replaces(name: str) -> None:
     environ, command, volume, folder = CONTAINERS[name]
     said = image_script(f"""
         {variables(environ)}
@@ -115,7 +115,8 @@ def test_a_broker_with_zookeeper_waits_for_it(command: str) -> None:
     assert "this node waits for ZooKeeper at 127.0.0.2:2181/kafka: it refuses connections" in said
 
 
-# As Testcontainers for Python, Java, .NET and Node.js start what they take for cp-kafka, with a ZooKeeper inside.
+# As Testcontainers for Python, Java, .NET and Node.js start an image that they assume is cp-kafka, with a ZooKeeper
+# inside.
 WITH_ZOOKEEPER = """
     echo clientPort=2181 > zookeeper.properties
     zookeeper-server-start zookeeper.properties &
@@ -183,7 +184,7 @@ def test_directories_are_formatted_by_hand(steps: str) -> None:
     assert said.endswith("stopped\n")
 
 
-def test_a_volume_of_another_user_is_told_with_the_remedy() -> None:
+def test_a_volume_of_another_user_is_reported_with_the_remedy() -> None:
     said = image_script("""
         volume /bitnami 1001:0 755
         ! image /etc/kafka/docker/run
@@ -199,7 +200,7 @@ def test_a_volume_of_another_user_is_told_with_the_remedy() -> None:
     assert "/bitnami belongs to user 0" in said
 
 
-def test_any_user_of_group_0_will_do() -> None:
+def test_any_user_of_group_0_can_run_the_node() -> None:
     image_script("""
         user=5000:0
         begin log /etc/kafka/docker/run
@@ -209,7 +210,7 @@ def test_any_user_of_group_0_will_do() -> None:
     """)
 
 
-def test_files_that_are_mounted_count() -> None:
+def test_mounted_configuration_files_are_used() -> None:
     said = image_script("""
         cp opt/kafka/config/server.properties mnt/shared/config/
         echo metrics.port=9999 >> mnt/shared/config/server.properties
@@ -248,8 +249,8 @@ def test_scripts_of_the_user_run_once() -> None:
     assert said.splitlines() == ["1", "0"]
 
 
-def test_the_data_of_an_older_image_goes_on_being_used() -> None:
-    """Which had only the command `serve`, and kept everything in /var/lib/barnabas/data."""
+def test_the_data_of_an_older_image_is_still_used() -> None:
+    """The older image had only the command `serve`, and kept everything in /var/lib/barnabas/data."""
     said = image_script(f"""
         begin log serve
         {TOPICS} --create --topic old
@@ -312,7 +313,7 @@ BITNAMI_OF_TLS = {
         ),
     ],
 )
-def test_keys_and_certificates_lie_where_those_images_have_them(
+def test_keys_and_certificates_are_found_at_the_paths_of_other_images(
     environ: dict[str, str], command: str, folder: str, names: tuple[str, str]
 ) -> None:
     authority = Authority()

@@ -83,17 +83,17 @@ def test_the_command_works_beside_the_users_own_packages(environment: Path) -> N
 
 
 def test_a_node_can_start_the_process_that_compacts(environment: Path) -> None:
-    """Without anybody at the other end it leaves at once."""
+    """It exits at once if no node is connected to it."""
     assert run(environment / "bin" / "barnabas", "compact-for-node") == ""
 
 
-def test_the_users_packages_stay_the_users(environment: Path) -> None:
+def test_the_users_packages_are_not_shadowed(environment: Path) -> None:
     program = "import barnabas, broker, config, storage; print(broker.owner, config.owner, storage.owner)"
     assert run(environment / "bin" / "python", "-c", program).split() == ["the", "user"] * 3
 
 
 def test_a_wheel_leaves_the_checkout_as_it_is(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Where no compiler works, too: what the checkout has may serve another installation, and is not for this wheel."""
+    """Also without a compiler: the checkout's library may serve another installation, and must not enter the wheel."""
     checkout = tmp_path / "checkout"
     names = [*PACKAGES, "tools", "hatch_build.py", "pyproject.toml", "README.md", "LICENSE"]
     for name in names:
@@ -116,7 +116,7 @@ def test_a_wheel_leaves_the_checkout_as_it_is(tmp_path: Path, monkeypatch: pytes
 
 
 def test_setup_compiles_every_package_of_the_wheel() -> None:
-    """A checkout is to start as fast as what is installed."""
+    """A checkout must start as fast as an installed wheel."""
     wheel_table = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["hatch"]["build"]["targets"]["wheel"]
     compiled = re.findall(r"^PACKAGES := (.*)$", (ROOT / "Makefile").read_text(), re.MULTILINE)
     assert [set(names.split()) for names in compiled] == [{*wheel_table["packages"], *wheel_table["force-include"]}]

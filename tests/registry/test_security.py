@@ -1,4 +1,4 @@
-"""Visitors are users of the cluster, and their ACLs on `_schemas` decide. Two registries speak TLS to each other."""
+"""Callers are cluster users, and their ACLs on `_schemas` decide. Two registries speak TLS to each other."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from tests.support.waiting import wait_until
 Ask: TypeAlias = Callable[[str | None, str, str, object], Answer]
 TOPIC = Pattern(ResourceType.TOPIC, "_schemas", PatternType.LITERAL)
 GROUP = Pattern(ResourceType.GROUP, "schema-registry", PatternType.LITERAL)
-RIGHTS = (
+ACLS = (
     *((PLAIN_USER, TOPIC, each) for each in (Operation.CREATE, Operation.READ, Operation.WRITE)),
     (PLAIN_USER, GROUP, Operation.READ),
     ("reader", TOPIC, Operation.READ),
@@ -58,7 +58,7 @@ def follower(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Ask]:
 
     with running_node(directory / "node", secured(open_port, users_port)):
         with Client([Address("127.0.0.1", open_port)]) as admin:
-            for user, pattern, operation in RIGHTS:
+            for user, pattern, operation in ACLS:
                 create_acls(admin, pattern, [Entry(f"User:{user}", "*", operation, Permission.ALLOW)])
             alter_passwords(admin, "writer", {MECHANISMS["SCRAM-SHA-256"]: NewPassword("secret", 4096)})
         bootstrap = f"127.0.0.1:{users_port}"

@@ -1,8 +1,8 @@
 """Data directories that released versions wrote, kept to see that they open whole.
 
-`COMMIT.tar.xz` holds what that commit wrote: `clean/` after a stop, `killed/` after a kill, and in `expected.json` what
-clients saw then. `clean-store/` and `killed-store/` have the objects of a tiered topic. When the files on disk change,
-one more is made from a checkout of the commit before:
+`COMMIT.tar.xz` holds the data that this commit wrote: `clean/` after a stop, `killed/` after a kill, and in
+`expected.json` what clients saw then. `clean-store/` and `killed-store/` have the objects of a tiered topic. When the
+files on disk change, one more is made from a checkout of the commit before:
 
     git worktree add --detach /tmp/before COMMIT
     .venv/bin/python -m tests.released.make /tmp/before

@@ -1,4 +1,4 @@
-"""What is written to a node whose directory is kept, and what clients see of it."""
+"""The data that is written to a node for an archive, and the clients' view of it."""
 
 from __future__ import annotations
 
@@ -198,7 +198,7 @@ def _offsets(bootstrap: str, group: str = GROUP) -> list[list[Any]]:
 
 
 def _configs(bootstrap: str) -> dict[str, dict[str, str]]:
-    """What somebody has set at run time."""
+    """Returns the configurations that were set at run time."""
     resources = [ConfigResource(ResourceType.TOPIC, topic) for topic in TOPICS]
     client = admin(bootstrap)
     found: dict[str, dict[str, str]] = {}

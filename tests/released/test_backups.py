@@ -17,7 +17,7 @@ from tests.support.ports import free_ports
 
 
 @pytest.mark.parametrize("archive", sorted(FOLDER.iterdir()), ids=lambda path: path.name.partition(".")[0])
-def test_it_is_restored_whole(tmp_path, archive):
+def test_a_released_backup_is_restored_whole(tmp_path, archive):
     unpack(archive, tmp_path)
     url, expected = f"file://{tmp_path}/backup", json.loads((tmp_path / "expected.json").read_text())
     assert expected["read_committed"]["transfers"] and all(expected["access"].values()), "or it would prove nothing"

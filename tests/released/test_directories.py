@@ -1,4 +1,4 @@
-"""What released versions stored opens whole."""
+"""Data that released versions stored opens without loss."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ KEPT = sorted(Path(__file__).parent.glob("*.tar.xz"))
 # The records and offsets are as old as the archive.
 PROPERTIES = {"offsets.retention.minutes": str(2**31 - 1), "transaction.state.log.num.partitions": "2"}
 LEVELS = {"kraft.version": 1, "metadata.version": 30, "transaction.version": 2}
-"""Those of Apache Kafka 4.3 that the first versions served. Later archives name their own."""
+"""The features of Apache Kafka 4.3 that the first versions served. Later archives name their own."""
 
 
 def unpacked(archive: Path, end: str, directory: Path) -> tuple[BarnabasNode, Any]:

@@ -47,7 +47,7 @@ def test_every_link_leads_to_its_resource(proxy: Proxy, unique: Unique) -> None:
     }
 
 
-def test_the_cluster_and_its_broker(proxy: Proxy) -> None:
+def test_the_cluster_and_its_broker_are_described(proxy: Proxy) -> None:
     cluster = proxy.cluster()
     (broker,) = proxy.get(f"{cluster}/brokers")["data"]
     assert f"{broker['host']}:{broker['port']}".replace("localhost", "127.0.0.1") == proxy.bootstrap
@@ -58,7 +58,7 @@ def test_the_cluster_and_its_broker(proxy: Proxy) -> None:
     assert proxy.ask("GET", f"{cluster}/acls").error == (400, 40002)
 
 
-def test_the_life_of_a_topic(proxy: Proxy, unique: Unique) -> None:
+def test_a_topic_is_created_changed_and_deleted(proxy: Proxy, unique: Unique) -> None:
     topics, name = f"{proxy.cluster()}/topics", unique("t")
     wish = {"topic_name": name, "partitions_count": 2, "configs": [{"name": "retention.ms", "value": 86400000}]}
     assert proxy.done("POST", topics, wish | {"validate_only": True})["partitions_count"] == 2
@@ -77,7 +77,7 @@ def test_the_life_of_a_topic(proxy: Proxy, unique: Unique) -> None:
     wait_until(lambda: proxy.ask("DELETE", f"{topics}/{name}").error == (404, 40403), "the topic is gone")
 
 
-def test_topics_that_cannot_be(proxy: Proxy) -> None:
+def test_invalid_topics_are_rejected(proxy: Proxy) -> None:
     topics = f"{proxy.cluster()}/topics"
     assert proxy.ask("POST", topics, {"topic_name": "no name"}).error == (422, 42206)
     for wish in (
@@ -91,7 +91,7 @@ def test_topics_that_cannot_be(proxy: Proxy) -> None:
         assert proxy.ask("POST", topics, malformed).status in (400, 422)
 
 
-def test_settings(proxy: Proxy, unique: Unique) -> None:
+def test_configs_are_read_and_changed(proxy: Proxy, unique: Unique) -> None:
     cluster = proxy.cluster()
     configs = f"{cluster}/topics/{proxy.topic(unique('t'), 1, {'cleanup.policy': 'compact'})}/configs"
 
@@ -119,7 +119,7 @@ def test_settings(proxy: Proxy, unique: Unique) -> None:
     becomes(f"{configs}/max.message.bytes", "1048588", "DEFAULT_CONFIG")
 
 
-def test_groups_and_lags(proxy: Proxy, unique: Unique) -> None:
+def test_groups_and_lags_are_described(proxy: Proxy, unique: Unique) -> None:
     topic, group = proxy.topic(unique("t"), 2), unique("g")
     path = f"{proxy.cluster()}/consumer-groups/{group}"
     assert [proxy.ask("GET", path + each).error for each in ("", "/lags", "/lag-summary")] == [(404, 404)] * 3

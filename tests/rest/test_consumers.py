@@ -22,7 +22,7 @@ def _at(topic: str, partition: int = 0, **more: object) -> dict[str, object]:
     return {"topic": topic, "partition": partition, **more}
 
 
-def test_the_life_of_a_consumer(proxy: Proxy, unique: Unique) -> None:
+def test_a_consumer_is_created_used_and_deleted(proxy: Proxy, unique: Unique) -> None:
     topic, group = proxy.topic(unique("t")), unique("g")
     proxy.produce(topic, "binary", {"key": b64("k"), "value": b64("v")}, {})
     url = f"{proxy.url}/consumers/{group}/instances/a%2Fb"
@@ -82,7 +82,7 @@ def test_a_misspelt_field_is_refused_by_its_name(proxy: Proxy, unique: Unique) -
         assert proxy.ask(method, path, body).status < 300, call
 
 
-def test_calls_that_do_not_fit(proxy: Proxy, unique: Unique) -> None:
+def test_invalid_consumer_calls_are_rejected(proxy: Proxy, unique: Unique) -> None:
     topic = proxy.topic(unique("t"))
     subscribed, assigned = proxy.consumer(unique("g"), topic), proxy.consumer(unique("g"))
     assigned.tell("assignments", {"partitions": [_at(topic)]})
@@ -138,7 +138,7 @@ def test_records_for_a_caller_that_has_gone_come_again(proxy: Proxy, unique: Uni
     consumer.delete()
 
 
-def test_positions(proxy: Proxy, unique: Unique) -> None:
+def test_a_consumer_seeks_to_positions(proxy: Proxy, unique: Unique) -> None:
     topic = proxy.topic(unique("t"), 1, {"retention.ms": "-1"})
     times = [f"2024-01-0{day}T00:00:00Z" for day in (1, 2, 3)]
     proxy.stream(topic, *({"value": {"type": "JSON", "data": each[9]}, "timestamp": each} for each in times))
@@ -162,7 +162,7 @@ def test_positions(proxy: Proxy, unique: Unique) -> None:
     assert consumer.committed() == [5]
 
 
-def test_a_position_outside_the_log(proxy: Proxy, unique: Unique) -> None:
+def test_a_position_outside_the_log_is_reset_or_reported(proxy: Proxy, unique: Unique) -> None:
     topic = proxy.topic(unique("t"))
     proxy.write(topic, 0, 1, 2)
     resetting, strict = proxy.consumer(unique("g"), topic), proxy.consumer(unique("g"), topic, auto_offset_reset="none")
@@ -267,7 +267,7 @@ def test_a_member_shares_a_group_with_other_clients(proxy: Proxy, unique: Unique
         assert shares == ([[0, 1], [2, 3]] if assignor == "range" else [[0, 2], [1, 3]])
 
 
-def test_committed_records_alone_if_the_proxy_is_told_so(proxy: Proxy, unique: Unique) -> None:
+def test_a_read_committed_proxy_returns_only_committed_records(proxy: Proxy, unique: Unique) -> None:
     topic, writer = proxy.topic(unique("t")), producer(proxy.bootstrap, {"transactional.id": unique("x")})
     writer.init_transactions(DEADLINE_S)
     for value, end in ((b"1", writer.abort_transaction), (b"2", writer.commit_transaction)):

@@ -1,4 +1,4 @@
-"""A proxy without a login of its own, in front of a cluster with TLS, SCRAM and ACLs. Its visitors' rights decide."""
+"""A proxy without a login of its own, in front of a cluster with TLS, SCRAM and ACLs. The caller's ACLs decide."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ def test_every_call_needs_a_login(secured: Secured) -> None:
             assert proxy.ask(method, path, {}).error == (401, 40101)
 
 
-def test_topics_are_used_with_the_visitors_rights(secured: Secured) -> None:
+def test_topics_are_accessed_with_the_callers_acls(secured: Secured) -> None:
     ann, bob, cluster = secured.ann, secured.bob, secured.admin.cluster()
     ann.write(ann.topic("ann-orders"), 1)
     assert "secret" not in ann.get("/topics") and "secret" in bob.get("/topics")
@@ -100,7 +100,7 @@ def test_topics_are_used_with_the_visitors_rights(secured: Secured) -> None:
     assert bob.get("/topics/ann-orders/partitions/0/offsets")["end_offset"] == 1
 
 
-def test_a_consumer_belongs_to_its_visitor(secured: Secured) -> None:
+def test_a_consumer_belongs_to_its_creator(secured: Secured) -> None:
     ann, bob = secured.ann, secured.bob
     ann.write(ann.topic("ann-read"), 1)
     hers = ann.consumer("ann", "ann-read", name="same")
@@ -119,7 +119,7 @@ def test_a_consumer_belongs_to_its_visitor(secured: Secured) -> None:
         each.delete()
 
 
-def test_the_registry_sees_the_visitor_too(secured: Secured) -> None:
+def test_the_registry_gets_the_callers_login(secured: Secured) -> None:
     ann, bob = secured.ann, secured.bob
     assert bob.produce("ann-avro", "avro", {"value": ORDER}, value_schema=AVRO).error == (403, 40301)
     assert ann.produce("ann-avro", "avro", {"value": ORDER}, value_schema=AVRO).status == 200
@@ -133,7 +133,7 @@ def test_the_registry_sees_the_visitor_too(secured: Secured) -> None:
     assert command(line) == (0, '{"name":"Änne","total":12}', "")
 
 
-def test_acls(secured: Secured) -> None:
+def test_acls_are_managed_through_the_proxy(secured: Secured) -> None:
     admin, acls = secured.admin, f"{secured.admin.cluster()}/acls"
     wanted = [_acl("cat", operation, "TOPIC", "cat") for operation in ("READ", "WRITE")]
     assert secured.ann.ask("POST", acls, wanted[0]).error == secured.ann.ask("GET", acls).error == (403, 40301)

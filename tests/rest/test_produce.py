@@ -201,7 +201,7 @@ def test_a_stream_answers_before_it_ends(proxy: Proxy, unique: Unique) -> None:
         assert json.loads(response.read())["offset"] == 1
 
 
-def test_a_stream_that_cannot_begin(proxy: Proxy) -> None:
+def test_a_stream_that_cannot_begin_returns_an_error(proxy: Proxy) -> None:
     assert proxy.ask("POST", f"{proxy.cluster()}/topics/t/records", b" ").error == (422, 422)
     assert proxy.ask("POST", "/v3/clusters/other/topics/t/records", {}).error == (404, 404)
     assert "without list" in proxy.stream("t", [{}])[0]["message"]

@@ -54,7 +54,9 @@ def schema(proxy: Proxy, capsys: pytest.CaptureFixture[str], monkeypatch: pytest
 
 
 @pytest.mark.parametrize("language", LANGUAGES, ids=lambda each: each.format)
-def test_all_three_read_what_all_three_write(proxy: Proxy, unique: Unique, tmp_path: Path, language: Language) -> None:
+def test_proxy_commands_and_serializers_read_each_others_records(
+    proxy: Proxy, unique: Unique, tmp_path: Path, language: Language
+) -> None:
     topic = proxy.topic(unique("t"))
     theirs = language.serializers(proxy.registry_url, topic)
     produce(proxy.bootstrap, topic, [theirs.write(ORDER)])
@@ -149,7 +151,7 @@ def test_consume_decodes_for_people_and_keeps_the_bytes_for_scripts(proxy: Proxy
     assert (unknown.code, "No Schema Registry is known" in unknown.errors) == (1, True)
 
 
-def test_produce_encodes_keys_and_stops_at_a_misfit(proxy: Proxy, unique: Unique, tmp_path: Path) -> None:
+def test_produce_encodes_keys_and_stops_at_an_invalid_record(proxy: Proxy, unique: Unique, tmp_path: Path) -> None:
     topic, copy = unique("t"), unique("t")
     money = {"type": "bytes", "logicalType": "decimal", "precision": 20, "scale": 2}
     key, value = saved(tmp_path, "k.avsc", '{"type": "string"}'), saved(tmp_path, "v.json", json.dumps(money))
@@ -168,7 +170,7 @@ def test_produce_encodes_keys_and_stops_at_a_misfit(proxy: Proxy, unique: Unique
     assert read_all(proxy.bootstrap, copy) == read_all(proxy.bootstrap, topic)
 
 
-def test_the_life_of_a_subject(schema: Schema, unique: Unique, tmp_path: Path) -> None:
+def test_a_subject_is_registered_evolved_and_deleted(schema: Schema, unique: Unique, tmp_path: Path) -> None:
     name = f"{unique('s')}/ä-value"
     first, second = saved(tmp_path, "1.avsc", AVRO), saved(tmp_path, "2.avsc", OTHER_AVRO)
     assert rows(schema("check", name, first)) == [{"subject": name, "compatible": True, "is_new": True, "reasons": []}]

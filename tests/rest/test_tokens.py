@@ -20,7 +20,7 @@ from tests.support.ports import free_ports
 from tests.support.registry import ask
 from tests.support.waiting import wait_until
 
-RIGHTS = (
+ACLS = (
     (PLAIN_USER, ResourceType.TOPIC, "_schemas", Operation.ALL),
     (PLAIN_USER, ResourceType.GROUP, "schema-registry", Operation.READ),
     *(("ann", ResourceType.TOPIC, topic, Operation.ALL) for topic in ("orders", "_schemas")),
@@ -40,7 +40,7 @@ def test_a_token_is_a_login_at_the_proxy_and_at_the_registry(tmp_path: Path) -> 
     of_proxy = ["client.security.protocol=SASL_PLAINTEXT", "authentication.method=BEARER"]
     with running_node(tmp_path / "node", secured(open_port, users_port)):
         with Client([Address("127.0.0.1", open_port)]) as admin:
-            for user, kind, name, operation in RIGHTS:
+            for user, kind, name, operation in ACLS:
                 entry = Entry(f"User:{user}", "*", operation, Permission.ALLOW)
                 create_acls(admin, Pattern(kind, name, PatternType.LITERAL), [entry])
         with apis_of(f"127.0.0.1:{users_port}", tmp_path, of_registry, of_proxy) as proxy:

@@ -161,7 +161,7 @@ def check_on_kafka(cluster, bank, expected):
         )
 
 
-def test_one_node_and_a_folder(tmp_path, capsys):
+def test_one_node_is_restored_from_a_folder(tmp_path, capsys):
     (tmp_path / "backup").mkdir()
     cluster = Cluster(tmp_path, [COMBINED], properties(f"file://{tmp_path}/backup", 1, 500), is_static=True)
     lose_and_restore(cluster, Commands(capsys))
@@ -169,7 +169,7 @@ def test_one_node_and_a_folder(tmp_path, capsys):
 
 @pytest.mark.long
 @pytest.mark.parametrize("is_static", [True, False], ids=["static-quorum", "dynamic-quorum"])
-def test_three_nodes_and_s3_and_then_apache_kafka(tmp_path, capsys, monkeypatch, is_static):
+def test_three_nodes_are_restored_from_s3_and_open_in_apache_kafka(tmp_path, capsys, monkeypatch, is_static):
     needs_tool(java_available(), "Java")
     with S3Server(tmp_path / "s3") as s3:
         for name, value in s3.environ.items():

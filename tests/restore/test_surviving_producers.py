@@ -58,7 +58,7 @@ def java(bootstrap):
 @pytest.mark.parametrize(
     "client", [librdkafka, *(pytest.param(each, marks=pytest.mark.long) for each in (kafka_python, java))]
 )
-def test_it_continues_without_a_restart(tmp_path, capsys, client):
+def test_a_producer_continues_without_a_restart(tmp_path, capsys, client):
     (tmp_path / "backup").mkdir()
     url = f"file://{tmp_path}/backup"
     chain = Chain(open_store(parse_url(url), DiskFiles()))

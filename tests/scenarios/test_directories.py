@@ -1,5 +1,7 @@
-"""Starts on directories that are not as they should be: refused with the reason, or made good, and never begun anew.
-And a partition moves from one to another."""
+"""Starts on unexpected log directories are refused with a reason or repaired, and never begin from scratch.
+
+Also covers moving a partition between directories.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +24,7 @@ def _node(directory: Path, *log_dirs: str) -> BarnabasNode:
 
 
 def _reason(node: BarnabasNode) -> str:
-    """What a start that must fail says, in one line at the end, without a traceback."""
+    """Returns the last line of a start that must fail without a traceback."""
     with pytest.raises(NodeFailedError) as failed:
         node.start()
     text = str(failed.value)
@@ -90,7 +92,7 @@ def _leader(node: BarnabasNode, topic: str) -> int:
     return admin(node.bootstrap).list_topics(topic, timeout=DEADLINE_S).topics[topic].partitions[0].leader
 
 
-def test_what_lay_in_a_directory_that_is_gone_is_offline_and_not_begun_anew(tmp_path: Path) -> None:
+def test_partitions_of_a_missing_directory_are_offline_and_not_recreated(tmp_path: Path) -> None:
     node = _node(tmp_path, "a", "b").start()
     try:
         topic = topic_in(node, tmp_path / "b")

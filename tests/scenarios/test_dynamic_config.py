@@ -1,7 +1,7 @@
 """Every key that works and can change at run time is changed at run time, over the wire, and the running node shows it.
 
-A key of topics is set in three ways: on the topic, on the broker, and as the default of all brokers. What a single node
-cannot show is listed in `NOT_SHOWN`.
+A key of topics is set in three ways: on the topic, on the broker, and as the default of all brokers. Keys whose effect
+a single node cannot show are listed in `NOT_SHOWN`.
 """
 
 from __future__ import annotations
@@ -96,13 +96,13 @@ PROPERTIES = {
     "log.retention.check.interval.ms": "100",
     "log.flush.offset.checkpoint.interval.ms": "100",
     "producer.id.expiration.check.interval.ms": "100",
-    # Not at the same time the effect of another key: batches here may be of any time, and nothing is deleted.
+    # Rules out the effects of other keys: batches may have any timestamp, and nothing is deleted.
     "log.retention.ms": "-1",
 }
 
 
 class Topic:
-    """A topic of a running node, and what a client or a look at its directory tells of it."""
+    """A topic of a running node, observed through a client or through its directory."""
 
     def __init__(self, client: Client, data: Path, name: str, topic_id: bytes) -> None:
         self.client = client
@@ -220,7 +220,7 @@ def rolls_with_age(topic: Topic, change: Change) -> None:
 
 
 def rolls_earlier_than_with_age(topic: Topic, change: Change) -> None:
-    """Each new segment draws by how much: with a bound of an hour, not the least is one in millions."""
+    """Each new segment gets a random jitter. With a bound of an hour, a negligible one is a one-in-millions case."""
     change()
     topic.set("segment.ms", "3600000")
     for timestamp in (0, 3_600_001):  # the second is the first of a segment that was made after the change
@@ -231,7 +231,7 @@ def rolls_earlier_than_with_age(topic: Topic, change: Change) -> None:
 
 
 def begin_segment(topic: Topic) -> None:
-    """What is said of indexes holds for segments begun afterwards."""
+    """Index settings apply only to segments that are created afterwards."""
     topic.set("segment.ms", "1")
     before = topic.segments()
     for _ in range(2):
@@ -321,7 +321,7 @@ def forgets_deletions(topic: Topic, change: Change) -> None:
     topic.set("cleanup.policy", "compact")
     topic.set("max.compaction.lag.ms", "1")
     assert topic.error(batch(None)) == 0
-    # The first pass that meets the deletion says until when it stays, a day if it were not for the change.
+    # The first pass that sees the tombstone sets its expiry, which would be a day without the change.
     wait_until(lambda: topic.error(batch(b"v", key=b"other")) == 0 and topic.stored(0).base_offset > 0)
 
 
@@ -368,7 +368,7 @@ OF_TOPICS: dict[str, tuple[str, Callable[[Topic, Change], None]]] = {
     "segment.ms": ("1000", rolls_with_age),
 }
 
-# What the key has before, where the default would be no other than the new value, or too near.
+# Initial values for keys whose default is equal or too close to the new value.
 BEFORE = {"compression.gzip.level": "1", "compression.lz4.level": "1", "compression.zstd.level": "-5"}
 
 
@@ -391,7 +391,7 @@ def client(node: BarnabasNode, request: pytest.FixtureRequest) -> Iterator[Clien
 
 @pytest.mark.parametrize("where", ["topic", "broker", "all brokers"])
 @pytest.mark.parametrize("key", OF_TOPICS)
-def test_keys_of_topics(node: BarnabasNode, client: Client, key: str, where: str) -> None:
+def test_dynamic_topic_keys_take_effect(node: BarnabasNode, client: Client, key: str, where: str) -> None:
     value, check = OF_TOPICS[key]
     topic = Topic(client, node.data, *client.create())
     kind, name = {"topic": (TOPIC, topic.name), "broker": (BROKER, "1"), "all brokers": (BROKER, "")}[where]
@@ -436,7 +436,9 @@ def is_served(port: int, *, within_s: float = 10.0) -> bool:
         ("listener.name.plaintext.max.connections", "3"),
     ],
 )
-def test_limits_of_connections(node: BarnabasNode, client: Client, key: str, value: str, name: str) -> None:
+def test_dynamic_connection_limits_take_effect(
+    node: BarnabasNode, client: Client, key: str, value: str, name: str
+) -> None:
     client.quietly("ApiVersions", 0)
     others = [client.connect() for _ in range(2)]
     for other in others:
@@ -465,7 +467,7 @@ def test_connections_above_a_new_limit_are_closed(node: BarnabasNode, client: Cl
 
 
 @pytest.mark.parametrize("prefix", ["", "listener.name.plaintext."])
-def test_connections_wait_for_their_turn(node: BarnabasNode, client: Client, prefix: str) -> None:
+def test_the_connection_creation_rate_is_limited(node: BarnabasNode, client: Client, prefix: str) -> None:
     client.quietly("ApiVersions", 0)
     alter(client, BROKER, "1", (prefix + "max.connection.creation.rate", SET, "2"))
     started = time.monotonic()
@@ -474,8 +476,8 @@ def test_connections_wait_for_their_turn(node: BarnabasNode, client: Client, pre
     assert time.monotonic() - started > 1.5
 
 
-def test_listeners_come_and_go(tmp_path: Path) -> None:
-    # Where nothing is advertised all listeners are, and what is advertised cannot go.
+def test_listeners_are_added_and_removed(tmp_path: Path) -> None:
+    # Without advertised.listeners all listeners are advertised, and an advertised listener cannot be removed.
     with running_node(tmp_path / "node", {"advertised.listeners": "PLAINTEXT://127.0.0.1:0"}) as running:
         client = Client(running.port, "listeners")
         (port,) = free_ports(1)
@@ -534,7 +536,7 @@ def test_dynamic_settings_are_in_force_after_a_restart(tmp_path: Path) -> None:
         client.close()
 
 
-def test_every_key_that_can_change_is_here() -> None:
+def test_every_dynamic_key_is_tested() -> None:
     text = Path(__file__).read_text()
     shown = {*OF_TOPICS, *(synonyms[0].name for key, synonyms in TOPIC_SYNONYMS.items() if key in OF_TOPICS)}
     keys = [*TOPIC_KEYS.values(), *(key for key in BROKER_KEYS.values() if not key.is_read_only)]

@@ -1,4 +1,4 @@
-"""A disk that is full, the metadata log's too: errors to clients, reads go on, and all goes on once there is room."""
+"""A full disk, also under the metadata log: writes fail, reads continue, and all recovers once there is space."""
 
 from __future__ import annotations
 

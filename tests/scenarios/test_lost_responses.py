@@ -157,12 +157,12 @@ async def run_transactions(client, *, has_epoch_bump):
 
 
 @with_losses
-async def test_transactions(client):
+async def test_transactions_survive_lost_responses(client):
     await run_transactions(client, has_epoch_bump=True)
 
 
 @with_losses
-async def test_transactions_of_older_clients(client):
+async def test_transactions_of_older_clients_survive_lost_responses(client):
     await run_transactions(client, has_epoch_bump=False)
 
 
@@ -209,12 +209,12 @@ async def run_classic_group(client, instance_id):
 
 
 @with_losses
-async def test_a_classic_group(client):
+async def test_a_classic_group_survives_lost_responses(client):
     await run_classic_group(client, None)
 
 
 @with_losses
-async def test_a_classic_group_with_a_static_member(client):
+async def test_a_classic_group_with_a_static_member_survives_lost_responses(client):
     await run_classic_group(client, "first")
 
 
@@ -292,19 +292,19 @@ async def run_group(client, api, instance_id=None):
 
 
 @with_losses
-async def test_a_consumer_group(client):
+async def test_a_consumer_group_survives_lost_responses(client):
     await run_group(client, apis.CONSUMER_GROUP_HEARTBEAT, "instance")
     await delete_group(client)
 
 
 @with_losses
-async def test_a_streams_group(client):
+async def test_a_streams_group_survives_lost_responses(client):
     await run_group(client, apis.STREAMS_GROUP_HEARTBEAT, "instance")
     await delete_group(client)
 
 
 @with_losses
-async def test_a_share_group(client):
+async def test_a_share_group_survives_lost_responses(client):
     await run_group(client, apis.SHARE_GROUP_HEARTBEAT)
     topics = [{"topic_name": "orders", "partitions": [{"partition_index": 0, "start_offset": 0}]}]
     await client.ask(apis.ALTER_SHARE_GROUP_OFFSETS, 0, group_id="g", topics=topics)

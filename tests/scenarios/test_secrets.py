@@ -1,4 +1,4 @@
-"""A node with a marked secret in every place that takes one, and everything that comes out of it: none is there."""
+"""A node gets a marked secret in every setting that takes one, and none of its output may contain the mark."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from tests.support.node import BarnabasNode, NodeFailedError, running_node
 from tests.support.sasl import ITERATIONS, plain, salted, scram
 
 MARK = "m4rk3d"
-"""Is in every secret of this test."""
+"""Every secret of this test contains this mark."""
 SALT = b"some salt"
 BROKER = 4
 PLAIN_MODULE = "org.apache.kafka.common.security.plain.PlainLoginModule"
@@ -60,7 +60,7 @@ def guarded(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Barnabas
 
 
 def log_in(house: SecuredBroker, mechanism: str, user: str, password: str) -> str:
-    """What is said to somebody who logs in."""
+    """Returns the responses to a login attempt."""
     connection = house.dial(CLEAR, None)(house.ports[CLEAR])
     exchange = plain(user, password) if mechanism == "PLAIN" else scram(mechanism, user, password)
     try:
@@ -78,7 +78,7 @@ def alter(client: Client, values: dict[str, str]) -> Any:
     return client.quietly("IncrementalAlterConfigs", resources=resources)
 
 
-def test_no_secret_comes_out(guarded: tuple[BarnabasNode, SecuredBroker]) -> None:
+def test_no_secret_is_leaked(guarded: tuple[BarnabasNode, SecuredBroker]) -> None:
     """CVE-2026-33558: neither logs of any level nor answers nor metrics hold a secret that the node was given."""
     node, house = guarded
     client = house.admin("secrets")
@@ -131,7 +131,7 @@ def test_no_secret_comes_out(guarded: tuple[BarnabasNode, SecuredBroker]) -> Non
     ],
     ids=["key", "jaas", "module", "inline", "another"],
 )
-def test_no_secret_is_in_what_a_node_says_that_cannot_start(wrong: dict[str, str], tmp_path: Path) -> None:
+def test_a_failed_start_prints_no_secret(wrong: dict[str, str], tmp_path: Path) -> None:
     house = SecuredBroker(tmp_path / "certificates")
     node = BarnabasNode(tmp_path / "node", {**marked(house), **wrong})
     try:

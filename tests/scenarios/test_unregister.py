@@ -1,5 +1,7 @@
-"""A broker that was unregistered while it runs, as Apache Kafka allows: it leads nothing until it starts anew, and
-loses nothing."""
+"""A broker that is unregistered while it runs, as Apache Kafka allows.
+
+It leads nothing until it restarts, and loses nothing.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,7 @@ def leader_of(client: Client, topic: str) -> int:
     return int(partition["leader_id"])
 
 
-def test_it_registers_when_it_starts_again(tmp_path: Path) -> None:
+def test_an_unregistered_broker_registers_when_it_restarts(tmp_path: Path) -> None:
     with running_node(tmp_path) as node:
         client = Client(node.port, "unregister")
         topic = client.create()

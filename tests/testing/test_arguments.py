@@ -13,7 +13,7 @@ from barnabas.testing import Broker, Cluster
 
 
 class Thing:
-    """What no parameter takes."""
+    """A type that no parameter accepts."""
 
     def __repr__(self) -> str:
         return "a thing"
@@ -27,7 +27,7 @@ def parameters() -> Iterator[tuple[type[Broker | Cluster], str, str]]:
 
 
 @pytest.mark.parametrize(("kind", "method", "name"), list(parameters()))
-def test_each_parameter_refuses_what_is_not_of_its_type(kind: type[Broker | Cluster], method: str, name: str) -> None:
+def test_each_parameter_rejects_a_wrong_type(kind: type[Broker | Cluster], method: str, name: str) -> None:
     call: Callable[..., Any] = kind if method == "__init__" else getattr(kind(), method)
     taken = inspect.signature(call).parameters
     examples = {"str": "1", "bytes": "1", "int": 1, "float": 1.0, "bool": True, "Mapping": {}}

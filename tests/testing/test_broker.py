@@ -1,4 +1,4 @@
-"""The broker that tests of others get: what it does for them, and that nothing is left of it."""
+"""The broker of `barnabas.testing`: its features, and its cleanup."""
 
 from __future__ import annotations
 
@@ -59,7 +59,7 @@ def test_records_come_back_as_they_were_written(broker: Broker) -> None:
     assert broker.records("others") == []
 
 
-def test_tells_what_a_group_has_left(broker: Broker) -> None:
+def test_reports_the_lag_of_a_group(broker: Broker) -> None:
     for value in "abc":
         broker.produce("orders", value)
     assert broker.committed("billing") == {}
@@ -140,7 +140,7 @@ def test_a_reset_leaves_nothing(broker: Broker) -> None:
     assert [each.value for each in broker.records("orders")] == [b"first", b"second"]
 
 
-def test_requests_go_wrong_on_order(broker: Broker) -> None:
+def test_requests_fail_on_demand(broker: Broker) -> None:
     at = broker.bootstrap_servers
     broker.create_topic("orders")
     broker.fail("Produce", 6, times=3)
@@ -165,7 +165,7 @@ def test_requests_go_wrong_on_order(broker: Broker) -> None:
             broker.fail(api, error)
 
 
-def test_goes_on_after_what_no_node_can_do(broker: Broker) -> None:
+def test_continues_after_an_impossible_request(broker: Broker) -> None:
     pid = broker.pid
     for impossible in (
         lambda: broker.produce("orders", "x", timestamp=2**63),
@@ -271,7 +271,7 @@ os.kill(os.getpid(), signal.SIGKILL)
 
 
 def is_alive(pid: int) -> bool:
-    """What has ended may be there until its new parent looks after it."""
+    """A process that has exited may remain as a zombie until its new parent reaps it."""
     try:
         return psutil.Process(pid).status() != psutil.STATUS_ZOMBIE
     except psutil.NoSuchProcess:

@@ -1,4 +1,4 @@
-"""The cluster that tests of others get: its nodes die, hang and are cut off on order."""
+"""The cluster of `barnabas.testing`: its nodes can be killed, paused and isolated on demand."""
 
 from __future__ import annotations
 

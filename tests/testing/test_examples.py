@@ -19,7 +19,7 @@ DEADLINE_S = 120
 
 
 def run_pytest(directory: Path) -> str:
-    """Runs the tests in a directory, and returns what pytest has said."""
+    """Runs the tests in a directory, and returns pytest's output."""
     needs(bool(entry_points(group="pytest11", name="barnabas")), "the plugin is not installed: make setup")
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
     command = [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "--rootdir", str(directory)]
@@ -39,14 +39,14 @@ def run_pytest(directory: Path) -> str:
         ("two_hundred_tests", "xdist", 200),
     ],
 )
-def test_example(name: str, module: str, count: int) -> None:
+def test_the_tests_of_an_example_pass(name: str, module: str, count: int) -> None:
     needs(importlib.util.find_spec(module) is not None, module)
     said = run_pytest(EXAMPLES / name)
     assert re.search(rf"^=+ {count} passed in ", said, re.MULTILINE), said
 
 
 def test_every_example_is_run() -> None:
-    [parameters] = [mark for mark in test_example.pytestmark if mark.name == "parametrize"]  # type: ignore[attr-defined]
+    [parameters] = [mark for mark in test_the_tests_of_an_example_pass.pytestmark if mark.name == "parametrize"]  # type: ignore[attr-defined]
     assert sorted(row[0] for row in parameters.args[1]) == sorted(each.name for each in EXAMPLES.iterdir())
 
 
@@ -63,7 +63,7 @@ def test_without_a_broker():
 """
 
 
-def test_the_report_of_a_failure_tells_what_is_in_the_broker(tmp_path: Path) -> None:
+def test_a_failure_report_shows_the_brokers_contents(tmp_path: Path) -> None:
     (tmp_path / "test_failing.py").write_text(FAILING)
     said = run_pytest(tmp_path)
     assert "1 failed, 1 passed" in said

@@ -112,7 +112,7 @@ READERS = {
 }
 
 
-def test_no_reader_takes_the_wait_for_the_end(store):
+def test_no_reader_mistakes_a_slow_read_for_the_end(store):
     (console_port,) = free_ports(1)
     settings = {
         "console.port": str(console_port),

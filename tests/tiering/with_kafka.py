@@ -99,7 +99,7 @@ def shape(value):
     [(False, False), (True, False), (False, True), (True, True)],
     ids=["plain", "zstd", "encrypted", "both"],
 )
-def test_they_take_turns_on_one_directory_and_store(tmp_path, compresses, encrypts):
+def test_barnabas_and_kafka_take_turns_on_one_directory_and_store(tmp_path, compresses, encrypts):
     settings, history = settings_of(tmp_path, compresses, encrypts), History()
     kafka = ApacheKafka(tmp_path / "kafka", properties=settings)
     kafka.format()
@@ -130,7 +130,7 @@ def test_they_take_turns_on_one_directory_and_store(tmp_path, compresses, encryp
         wait_until(lambda: not list((tmp_path / "objects").rglob("0*")), "the objects of both are deleted")
 
 
-def test_they_run_in_one_cluster(tmp_path):
+def test_barnabas_and_kafka_run_in_one_cluster(tmp_path):
     """Each in turn starts from the other's remote segments as a follower, and then leads."""
     settings, history = settings_of(tmp_path, compresses=True, encrypts=True), History()
     kafka = ApacheKafka(tmp_path / "kafka", properties=settings)

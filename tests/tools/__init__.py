@@ -1,1 +1,1 @@
-"""Kafka's own command line tools against both brokers: what they print, side by side (node.md, cluster.md)."""
+"""Kafka's own command line tools against both brokers: their output side by side (node.md, cluster.md)."""

@@ -1,9 +1,10 @@
-"""The commands that a cluster of three nodes is asked, in this order, with the words of `commands.py`; $B names all
-brokers, $C all controllers, `$directory` is the directory id of the third.
+"""The commands that run against a three-node cluster, in order, with the placeholders of `commands.py`.
 
-A line that begins with "?" is repeated until what it tells of is no longer in progress. So is what asks the quorum when
-its leader may just have gone: told that there is none, the admin client asks nobody again before its metadata is old.
-"!stop N" and "!start N" stop and start a node.
+$B names all brokers, $C all controllers, and `$directory` is the third node's directory id.
+
+A line that begins with "?" is repeated until the operation that it reports is no longer in progress. Quorum queries are
+also repeated if the leader may just have stopped: once told that there is no leader, the admin client does not ask
+again until its metadata expires. "!stop N" and "!start N" stop and start a node.
 """
 
 from __future__ import annotations

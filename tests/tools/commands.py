@@ -1,9 +1,9 @@
 """Every tool in the `bin` directory of Apache Kafka 4.4.0, with the commands that one node can be asked.
 
-Commands are run in this order, on a fresh node of each kind, so that each sees what those before it did. In arguments
-`$broker` and `$controller` are addresses, `$B` is --bootstrap-server with the one and `$C` --bootstrap-controller with
-the other, `$data` the log directory of the node, `$copy` a directory with a copy of the metadata log in it (a tool that
-locks what it reads cannot read the node's), `$files` the directory with FILES.
+Commands are run in this order, on a fresh node of each kind, so that each sees the effects of the earlier ones. In
+arguments `$broker` and `$controller` are addresses, `$B` is --bootstrap-server with the one and `$C`
+--bootstrap-controller with the other, `$data` the log directory of the node, `$copy` a directory with a copy of the
+metadata log in it (a tool that locks its input cannot read the node's), `$files` the directory with FILES.
 
 There is a topic `transactions` (`left_behind` in `running.py`), in which a transaction of the transactional id
 `left-open` is open, and two are that no coordinator knows of.

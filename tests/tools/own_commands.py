@@ -1,4 +1,4 @@
-"""Our commands (`barnabas kafka-topics`, ...) where Kafka's tools are run otherwise, to compare what both print."""
+"""Runs our commands (`barnabas kafka-topics`, ...) in place of Kafka's tools, to compare their output."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ CONFIG_ROWS: Final = tuple(Row(CONFIGS, f"$B {line.replace('tool.t', 'transactio
 NAMES: Final = {tool.main: tool.name for tool in (*TOOLS, CONFIGS) if tool.name in TOOL_NAMES}
 NOT_SERVED: Final = ("OffsetsMessageFormatter",)
 COMPARED_ELSEWHERE: Final = ("kafka-acls", "kafka-dump-log")
-# What a consumer commits by itself depends on when it is asked.
+# A consumer's auto-committed offsets depend on timing.
 AT_REST: Final = " --consumer-property enable.auto.commit=false"
 COMMAND_ROWS: Final = tuple(
     row._replace(command=row.command + AT_REST) if row.command.startswith(BACKGROUND) else row
@@ -62,7 +62,7 @@ class OwnCommands:
 
 
 class OutputOnly(KafkaTools):
-    """Without what scripts do not read: standard error."""
+    """Omits standard error, which scripts do not read."""
 
     def run(self, main: str, arguments: Sequence[str] = (), stdin: bytes = b"", *, mode: str = "") -> Printed:
         printed = super().run(main, arguments, stdin, mode=mode)

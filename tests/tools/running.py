@@ -1,4 +1,4 @@
-"""Runs the commands against one broker, and makes what two brokers print comparable."""
+"""Runs the commands against one broker, and normalizes the output so that two brokers can be compared."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ NOT_DONE = (
     "PreferredLeaderNotAvailableException",
     "TimeoutException",
     "NotLeaderOrFollowerException",
-    # kafka-metadata-shell may run its command before it has been given what it read, and knows of no topic then.
+    # kafka-metadata-shell may run its command before it has loaded the metadata, and then knows no topics.
     "o such file or directory",
 )
 DONE_DEADLINE_S = 240
@@ -87,14 +87,14 @@ class Process(Protocol):
 
 
 class Tools(Protocol):
-    """Whatever runs the main class of a tool."""
+    """Anything that can run a tool's main class."""
 
     def run(self, main: str, arguments: Sequence[str] = (), stdin: bytes = b"", *, mode: str = "") -> Printed: ...
 
 
 @dataclass(frozen=True)
 class Target:
-    """A node, or a cluster, of which tools are asked; `data` is of the first node."""
+    """The node or cluster that the tools run against. `data` belongs to the first node."""
 
     brokers: tuple[int, ...]
     controllers: tuple[int, ...]
@@ -208,7 +208,7 @@ def _numbered(ports: Sequence[int]) -> list[tuple[int, str]]:
 
 
 def _without_leadership(text: str) -> str:
-    """Who of several controllers leads is chance, and so are what a follower lacks and when it has fetched."""
+    """Removes values that depend on timing: the leading controller, and each follower's lag and last fetch time."""
     text = re.sub(r"(LeaderId|LeaderEpoch|MaxFollowerLag|MaxFollowerLagTimeMs): *-?\d+", r"\1: N", text)
     lines = text.splitlines()
     replicas = [line.split() for line in lines if re.search(r"\t(Leader|Follower|Observer)\b", line)]
@@ -239,7 +239,7 @@ _PATTERNS = (
     (r"(TIME, TIME)(, [\d.]+)+", r"\1, ..."),
     (r"(Call\(callName=.*)?deadlineMs=.*|Timed out waiting for a node assignment.*", "timed out"),
 )
-"""Ids, times, and what is measured: also the sizes of records, whose times take one byte or two."""
+"""Ids, times and measurements. This includes record sizes, because their timestamps take one byte or two."""
 _UNORDERED = (
     "kafka-groups",
     "kafka-consumer-groups $B --list",
@@ -277,7 +277,7 @@ def _cluster_target(nodes: Mapping[int, tuple[Any, int, int, Path]], files: Path
 
 
 def _await_brokers(ports: Sequence[int]) -> None:
-    """Until the first knows all, so that nothing is asked before."""
+    """Waits until the first node knows all brokers, so that no command runs too early."""
     deadline = time.monotonic() + STABLE_DEADLINE_S
     client = Client(ports[0], "tools")
     while len(client.quietly("DescribeCluster")["brokers"]) < len(ports):
@@ -348,7 +348,7 @@ Result = tuple[Printed, Printed]
 
 
 def results(directory: Path, rows: Iterable[Row] = ROWS, *, of_cluster: bool = False) -> list[tuple[Row, Result]]:
-    """What Apache Kafka's node, or nodes, and ours have each tool print."""
+    """Returns each tool's output for Apache Kafka and for Barnabas."""
     wanted = list(rows)
 
     def printed(target: Target) -> list[Printed]:
@@ -361,7 +361,7 @@ def results(directory: Path, rows: Iterable[Row] = ROWS, *, of_cluster: bool = F
 
 
 def says_the_same(theirs: Printed, ours: Printed) -> bool:
-    """But for the words of errors."""
+    """Ignores the wording of errors."""
     return theirs.code == ours.code and _without_words(theirs.text) == _without_words(ours.text)
 
 

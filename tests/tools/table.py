@@ -1,4 +1,4 @@
-"""`node.md` and `cluster.md`: commands of Kafka's tools, and what both print (`make tools-table`)."""
+"""`node.md` and `cluster.md`: commands of Kafka's tools, and their output on both brokers (`make tools-table`)."""
 
 from __future__ import annotations
 

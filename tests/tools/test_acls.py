@@ -39,7 +39,7 @@ def lines(text: str) -> list[str]:
     return sorted(line.strip() for line in text.splitlines()) if text.count("\t") > 1 else text.splitlines()
 
 
-def test_both_print_the_same(tmp_path: Path) -> None:
+def test_kafka_acls_and_our_command_print_the_same(tmp_path: Path) -> None:
     with (
         running_node(tmp_path / "theirs", SETTINGS) as theirs,
         running_node(tmp_path / "mine", SETTINGS) as mine,

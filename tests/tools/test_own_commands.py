@@ -1,4 +1,4 @@
-"""Our commands print, byte for byte, what Kafka's own print at a node that has seen the same, and end with its codes.
+"""On nodes with the same history, our commands have the same output, byte for byte, and exit codes as Kafka's.
 
 Left out are standard error, where scripts do not look, and the words of errors.
 """
@@ -31,7 +31,7 @@ def printed(target: Target, tools: OutputOnly | OwnCommands, rows: Sequence[Row]
 @pytest.mark.long
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("of_groups", [False, True], ids=["topics", "groups"])
-def test_our_commands_print_what_kafkas_do(of_groups: bool, tmp_path: Path) -> None:
+def test_our_commands_print_the_same_as_kafkas(of_groups: bool, tmp_path: Path) -> None:
     kafka_libs()
     if of_groups:
         rows = [row for row in COMMAND_ROWS if row.tool.name in OF_GROUPS or row.command.startswith(MAKING_TOPICS)]

@@ -24,9 +24,9 @@ COMMAND_DEADLINE_S = 120
 BROKERS = (1, 2, 3, 4)
 CONTROLLERS = 3
 MISTAKE_S = 5
-"""In which a controller would have made a broker lead."""
+"""Long enough for a controller to have elected a leader."""
 METADATA_VERSION = 5
-"""Which all releases know."""
+"""Supported by all releases."""
 OLD_PROPERTIES = {
     "offsets.topic.replication.factor": "3",
     "transaction.state.log.replication.factor": "3",
@@ -116,7 +116,7 @@ class OldCluster:
         return subprocess.run(line, cwd=ROOT, capture_output=True, text=True, timeout=COMMAND_DEADLINE_S, check=False)
 
     def take_over(self, directory: Path) -> str:
-        """Writes the new files, and makes the nodes. Returns what was printed."""
+        """Writes the new files, and creates the nodes. Returns the command's output."""
         done = self.migrate("--out", str(directory), "--controllers", self.controllers)
         assert done.returncode == 0, done.stdout + done.stderr
         self.nodes = [

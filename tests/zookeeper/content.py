@@ -1,4 +1,4 @@
-"""What a cluster is filled with, and what stock tools and clients see of it."""
+"""The data that a cluster is filled with, and its view through stock tools and clients."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ def configure(bootstrap: str, tools: KafkaTools, entity: str, change: str) -> No
 
 
 def write_transactions(bootstrap: str, topic: str, numbers: range) -> None:
-    """Every third one is given up."""
+    """Every third one is aborted."""
     writer = Producer({"bootstrap.servers": bootstrap, "transactional.id": "settled"})
     writer.init_transactions(DEADLINE_S)
     for number in numbers:
@@ -139,14 +139,14 @@ _LISTS: Final = {
     "users and clients": "org.apache.kafka.tools.ConfigCommand --describe --entity-type users --entity-type clients",
     "ACLs": f"{_BOTH}AclCommand --list",
     "groups": f"{_BOTH}consumer.group.ConsumerGroupCommand --describe --all-groups",
-    # Not of the transaction that is open, and of what keeps it: it comes to its end at some time.
+    # Excludes the open transaction and its state, because it times out at some point.
     "end offsets": f"{_BOTH}GetOffsetShell --topic orders|compacted|settled|later",
 }
 _MOVING: Final = re.compile(r"\tLeader: \S+|\tIsr: \S*|\tElr: ?\S*|\tLastKnownElr: ?\S*|Dynamic configs for.*")
 
 
 def listed(bootstrap: str, tools: KafkaTools) -> dict[str, list[str]]:
-    """Returns the lines of each tool, sorted, without what changes with every election."""
+    """Returns the lines of each tool, sorted, without the values that change with every election."""
     found = {}
     for name, line in _LISTS.items():
         main, *words = line.split()

@@ -1,4 +1,4 @@
-"""Nodes find one another in a real ZooKeeper, whichever disks and sessions are lost. `make discovery` runs this."""
+"""Nodes find one another in a real ZooKeeper, despite lost disks and sessions. `make discovery` runs this."""
 
 from __future__ import annotations
 
@@ -89,7 +89,7 @@ def test_two_brokers_have_one_voter_and_four_have_three(brokers: Brokers, connec
     tool("cub", "kafka-ready", "-z", connect, "4", "60")
 
 
-def test_a_voter_that_stays_away_gives_its_seat_to_another_node(brokers: Brokers) -> None:
+def test_an_absent_voter_is_replaced_by_another_node(brokers: Brokers) -> None:
     nodes = brokers(1, 2, 3, 4)
     start_together(nodes)
     gone = until_voters(nodes)[0]

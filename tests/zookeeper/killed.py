@@ -1,4 +1,4 @@
-"""The command with a real ZooKeeper that has what a cluster left there: killed at any moment, and logged in."""
+"""The migration command on a real ZooKeeper with a cluster's znodes: killed at any moment, and with a login."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def run(address: str, configs: list[Path], out: Path | None) -> list[str]:
     return said
 
 
-def test_a_plan_changes_nothing_and_a_way_back_leaves_nothing(
+def test_a_plan_changes_nothing_and_a_rollback_leaves_nothing(
     address: str, configs: list[Path], tmp_path: Path
 ) -> None:
     before = read(address).nodes
@@ -92,7 +92,7 @@ def test_a_broker_that_starts_meanwhile_is_noticed(address: str, configs: list[P
 
 
 def run_until_done(address: str, *arguments: str) -> None:
-    """Kills the command ever later, until it ends by itself."""
+    """Kills the command later each time, until it ends by itself."""
     line = [sys.executable, "-m", "broker", "migrate", "zookeeper", address, *arguments]
     wait_s, ended = 0.3, False
     while not ended:
@@ -105,7 +105,7 @@ def run_until_done(address: str, *arguments: str) -> None:
     assert process.returncode == 0
 
 
-def test_killed_at_any_moment_it_is_run_again(address: str, configs: list[Path], tmp_path: Path) -> None:
+def test_a_migration_killed_at_any_moment_can_be_run_again(address: str, configs: list[Path], tmp_path: Path) -> None:
     before = read(address)
     run(address, configs, tmp_path / "expected")
     give_up(address, Login(), print)
@@ -114,7 +114,7 @@ def test_killed_at_any_moment_it_is_run_again(address: str, configs: list[Path],
     found = {name: data for name, data in written(out).items() if not name.endswith((".tmp", ".part"))}
     assert found == written(tmp_path / "expected")
 
-    # What a controller would have that has written nothing since.
+    # The state of a controller that has written nothing since.
     logs.mkdir(parents=True)
     (snapshot,) = out.glob("*.checkpoint")
     snapshot.rename(logs / snapshot.name)

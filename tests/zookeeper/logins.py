@@ -1,4 +1,4 @@
-"""ZooKeepers that want to know who asks: the brokers' own logins are enough."""
+"""ZooKeepers that require authentication: the brokers' own credentials are enough."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ DIGEST = "org.apache.zookeeper.server.auth.DigestLoginModule"
 
 
 @contextmanager
-def stranger_at(address: str) -> Iterator[KazooClient]:
+def anonymous_client(address: str) -> Iterator[KazooClient]:
     client = KazooClient(address)
     client.start(30)
     try:
@@ -39,7 +39,7 @@ def stranger_at(address: str) -> Iterator[KazooClient]:
         client.close()
 
 
-def test_a_password_for_the_scheme_digest(tmp_path: Path) -> None:
+def test_migration_authenticates_with_a_digest_password(tmp_path: Path) -> None:
     server = ZooKeeperServer(tmp_path)
     try:
         address = f"{server.start().address}/kafka"
@@ -49,15 +49,15 @@ def test_a_password_for_the_scheme_digest(tmp_path: Path) -> None:
             assert connected.read().nodes.keys() >= TREE.nodes.keys()
             connected.apply([Change("/config/topics/new", b"{}")])
             assert "/config/topics/new" in connected.read()
-        with stranger_at(server.address) as stranger, pytest.raises(NoAuthError):
-            stranger.get("/kafka/config/topics/new")  # It is as closed as its neighbours.
-        with pytest.raises(MigrationError, match="log in as the brokers do"), ZooKeeper(address) as stranger:
-            stranger.read()
+        with anonymous_client(server.address) as anonymous, pytest.raises(NoAuthError):
+            anonymous.get("/kafka/config/topics/new")  # It has the same ACL as its neighbours.
+        with pytest.raises(MigrationError, match="log in as the brokers do"), ZooKeeper(address) as anonymous:
+            anonymous.read()
     finally:
         server.kill()
 
 
-def test_a_login_by_sasl_as_brokers_have_it(tmp_path: Path) -> None:
+def test_migration_authenticates_with_the_brokers_sasl_login(tmp_path: Path) -> None:
     try:
         import puresasl  # noqa: F401
     except ImportError:
@@ -87,7 +87,7 @@ def test_a_login_by_sasl_as_brokers_have_it(tmp_path: Path) -> None:
         server.kill()
 
 
-def test_tls_with_a_certificate(tmp_path: Path) -> None:
+def test_migration_authenticates_with_a_tls_certificate(tmp_path: Path) -> None:
     authority, (port,) = Authority(), free_ports(1)
     for name in ("server", "client"):
         (tmp_path / f"{name}.p12").write_bytes(key_store(authority.issue("localhost", common_name=name)))
@@ -121,7 +121,7 @@ def test_tls_with_a_certificate(tmp_path: Path) -> None:
         server.kill()
 
 
-def test_a_server_that_is_gone_for_a_while(tmp_path: Path) -> None:
+def test_a_read_survives_a_temporary_zookeeper_outage(tmp_path: Path) -> None:
     server = ZooKeeperServer(tmp_path)
     try:
         address = f"{server.start().address}/kafka"

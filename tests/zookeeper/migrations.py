@@ -1,4 +1,4 @@
-"""From ZooKeeper to nodes, back to the old brokers, and over again for good."""
+"""Migrates from ZooKeeper, rolls back to the old brokers, and migrates again permanently."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def old(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[OldCluster]:
 
 
 @pytest.mark.timeout(600)
-def test_a_release_whose_topics_have_no_ids(tmp_path: Path) -> None:
+def test_a_release_without_topic_ids_is_migrated(tmp_path: Path) -> None:
     """Nor does it read the groups that later ones write. Here all are killed, and never stopped."""
     version, user = "2.2.2", "--entity-type users --entity-name alice"
     old = OldCluster(tmp_path, version, {"authorizer.class.name": "kafka.security.auth.SimpleAclAuthorizer"})
@@ -87,7 +87,9 @@ def tree_of(cluster: OldCluster) -> Tree:
 
 
 @pytest.mark.timeout(900)
-def test_there_and_back_and_there_for_good(old: OldCluster, tools: KafkaTools, tmp_path: Path) -> None:
+def test_a_cluster_is_migrated_rolled_back_and_migrated_again(
+    old: OldCluster, tools: KafkaTools, tmp_path: Path
+) -> None:
     old.start_old()
     opened = content.fill(old.bootstrap, tools)
     listed, records = content.listed(old.bootstrap, tools), content.records(old.bootstrap)
@@ -109,7 +111,7 @@ def test_there_and_back_and_there_for_good(old: OldCluster, tools: KafkaTools, t
     assert content.next_of(old.bootstrap, "billing") == content.GROUPS["billing"]
     del opened
 
-    # What changes now has to be there when the old brokers are back.
+    # These changes must still exist after the rollback to the old brokers.
     content.create(old.bootstrap, {"later": 2}, config={"max.message.bytes": "2000000"})
     produce(old.bootstrap, "later", [b"new %d" % number for number in range(50)])
     produce(old.bootstrap, "orders", [b"later %d" % number for number in range(50)])

@@ -1,4 +1,4 @@
-"""What a cluster of Apache Kafka had in ZooKeeper, put into another one: no broker has to run for it."""
+"""Loads the recorded znodes of an Apache Kafka cluster into another ZooKeeper, so that no broker has to run."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ AT_ONCE = 500
 
 
 def plant(address: str, tree: Tree, *, acl: Sequence[ACL] | None = None, **login: object) -> None:
-    """`address` is HOST:PORT/CHROOT. With `acl` all nodes get these rights. `login` is for the client."""
+    """`address` is HOST:PORT/CHROOT. All znodes get `acl`, if given. `login` is for the client."""
     hosts, _, chroot = address.partition("/")
     client = KazooClient(hosts, default_acl=acl, **login)
     client.start(30)

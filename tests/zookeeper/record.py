@@ -1,4 +1,4 @@
-"""Writes down what a small cluster of Apache Kafka has in ZooKeeper, for tests/unit/zookeeper/migration.
+"""Records the znodes of a small Apache Kafka cluster, for tests/unit/zookeeper/migration.
 
 python -m tests.zookeeper.record 3.6.2
 """
@@ -26,7 +26,7 @@ SASL: Final = {
     "delegation.token.master.key": "key of the tokens",
     "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,LOGIN:SASL_PLAINTEXT",
 }
-"""Only who has logged in gets delegation tokens."""
+"""Only authenticated users get delegation tokens."""
 
 
 def record(version: str) -> Path:

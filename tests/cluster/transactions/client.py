@@ -1,8 +1,8 @@
 """A transactional client that is made to be killed: `python -m tests.cluster.transactions.client ...` (librdkafka).
 
-It reads some partitions of a topic, copies what it reads, and writes new records, all in transactions together with its
-position, until SIGTERM. Whatever happens is said on standard output, one line each, so that whoever kills it knows how
-far it was; the words are those of `record.py`. TransactionalClient.java is the same for Kafka's own client.
+It reads some partitions of a topic, copies those records, and writes new records, all in transactions together with its
+position, until SIGTERM. It prints one line for each event, in the format of `record.py`, so that the test knows how far
+it got before a kill. TransactionalClient.java is the same for Kafka's own client.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ SENDS_MAX = 3
 ABORTED_SHARE = 0.2
 PAUSE_S = 0.01
 TIMEOUTS_MS = (120_000, 2_000)
-"""Some transactions are aborted by their coordinator while somebody is dead."""
+"""Some transactions are aborted by their coordinator while a process is down."""
 STUCK_S = 5.0
 
 
@@ -33,7 +33,7 @@ class Arguments(NamedTuple):
     bootstrap: str
     transactional_id: str
     life: int
-    """No two processes have the same."""
+    """Unique to each process."""
     partitions: int
     """Of either topic."""
     owned: tuple[int, ...]
@@ -101,7 +101,7 @@ class Client:
         return TopicPartition(TOPIC, partition, self._positions[partition])
 
     def transaction(self) -> None:
-        """KafkaException: another client has taken over, or nothing can be done with this one any more."""
+        """Raises KafkaException if another client has taken over, or if this one has had a fatal error."""
         before = dict(self._positions)
         say("begin")
         self._producer.begin_transaction()
@@ -144,7 +144,7 @@ class Client:
         error, partition, offset, value = message.error(), message.partition(), message.offset(), message.value()
         if error is not None:
             if error.code() == KafkaError._AUTO_OFFSET_RESET:
-                raise KafkaException(error)  # what was there to be read is gone
+                raise KafkaException(error)  # the records to be read are gone
             return
         assert partition is not None and offset is not None and isinstance(value, bytes)
         say("read", partition, offset, value.decode())

@@ -22,11 +22,10 @@ READING_LOST: Final = ("_AUTO_OFFSET_RESET", "OffsetOutOfRange", "NoOffsetForPar
 
 class Clients:
     def __init__(self, directory: Path, guarded: GuardedCluster, partitions: int, ids: tuple[str, ...]) -> None:
-        """One whose id begins with "java" is Kafka's own client, the others are librdkafka's. The partitions are dealt
-        out among them."""
+        """Ids that begin with "java" use Kafka's own client, the others librdkafka. They share out the partitions."""
         self.history: list[Op] = []
         self.stuck = 0
-        """How often a client waited for nobody."""
+        """How often a client hung although no node owed it a response."""
         self.lives: dict[str, Life] = {}
         self._started = 0
         self._directory = directory
@@ -41,7 +40,7 @@ class Clients:
         return transactional_id.startswith(JAVA)
 
     def start(self, transactional_id: str) -> Life:
-        """A new process of this id, whatever the one before is doing."""
+        """Starts a new process for this id, even if the previous one is still running."""
         self._started += 1
         owned = ",".join(map(str, self.owned[transactional_id]))
         given = [self._guarded.bootstrap, transactional_id, str(self._started), str(self._partitions), owned]
@@ -55,7 +54,7 @@ class Clients:
         return life
 
     def tend(self) -> None:
-        """Who is gone, comes again; AssertionError if it could not read on where it was."""
+        """Restarts clients that have exited. Raises AssertionError if one could not resume at its position."""
         self._end_stuck()
         for transactional_id, life in list(self.lives.items()):
             if not life.is_alive:
@@ -64,7 +63,7 @@ class Clients:
                 self.start(transactional_id)
 
     def _end_stuck(self) -> None:
-        """Whoever has waited for long although no node owes it an answer, has itself to blame."""
+        """Ends clients that have waited long although no node owes them a response. That is the client's fault."""
         for transactional_id, life in self.lives.items():
             if life.is_alive and life.last_said == "stuck":
                 owed = [
@@ -75,7 +74,7 @@ class Clients:
                     self.stuck += 1
 
     def until_all_commit(self) -> None:
-        """Each of them one more transaction, at the least."""
+        """Waits until each client has committed at least one more transaction."""
         before = {transactional_id: (life, life.committed) for transactional_id, life in self.lives.items()}
 
         def has_committed(transactional_id: str) -> bool:
@@ -91,7 +90,7 @@ class Clients:
             time.sleep(0.05)
 
     def stop(self) -> None:
-        """After the transactions that they are in."""
+        """Stops the clients after their current transactions."""
         for life in self.lives.values():
             life.send(signal.SIGTERM)
 

@@ -1,5 +1,8 @@
-"""What must hold when all clients have stopped: no anomaly in their history, each record copied exactly once up to
-where its reader is, and no transaction left open."""
+"""The invariants that must hold after all clients have stopped.
+
+The history has no anomaly, each record up to its reader's position is copied exactly once, and no transaction is left
+open.
+"""
 
 from __future__ import annotations
 
@@ -20,12 +23,14 @@ from tests.support.open_transactions import open_transactions
 from tests.support.waiting import wait_until
 
 LAST_READER: Final = -2
-"""As a process of the history."""
+"""Its process name in the history."""
 
 
 def judge(cluster: Cluster, partitions: int, history: Iterable[Op], owned: Mapping[str, Iterable[int]]) -> Counter[str]:
-    """How many operations ended how, and what else is allowed and happened. `owned`: the partitions that each group
-    reads. AssertionError if anything is wrong."""
+    """Returns the counts of operations by outcome, and of other permitted events.
+
+    `owned` has the partitions that each group reads. Raises AssertionError if an invariant is violated.
+    """
     wait_until(lambda: not open_transactions(cluster), "no transaction is open", DEADLINE_S)
     records = {topic: read_all(cluster.bootstrap, topic, partitions, "read_committed") for topic in (TOPIC, COPIES)}
     everything = tuple(seen(topic, partitions, of_topic) for topic, of_topic in records.items())

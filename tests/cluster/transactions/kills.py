@@ -1,13 +1,13 @@
-"""Kill somebody at every step of transactions: `python -m tests.cluster.transactions.kills --kills 200`.
+"""Kills a process at every step of transactions: `python -m tests.cluster.transactions.kills --kills 200`.
 
 Three nodes, and clients that read, copy and write in transactions: librdkafka's, and Kafka's own with
-transaction.version 2. Each round waits until one of them is at a step (`steps.py`), holds it there, and kills with
-kill -9 the coordinator of the transaction, the leader of a partition, the group's coordinator or the client; or another
-client takes over while this one hangs, and wakes up too late. All come back and must get on.
+transaction.version 2. Each round waits until one of them is at a step (`steps.py`), holds it there, and kills with kill
+-9 the coordinator of the transaction, the leader of a partition, the group's coordinator or the client; or another
+client takes over while this one hangs, and wakes up too late. All come back and must make progress.
 
-What the clients say (`record.py`), and what an observer reads meanwhile, is judged at last (`invariants.py`). The same
-seed draws the same rounds; what happens in them is the machine's affair. Exit code 1, and the nodes' and clients' logs
-are left, where something was wrong.
+At the end, `invariants.py` checks the clients' output (`record.py`) and the records that an observer read meanwhile.
+The same seed gives the same rounds, but their timing depends on the machine. If a check fails, the exit code is 1 and
+the logs of the nodes and clients are kept.
 """
 
 from __future__ import annotations
@@ -44,8 +44,8 @@ PROPERTIES: Final = {
 }
 
 
-def drawn(draw: random.Random, kills: int) -> Iterator[tuple[Step, str]]:
-    """Everybody at every step, in an order of chance, again and again, until SIGINT or SIGTERM comes."""
+def random_rounds(draw: random.Random, kills: int) -> Iterator[tuple[Step, str]]:
+    """Yields every victim at every step, in random order, repeatedly until SIGINT or SIGTERM."""
     ending = signals_to_end()
     rounds: list[tuple[Step, str]] = []
     while kills and not ending:
@@ -58,7 +58,7 @@ def drawn(draw: random.Random, kills: int) -> Iterator[tuple[Step, str]]:
 
 
 def run(directory: Path, draw: random.Random, ids: tuple[str, ...], rounds: Iterable[tuple[Step, str]]) -> None:
-    """AssertionError if anything is wrong in the end, or does not get on in between."""
+    """Raises AssertionError if the final check fails, or if progress stops before that."""
     begun_s = time.monotonic()
     with guarded_cluster(Cluster(directory, [COMBINED] * 3, PROPERTIES)) as guarded, company(guarded, ids) as clients:
         played = Rounds(guarded, clients, ids, draw)
@@ -81,7 +81,7 @@ def run(directory: Path, draw: random.Random, ids: tuple[str, ...], rounds: Iter
 
 @contextmanager
 def company(guarded: GuardedCluster, ids: tuple[str, ...]) -> Iterator[Clients]:
-    """The clients, and an observer, at work."""
+    """Runs the clients and an observer."""
     client = admin(guarded.bootstrap)
     for topic in (TOPIC, COPIES):
         request = NewTopic(topic, PARTITIONS, 3, config={"min.insync.replicas": "2"})
@@ -106,7 +106,7 @@ def main() -> int:
     options = parser.parse_args()
     draw = random.Random(options.seed)
     with directory_of_run("transactions", options.seed, options.directory) as directory:
-        run(directory, draw, IDS, drawn(draw, options.kills))
+        run(directory, draw, IDS, random_rounds(draw, options.kills))
     return 0
 
 

@@ -1,4 +1,4 @@
-"""Somebody who reads all committed records all the time, and what the logs hold in the end."""
+"""A consumer that continuously reads all committed records, and the final contents of the logs."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from tests.simulation.transaction_history import Read as Seen
 from tests.support.librdkafka import Read, group_consumer, produced
 
 OBSERVER: Final = -1
-"""As a process of the history."""
+"""Its process name in the history."""
 
 
 def seen(topic: str, partitions: int, records: Iterable[Read]) -> Poll:
-    """As the history tells it: the copies' partitions are keys of their own."""
+    """Uses the history's format, in which the partitions of the copies are separate keys."""
     first = 0 if topic == TOPIC else partitions
     return Poll(tuple(Seen(first + each.partition, each.offset, int(each.value.split()[0])) for each in records))
 
@@ -63,5 +63,5 @@ class Observer:
             if error is None and message.topic() == topic:
                 found.append(produced(message))
             elif error is not None and error.name() == "_AUTO_OFFSET_RESET":
-                self.error = str(error)  # what was there to be read is gone
+                self.error = str(error)  # the records to be read are gone
         return seen(topic, self._partitions, found)

@@ -1,9 +1,9 @@
-"""What transactional clients say becomes a history that `tests/simulation/check_transactions.py` can judge.
+"""Turns the output of transactional clients into a history for `tests/simulation/check_transactions.py`.
 
-A client says, a line each: `ready`; `begin`; `send TOPIC PARTITION VALUE`, and `sent ... OFFSET` once that is known;
-`read PARTITION OFFSET VALUE`; `ending` before it asks to commit; and what came of the transaction, `ok` or `fail`.
-`stuck` says that it has waited for long, and `gone` and the reason are its last words. One that dies after `ending`
-leaves it open whether the transaction is committed; what dies before that must never be seen.
+A client prints one line per event: `ready`; `begin`; `send TOPIC PARTITION VALUE`, and `sent ... OFFSET` once the
+offset is known; `read PARTITION OFFSET VALUE`; `ending` before it asks to commit; and the outcome, `ok` or `fail`.
+`stuck` means that it has waited for a long time, and its last line is `gone` with the reason. If a client dies after
+`ending`, the outcome is unknown. If it dies earlier, the transaction's records must never be visible.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ STOP_DEADLINE_S = 120.0
 
 
 class Account:
-    """Makes an operation of each transaction that one client tells of."""
+    """Creates an operation for each transaction that one client reports."""
 
     def __init__(self, process: int, partitions: int) -> None:
         self._process = process
@@ -51,7 +51,7 @@ class Account:
         return None
 
     def close(self, *, is_fenced: bool) -> Op | None:
-        """It will not say anything more. `is_fenced`: another one had taken over before it could commit."""
+        """Ends the client's output. `is_fenced` means that another client took over before it could commit."""
         return self._end(Outcome.INFO if self._is_ending and not is_fenced else Outcome.FAIL)
 
     def _add(self, step: Send | Poll) -> None:
@@ -95,7 +95,7 @@ class Life:
         assert self._process.stdout is not None
         for line in self._process.stdout:
             if not line.endswith("\n"):
-                break  # killed in the midst of a word
+                break  # killed in the middle of a line
             self.last_said = line.strip()
             if self.last_said == "ready":
                 self.is_ready.set()

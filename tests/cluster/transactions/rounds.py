@@ -1,4 +1,4 @@
-"""A round: wait until a client is at a step of a transaction, hold it there, kill somebody, and see that all get on."""
+"""One round: holds a client at a step of a transaction, kills a process, and checks that all make progress."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def number_in(client_id: str) -> int:
 
 
 def leader(cluster: Cluster, topic: str, partition: int) -> ClusterNode:
-    """Who leads the partition, once somebody does."""
+    """Waits until the partition has a leader, and returns it."""
     client = admin(cluster.bootstrap)
     found: list[ClusterNode] = []
 
@@ -114,7 +114,7 @@ class Rounds:
         time.sleep(self._draw.choice((0.0, self._draw.uniform(0, GAP_MAX_S))))
 
     def _release(self, traps: list[Trap]) -> None:
-        """What was held gets through, or is lost."""
+        """Delivers or drops the frames that were held."""
         is_lost = self._draw.random() < 0.5
         for trap in traps:
             if is_lost:

@@ -1,5 +1,7 @@
-"""The steps of a transaction at which something can be killed, and what tells that one has come to a step: a request,
-or its answer, that a door holds (`tests/support/node_proxies.py`)."""
+"""The steps of a transaction at which a process can be killed.
+
+Each step is recognized by a request or a response, which a proxy holds back (`tests/support/node_proxies.py`).
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,7 @@ from tests.support.node_proxies import Side
 
 MARKER_SENDER: Final = "-txn-marker-sender"
 VERIFIER: Final = "AddPartitionsToTxnManager-"
-"""Brokers that say so in their client ids: the coordinator, and the leader of a partition that asks it."""
+"""Brokers identify themselves in their client ids: the coordinator, and a partition leader that queries it."""
 
 
 class Step(NamedTuple):
@@ -25,9 +27,9 @@ class Step(NamedTuple):
     side: Side
     request: type[Message]
     asker: str = ""
-    """Part of the client id where it is not the client that asks."""
+    """Part of the client id, if the request does not come from the client."""
     is_older: bool = False
-    """Clients of transaction.version 2 do not come to it."""
+    """Clients of transaction.version 2 never reach this step."""
     held: int = 1
     """How many such requests or answers."""
 

@@ -1,4 +1,4 @@
-"""What is known of a transaction whose client has died, by how far it was."""
+"""The known outcome of a transaction whose client has died, depending on how far it got."""
 
 from __future__ import annotations
 
@@ -23,14 +23,14 @@ STEPS = (Send(1, 11, 30), Poll((Read(2, 40, 7),)), Send(PARTITIONS + 2, 12))
         ([*WORK, "ending", "gone _FENCED"], True, Outcome.FAIL),
     ],
 )
-def test_outcomes(said: list[str], is_fenced: bool, outcome: Outcome) -> None:
+def test_the_outcome_depends_on_the_clients_last_line(said: list[str], is_fenced: bool, outcome: Outcome) -> None:
     account = Account(3, PARTITIONS)
     told = [op for line in said if (op := account.hear(line)) is not None]
     left = account.close(is_fenced=is_fenced)
     assert [*told, *([left] if left else [])] == [Op(3, outcome, STEPS, is_transaction=True)]
 
 
-def test_who_is_between_two_transactions_leaves_nothing_open() -> None:
+def test_a_client_between_transactions_leaves_nothing_open() -> None:
     account = Account(3, PARTITIONS)
     assert account.hear("ready") is None
     assert account.close(is_fenced=False) is None

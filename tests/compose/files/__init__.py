@@ -28,7 +28,7 @@ import yaml
 from confluent_kafka.admin import AdminClient
 
 from tests.compose.companions import companion
-from tests.compose.engine import IMAGE, Check, Failure, Project, wait_for
+from tests.compose.engine import IMAGE, Check, CheckError, Project, wait_for
 from tests.compose.files.companion_services import connect_works, manager_works, registry_works
 from tests.compose.records import through_host, through_inside
 from tests.support.ports import free_ports
@@ -65,13 +65,13 @@ def _run(file: dict[str, Any], *, keep: bool) -> str:
 
 
 def _reach(project: Project, file: dict[str, Any], reach: dict[str, Any]) -> str:
-    """What `x-reach` says; the answer is a summary of it."""
+    """Runs the checks that `x-reach` lists, and returns a summary."""
     seen = []
     if told := reach.get("told"):
         published = project.compose("port", kafka_services(file)[0], told.rpartition(":")[2]).strip()
         brokers = AdminClient({"bootstrap.servers": published}).list_topics(timeout=30).brokers.values()
         if [f"{each.host}:{each.port}" for each in brokers] != [told]:
-            raise Failure(f"clients are told {list(brokers)}, not {told}")
+            raise CheckError(f"clients are told {list(brokers)}, not {told}")
         seen.append(f"clients are told {told}")
     if host := reach.get("host"):
         through_host(host)
@@ -88,7 +88,7 @@ def _reach(project: Project, file: dict[str, Any], reach: dict[str, Any]) -> str
         seen.append(_is_one_cluster(project, nodes[0], inside, brokers))
     missing = set(reach.get("topics", ())) - through_inside(project, where, inside)
     if missing:
-        raise Failure(f"topics are missing: {missing}")
+        raise CheckError(f"topics are missing: {missing}")
     seen.append(f"inside at {inside}")
     if "registry" in reach:
         seen.append(registry_works(reach["registry"]))
@@ -112,16 +112,16 @@ def _is_one_cluster(project: Project, node: str, bootstrap: str, brokers: int) -
     logs = ("logs", "--no-color")
     wait_for(lambda: "bridge: ZooKeeper shows the cluster" in project.compose(*logs), "a node keeps the bridge")
     if "Traceback" in project.compose(*logs):
-        raise Failure("a log has a traceback")
+        raise CheckError("a log has a traceback")
     return f"{voters} of {brokers} vote"
 
 
 def _are_ready(project: Project, nodes: list[str]) -> bool:
-    """Those that had something to do once, and did it, among them."""
+    """One-off containers that have completed count as ready."""
     containers = project.containers(*nodes)
     for each in containers:
         if each["State"] == "exited" and each["ExitCode"] != 0:
-            raise Failure(f"{each['Service']} has ended: {each['ExitCode']}")
+            raise CheckError(f"{each['Service']} has ended: {each['ExitCode']}")
     return {each["Service"] for each in containers} == set(nodes) and all(
         each["Health"] == "healthy" or each["State"] == "exited" for each in containers
     )
@@ -140,7 +140,7 @@ def free_variables() -> dict[str, str]:
 
 
 def variables(service: dict[str, Any]) -> dict[str, str]:
-    """Of either form: a map, or a list of NAME=VALUE."""
+    """Accepts either form: a map, or a list of NAME=VALUE."""
     written = service.get("environment", {})
     if isinstance(written, dict):
         return {name: str(value) for name, value in written.items()}

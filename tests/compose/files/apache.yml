@@ -1,4 +1,4 @@
-# Compose files in the manner of public ones for apache/kafka, one a document; __init__.py tells how they are read.
+# Compose files modelled on public ones for apache/kafka, one per document. __init__.py describes the format.
 name: nothing-said
 x-reach: {told: "localhost:9092", inside: "localhost:9092"}
 services:

@@ -1,4 +1,4 @@
-# Compose files in the manner of public ones for bitnami/kafka, one a document; __init__.py tells how they are read.
+# Compose files modelled on public ones for bitnami/kafka, one per document. __init__.py describes the format.
 name: single-as-list
 x-reach: {host: "localhost:${PORT}", inside: "localhost:${PORT}"}
 services:

@@ -6,7 +6,7 @@ import json
 import urllib.request
 from typing import Any
 
-from tests.compose.engine import Failure, Project, wait_for
+from tests.compose.engine import CheckError, Project, wait_for
 from tests.compose.records import FROM_INSIDE
 
 FROM_MANAGER = "from-the-manager"
@@ -28,7 +28,7 @@ def registry_works(address: str) -> str:
     url = f"http://{address}/subjects"
     wait_for(lambda: _answer(f"{url}/a-value/versions", {"schema": '"string"'}), "a schema is taken")
     if _answer(url) != ["a-value"]:
-        raise Failure(f"the registry has the subjects {_answer(url)}")
+        raise CheckError(f"the registry has the subjects {_answer(url)}")
     return "the registry takes a schema"
 
 

@@ -1,4 +1,4 @@
-# Compose files in the manner of public ones for confluentinc/cp-kafka, one a document; __init__.py tells how they are read.
+# Compose files modelled on public ones for confluentinc/cp-kafka, one per document. __init__.py describes the format.
 name: single-with-zookeeper
 x-reach: {host: "localhost:${PORT}", inside: "kafka:29092"}
 services:
@@ -105,7 +105,7 @@ services:
     image: confluentinc/cp-kafka:7.5.0
     depends_on: [kafka]
     environment: {KAFKA_BROKER_ID: ignored, KAFKA_ZOOKEEPER_CONNECT: ignored}
-    # Health is that of a node, and this is none.
+    # The health check is for nodes, and this container runs none.
     healthcheck: {test: ["CMD-SHELL", "kafka-topics --bootstrap-server kafka:9092 --list | grep -x clicks-dlq"], interval: 5s, timeout: 10s}
     command: >
       bash -c 'echo Waiting for Kafka to be ready... &&

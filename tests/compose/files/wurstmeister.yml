@@ -1,5 +1,5 @@
-# Compose files in the manner of public ones for wurstmeister/kafka, one a document; __init__.py tells how they are read.
-# That image knows nothing but ZooKeeper.
+# Compose files modelled on public ones for wurstmeister/kafka, one per document. __init__.py describes the format. That
+# image supports only ZooKeeper mode.
 name: create-topics
 x-reach: {told: "kafka:9092", inside: "kafka:9092", topics: [orders, settings]}
 services:

@@ -1,4 +1,4 @@
-# Compose files in the manner of public ones with ZooKeeper, one a document; __init__.py tells how they are read.
+# Compose files modelled on public ones with ZooKeeper, one per document. __init__.py describes the format.
 name: confluent-least
 x-reach: {host: "localhost:${PORT}", inside: "localhost:${PORT}"}
 services:

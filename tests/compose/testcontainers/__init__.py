@@ -14,7 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.compose.engine import IMAGE, ROOT, Check, Failure, docker
+from tests.compose.engine import IMAGE, ROOT, Check, CheckError, docker
 from tests.compose.records import through_host
 from tests.support.maven import libraries
 
@@ -50,7 +50,7 @@ JAVA = (
     Java("kraft-before-7.4", "1.21.3", OLD, "confluentinc/cp-kafka", "7.3.2", ["withKraft"]),
     Java("zookeeper-1.15", "1.15.3", OLD, "confluentinc/cp-kafka"),
 )
-# What each version imports and does not ask for comes with it.
+# Each version is installed with the packages that it imports but does not declare.
 PYTHON = {
     "4.15.0": ["testcontainers[kafka]==4.15.0", "packaging"],
     "3.7.1": ["testcontainers[kafka]==3.7.1", "kafka-python<2.1"],
@@ -69,7 +69,7 @@ def _java(wanted: Java) -> str:
     artifact = "testcontainers-kafka" if wanted.version.startswith("2.") else "kafka"
     jars = libraries(f"testcontainers-{wanted.version}", [f"org.testcontainers:{artifact}:{wanted.version}"])
     image = _tagged(wanted.tag)
-    # An engine may be older than what the module asks for by itself.
+    # The engine may be older than the API version that the module requests by default.
     engine = docker("version", "--format", "{{.Server.APIVersion}}").strip()
     java = ["java", "-Xmx256m", "-XX:TieredStopAtLevel=1", f"-Dapi.version={engine}", "-cp", f"{jars}/*"]
     return _started([*java, str(HERE / "StartKafka.java"), wanted.kind, image, wanted.in_place_of, *wanted.methods])
@@ -94,7 +94,7 @@ def _tagged(tag: str) -> str:
 
 
 def _started(line: Sequence[str]) -> str:
-    """What the program has started serves clients on this host."""
+    """Checks that the container which the program started serves clients on this host."""
     environ = {**os.environ, **SETTINGS}
     with subprocess.Popen(
         line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=environ
@@ -107,12 +107,12 @@ def _started(line: Sequence[str]) -> str:
             if text.startswith("bootstrap "):
                 break
         else:
-            raise Failure("".join(said))
+            raise CheckError("".join(said))
         try:
             through_host(text.split()[1])
         finally:
             process.stdin.close()
             said += process.stdout
     if process.returncode != 0:
-        raise Failure(f"ended with {process.returncode}: {''.join(said)}")
+        raise CheckError(f"ended with {process.returncode}: {''.join(said)}")
     return f"a record in and out at {text.split()[1]}"

@@ -48,7 +48,7 @@ RULES = (
     Rule(
         "CVE-2022-34917",
         "No memory is reserved for a size that an unauthenticated client announces.",
-        ("fuzz/test_handshakes.py::test_strangers_have_small_frames",),
+        ("fuzz/test_handshakes.py::test_unauthenticated_clients_are_limited_to_small_frames",),
     ),
     Rule(
         "CVE-2023-34455",
@@ -66,7 +66,7 @@ RULES = (
     Rule(
         "CVE-2026-112375",
         "Who may not alter a configuration is refused before it is looked at, and nothing that it refers to is read.",
-        ("clients/test_required_acls.py::test_who_may_not_alter_brokers_learns_nothing_by_trying",),
+        ("clients/test_required_acls.py::test_an_unauthorized_broker_config_change_reveals_nothing",),
     ),
     Rule(
         "CVE-2024-31141",
@@ -122,7 +122,7 @@ RULES = (
     Rule(
         "CVE-2026-33558",
         "Secrets are in no log, whatever its level.",
-        ("scenarios/test_secrets.py::test_no_secret_comes_out",),
+        ("scenarios/test_secrets.py::test_no_secret_is_leaked",),
     ),
     Rule(
         "CVE-2026-35554",

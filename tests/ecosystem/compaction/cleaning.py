@@ -1,4 +1,4 @@
-"""Whether the nodes have cleaned their topics: their checkpoints and what is left in their files say so."""
+"""Checks from their checkpoints and their files that the nodes have cleaned their topics."""
 
 from __future__ import annotations
 
@@ -32,8 +32,11 @@ class Cleaning:
         self._bootstrap = ",".join(each.bootstrap for each in nodes.values())
 
     def pass_over_all(self, write_more: Callable[[], object]) -> None:
-        """Returns when every replica has cleaned what is written by now. `write_more` writes to each partition that has
-        records: the newest segment is not cleaned, and only a write begins another."""
+        """Returns when every replica has cleaned all records written so far.
+
+        `write_more` writes to each partition that has records, because the active segment is not cleaned and only a
+        write rolls it.
+        """
         ends = self._ends()
         deadline = time.monotonic() + CLEANED_DEADLINE_S
         due, pause_s = time.monotonic(), WRITE_AGAIN_S
@@ -46,8 +49,10 @@ class Cleaning:
             time.sleep(PAUSE_S)
 
     def check(self) -> str:
-        """Stops one node after the other to look at its files: what is cleaned must have each key once, and lack
-        records. Returns how many."""
+        """Stops each node in turn to check its files, and returns the number of removed records.
+
+        The cleaned part of a log must have each key once, and must lack some records.
+        """
         said = []
         for number, node in self._nodes.items():
             node.stop()
@@ -62,7 +67,7 @@ class Cleaning:
         return ", ".join(said)
 
     def _cleaned_to(self, partition: ids.TopicPartition) -> int:
-        """Of the replica that has cleaned least."""
+        """Returns the offset of the replica that has cleaned least."""
         replicas = [node.data for node in self._nodes.values() if (node.data / str(partition)).exists()]
         assert replicas, f"no node has {partition}"
         return min(cleaned_to(each, partition) for each in replicas)
@@ -78,7 +83,7 @@ class Cleaning:
 
 
 def cleaned_to(data: Path, partition: ids.TopicPartition) -> int:
-    """What the log directory's checkpoint says."""
+    """Returns the offset in the log directory's checkpoint."""
     checkpoint = data / CLEANER_OFFSET_CHECKPOINT
     return decode_offsets(checkpoint.read_bytes()).get(partition, 0) if checkpoint.exists() else 0
 

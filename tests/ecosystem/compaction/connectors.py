@@ -1,9 +1,8 @@
-"""Kafka Connect begins anew on its three topics after these have been cleaned.
+"""Kafka Connect restarts from its three topics after they have been compacted.
 
-Connectors are made, configured, paused, stopped, sent back to the beginning and deleted again and again, and their
-offsets move on, so each key of the topics has many values; workers and nodes are killed meanwhile. Workers that begin
-on what is left must have the same connectors, in the same states and at the same offsets, and these must go on from
-there.
+Connectors are repeatedly created, configured, paused, stopped, reset and deleted, and their offsets advance, so each
+key of the topics has many values. Workers and nodes are killed meanwhile. Workers that start from the compacted topics
+must have the same connectors, in the same states and at the same offsets, and the connectors must resume from there.
 """
 
 from __future__ import annotations
@@ -44,7 +43,7 @@ class Wanted(NamedTuple):
 
 
 class Administrator:
-    """Changes connectors by chance, and knows what there must be."""
+    """Changes connectors at random, and tracks their expected state."""
 
     def __init__(self, connectors: Connectors, draw: random.Random, sink: Path) -> None:
         self.wanted: dict[str, Wanted] = {}
@@ -73,7 +72,7 @@ class Administrator:
         self._connectors.await_state(SINK)
 
     def check(self) -> None:
-        """The connectors are what they should be, in their configuration and state."""
+        """Checks the configuration and the state of each connector."""
         assert self._connectors.configs() == {name: {**each.config, "name": name} for name, each in self.wanted.items()}
         for name, each in self.wanted.items():
             self._connectors.await_state(name, each.state)
@@ -92,7 +91,7 @@ class Administrator:
         return {name: sorted(self._connectors.offsets(name), key=str) for name in self.wanted}
 
     def numbers(self) -> dict[str, dict[str, list[int]]]:
-        """What each source must have written by now, by counter. All go on for a moment, and are stopped."""
+        """Returns the numbers that each source must have written, by counter. Runs all briefly, then stops them."""
         for name in SOURCES:
             if name not in self.wanted:
                 self._configure(name)
@@ -118,7 +117,7 @@ class Administrator:
         self._connectors.await_state(name, wanted.state)
 
     def _configure(self, name: str) -> None:
-        """Makes it where it is not there."""
+        """Creates the connector if it does not exist."""
         config = numbers_source(name, 1, COUNTERS, FAR + self._draw.randrange(FAR), self._draw.randint(1, COUNTERS))
         self._set(name, Wanted(config, self.wanted[name].state if name in self.wanted else RUNNING))
 
@@ -148,7 +147,7 @@ class Administrator:
             self._counted[f"{name} {partition['counter']}"].append(offset["next"])
 
     def _remove(self, name: str) -> None:
-        """Its offsets stay, and one of that name goes on from there."""
+        """Its offsets are kept, and a new connector with the same name resumes from them."""
         self._connectors.remove(name)
         del self.wanted[name]
 
@@ -184,6 +183,6 @@ def run(directory: Path, nodes: Mapping[int, Node], *, kills: int, seed: int, sa
 
 
 def check_sink(sink: Path, numbers: Mapping[str, list[int]]) -> None:
-    """A sink may write twice what it did not live to commit."""
+    """A sink may write a record twice if it died before the commit."""
     expected = {f"{counter} {number}" for counter, each in numbers.items() for number in each}
     wait_until(lambda: expected <= set(sink.read_text().splitlines()), "all numbers are in the file", DEADLINE_S)

@@ -1,8 +1,8 @@
 """A registry of schemas that keeps them in `_schemas` as Confluent's and Karapace do, seen from the broker.
 
-The topic has one partition and must say that it is compacted, and nothing else. It is read from the beginning, and
-after each write to the end; what the registry knows is only what it has read there. Deleting a version for good writes
-a tombstone, and whoever wants to see the end of a topic that is quiet writes a record that says nothing.
+The topic has one partition, and its cleanup policy must be `compact` alone. The registry reads it from the beginning,
+and to the end after each write; all of its state comes from these reads. A permanent deletion writes a tombstone. To
+find the end of an idle topic, a registry writes a no-op record.
 """
 
 from __future__ import annotations
@@ -29,14 +29,14 @@ class Version(NamedTuple):
     id: int
     schema: str
     is_deleted: bool = False
-    """It is hidden, and can still be deleted for good."""
+    """Soft-deleted: it can still be deleted permanently."""
 
 
 class Registry:
     def __init__(self, bootstrap: str) -> None:
         self.subjects: dict[str, dict[int, Version]] = {}
         self.levels: dict[str, str] = {}
-        """Of compatibility, by subject."""
+        """The compatibility level of each subject."""
         self._position = -1  # of the last record that was read
         client = AdminClient({"bootstrap.servers": bootstrap, "log_level": 2})
         _create_topic(client)

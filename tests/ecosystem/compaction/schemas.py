@@ -1,8 +1,7 @@
-"""Two registries of schemas work on `_schemas` while it is cleaned, they begin anew, and nodes are killed.
+"""Two schema registries use `_schemas` while it is compacted, they restart, and nodes are killed.
 
-Schemas are registered, evolve, and are deleted, at first so that they are hidden and then for good. After each change a
-registry must know what a model knows that was never written anywhere; so must registries that begin on the cleaned
-topic.
+Schemas are registered, evolved, soft-deleted and then deleted permanently. After each change a registry must agree with
+an in-memory model. So must registries that start from the compacted topic.
 """
 
 from __future__ import annotations
@@ -42,7 +41,7 @@ class SchemaRegistry(Protocol):
 
 
 class Instance:
-    """A registry that can be lost, and begins anew with nothing but the topic, as soon as somebody wants it."""
+    """A registry that can be killed, and that restarts from the topic alone when it is next needed."""
 
     def __init__(self, begin: Callable[[], SchemaRegistry]) -> None:
         self._begin = begin
@@ -65,7 +64,7 @@ class Instance:
         self._registry = None
 
     def check(self) -> None:
-        """It does not end by itself."""
+        """Checks that it has not exited by itself."""
 
 
 class Work:
@@ -78,7 +77,7 @@ class Work:
         self._done = 0
 
     def count(self) -> int:
-        """Does one thing more, if a registry is there, and returns how many were done."""
+        """Runs one more operation if a registry is up, and returns the number of operations so far."""
         if running := [each for each in self._instances if each.is_running]:
             registry = self._draw.choice(running).registry
             self._change(registry, self._draw.choice(SUBJECTS))
@@ -130,7 +129,7 @@ class Work:
             self._levels[subject] = level
 
     def _register(self, registry: SchemaRegistry, subject: str) -> None:
-        """Its fields have defaults, so each version can read what another wrote."""
+        """Its fields have defaults, so each version can read the data of any other."""
         self._schemas += 1
         field = {"name": f"field{self._schemas}", "type": "int", "default": 0}
         schema = json.dumps(
@@ -158,7 +157,7 @@ def run(directory: Path, nodes: Mapping[int, Node], *, kills: int, seed: int, sa
 def work(
     nodes: Mapping[int, Node], instances: Sequence[Instance], kills: int, seed: int, say: Callable[[str], None]
 ) -> Faults:
-    """Whatever the registries are."""
+    """Works with any implementation of the registries."""
     draw = random.Random(seed)
     work = Work(instances, draw)
     faults = Faults(nodes, instances, "registry", work.count, draw)

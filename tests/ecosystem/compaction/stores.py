@@ -1,8 +1,8 @@
 """Kafka Streams restores its stores from changelogs that are cleaned, since each process loses its disk when it dies.
 
-The application (Stores.java) reads updates of a few keys. Its stores must be what a model makes of the same updates:
+The application (Stores.java) reads updates of a few keys. Its stores must match a model that gets the same updates:
 exactly with exactly_once_v2; otherwise a restart may count some of them twice. The changelog of the windows is
-compacted, and what is older than they are kept is deleted.
+compacted, and records older than the window retention are deleted.
 """
 
 from __future__ import annotations
@@ -56,8 +56,10 @@ Entries = dict[str, dict[str, str]]
 
 
 class Updates:
-    """Writes to the topic, between `start` and `stop` all the while, and keeps what the stores must have. Some updates
-    delete their key."""
+    """Writes to the topic continuously between `start` and `stop`, and tracks the stores' expected contents.
+
+    Some updates delete their key.
+    """
 
     def __init__(self, bootstrap: str, draw: random.Random) -> None:
         self.latest: dict[str, str] = {}
@@ -72,7 +74,7 @@ class Updates:
         self._thread = threading.Thread(target=self._run, daemon=True)
 
     def write_old(self) -> None:
-        """Their windows are kept no more."""
+        """Writes updates whose windows are past their retention."""
         long_ago_ms = int(time.time() * 1000) - AGO_MS
         for _ in range(OLD_UPDATES):
             self._write(long_ago_ms)
@@ -94,7 +96,7 @@ class Updates:
         self._flush()
 
     def differences(self, found: Entries, *, is_exact: bool) -> str:
-        """Between the stores and the model; only counts that are too high may be found where it is not exact."""
+        """Compares the stores with the model. Without exactly-once, counts that are too high are allowed."""
         said = []
         for store, model in (LATEST, self.latest), (COUNTS, self.counts), (WINDOWS, self.windows):
             wanted = {key: str(value) for key, value in model.items()}
@@ -131,7 +133,7 @@ class Updates:
 
 
 class Process:
-    """It dies with its disk."""
+    """A process that loses its disk when it dies."""
 
     def __init__(self, home: Path, bootstrap: str, guarantee: str) -> None:
         (port,) = free_ports(1)
@@ -152,7 +154,7 @@ class Process:
         self._program.check()
 
     def entries(self) -> list[list[str]]:
-        """Store, key and value. Nothing where they are being restored."""
+        """Returns store, key and value for each entry, or nothing while the stores are being restored."""
         try:
             with urllib.request.urlopen(self._url, timeout=30) as answer:
                 return [line.split(" ") for line in answer.read().decode().splitlines()]
@@ -231,7 +233,7 @@ def create_topics(bootstrap: str) -> None:
 
 
 def await_deletion(bootstrap: str) -> None:
-    """Of the old windows: before there are newer ones, which may come to lie in one segment with them."""
+    """Waits until the old windows are deleted, before newer ones can end up in the same segment."""
     client = admin(bootstrap)
     partitions = [TopicPartition(changelog(WINDOWS), number) for number in range(PARTITIONS)]
 

@@ -1,4 +1,4 @@
-"""What proves that a log is cleaned notices one that is not."""
+"""The compaction check detects a log that was not compacted."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ def write_log(data: Path, records: Sequence[tuple[int, bytes]], cleaned_to: int)
     (data / CLEANER_OFFSET_CHECKPOINT).write_bytes(encode_offsets({PARTITION: cleaned_to}))
 
 
-def test_what_is_removed_is_counted_from_the_beginning_of_the_log_to_the_checkpoint(tmp_path: Path) -> None:
+def test_removed_records_are_counted_from_the_log_start_to_the_checkpoint(tmp_path: Path) -> None:
     write_log(tmp_path, [(10, b"a"), (14, b"b"), (16, b"a"), (17, b"a")], cleaned_to=16)
     assert missing_offsets(tmp_path, PARTITION) == 4
 
 
-def test_a_log_that_only_says_that_it_is_cleaned(tmp_path: Path) -> None:
+def test_a_checkpoint_without_compaction_is_detected(tmp_path: Path) -> None:
     write_log(tmp_path, [(0, b"a"), (1, b"b"), (2, b"a")], cleaned_to=3)
     with pytest.raises(AssertionError, match="more than once"):
         missing_offsets(tmp_path, PARTITION)

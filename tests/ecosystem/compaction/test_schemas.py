@@ -1,4 +1,4 @@
-"""Registries of schemas over a node that cleans and is killed once, a little of what `make ecosystem` does."""
+"""Schema registries on a node that compacts and is killed once: a small part of `make ecosystem`."""
 
 from __future__ import annotations
 
@@ -10,6 +10,6 @@ from tests.ecosystem.compaction import schemas
 from tests.support.cluster import COMBINED, Cluster, running_cluster
 
 
-def test_registries_begin_anew_on_what_is_cleaned(tmp_path: Path) -> None:
+def test_registries_restart_from_the_compacted_topic(tmp_path: Path) -> None:
     with running_cluster(Cluster(tmp_path, [COMBINED], {**broker_settings(1), **CLEANING})) as cluster:
         schemas.run(tmp_path, cluster.nodes, kills=0, seed=random.randrange(10**6), say=print)

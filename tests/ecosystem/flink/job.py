@@ -1,4 +1,4 @@
-"""The job of Transforming.java as processes, one after the other; each begins at the last checkpoint of all before."""
+"""Runs the job of Transforming.java as a series of processes. Each starts from the latest checkpoint."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ class Job:
         return self.directory / f"run{self._runs}.log"
 
     def checkpoints(self) -> list[tuple[int, int, Path]]:
-        """Those that are complete, in order: run, number, folder."""
+        """Returns the complete checkpoints in order, as run, number and folder."""
         found = []
         for metadata in self.directory.glob("run*/*/chk-*/_metadata"):
             number = CHECKPOINT.fullmatch(metadata.parent.name)
@@ -92,7 +92,7 @@ class Job:
             time.sleep(AT_ONCE_S)
 
     def check(self) -> None:
-        """It must not end by itself."""
+        """Checks that it has not exited by itself."""
         assert self._process is None or self._process.poll() is None, self.log_text()[-4000:]
 
     def log_text(self) -> str:

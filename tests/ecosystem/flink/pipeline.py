@@ -1,4 +1,4 @@
-"""What goes through the job: records with a key are written to one topic, and looked for in the other one."""
+"""The job's input and output: keyed records are written to one topic, and expected in the other."""
 
 from __future__ import annotations
 
@@ -74,7 +74,7 @@ class Pipeline:
 
         wait_until(are_there, f"{count} records are committed", COMPLETE_S)
         wanted = {partition: [value.upper() for value in values] for partition, values in inputs.items()}
-        # The job keeps its positions in its checkpoints: the group's are there to be looked at.
+        # The job keeps its positions in its checkpoints. The group's offsets are only for monitoring.
         found = list(copies(wanted, by_partition(outputs), ends))
         assert not found, f"{len(found)} anomalies: {found[:5]}"
         return count

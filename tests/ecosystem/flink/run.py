@@ -1,7 +1,7 @@
 """Flink copies a topic exactly once over three nodes, while its process and the nodes are killed.
 
-A new process begins at the last checkpoint that is complete: it commits what belongs to that, and aborts what came
-after. Some kills come the moment a checkpoint is complete, when its transactions are not committed yet, or just so.
+A new process starts from the last complete checkpoint. It commits that checkpoint's transactions, and aborts later
+ones. Some kills come right after a checkpoint completes, when its transactions are not yet or only just committed.
 """
 
 from __future__ import annotations
@@ -22,8 +22,10 @@ AT_CHECKPOINT_SHARE = 0.3
 
 
 class Supervised:
-    """The job for those who draw victims: there is one process, and without it nothing goes on, so the next one is
-    started the moment that it is dead."""
+    """The job, as the fault injector sees it.
+
+    It has one process, without which nothing progresses, so the next one starts as soon as that is dead.
+    """
 
     def __init__(self, job: Job) -> None:
         self._job = job
@@ -33,7 +35,7 @@ class Supervised:
         self._job.start()
 
     def start(self) -> None:
-        """It is."""
+        """Does nothing, because the process is already started."""
 
     def check(self) -> None:
         self._job.check()

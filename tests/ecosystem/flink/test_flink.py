@@ -1,4 +1,4 @@
-"""Flink's exactly-once sink: what a killed process has prepared, and not committed, is committed by the next one."""
+"""Flink's exactly-once sink: the next process commits the transactions that a killed one had only prepared."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ ONE_NODE = {
 
 
 @pytest.mark.long
-def test_a_checkpoint_is_complete_and_its_transaction_not_committed(tmp_path: Path) -> None:
+def test_the_transaction_of_a_complete_checkpoint_is_committed_after_a_kill(tmp_path: Path) -> None:
     with guarded_cluster(Cluster(tmp_path, [COMBINED], ONE_NODE)) as guarded:
         pipeline = Pipeline(guarded.bootstrap, 1)
         job = pipeline.job(FLINK_1_18, tmp_path / "job", {}, interval_ms=300)
