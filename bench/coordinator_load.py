@@ -1,4 +1,4 @@
-"""How long a coordinator takes to load its log, and what that costs the node.
+"""How long a coordinator takes to load its log, and the cost to the node.
 
     python -m bench.coordinator_load [--records N] [--groups N] [--rounds N] [--logs N ...]
 

@@ -1,8 +1,8 @@
 """A benchmark row: a job that stock clients run against one server, and the figures that it yields.
 
-A row's `measure` does the job once and returns its figures by name; `figures` gives their units, and whether
-higher is better. Rows that are not `shared` get servers of their own,
-made anew; the others run one after the other against the same two.
+A row's `measure` does the job once and returns its figures by name; `figures` gives their units, and whether higher is
+better. Rows that are not `shared` get new servers of their own; the others run one after the other against the same
+two.
 
 CPU is the CPU time of the server's process tree while the job ran.
 """

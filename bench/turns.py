@@ -145,13 +145,13 @@ class Bench:
         check(answer.responses)
 
     def compact_all(self) -> None:
-        """Has the cleaner choose among all logs, once a second."""
+        """Makes the cleaner choose among all logs, once per second."""
         self._alter(BROKER, [""], {"log.cleaner.backoff.ms": "1000"})
         self._alter(TOPIC, self.names, {"cleanup.policy": "compact"})
         time.sleep(10)
 
     def compact_segments(self) -> None:
-        """Has the cleaner put one segment in the place of thousands."""
+        """Makes the cleaner replace thousands of segments with one."""
         cls = CreateTopicsRequest
         small = {"cleanup.policy": "compact", "internal.segment.bytes": "200", "min.cleanable.dirty.ratio": "0.9999"}
         configs = [cls.CreatableTopicConfig(name=name, value=value) for name, value in small.items()]
@@ -207,7 +207,7 @@ class Bench:
             check([partition for topic in answer.topics for partition in topic.partitions])
 
     def list_groups(self) -> None:
-        """Has thousands of groups, and lists and describes them as tools that watch a cluster do."""
+        """Creates thousands of groups, and lists and describes them as monitoring tools do."""
         ids = [f"many{number:05}" for number in range(MANY_GROUPS)]
         cls = OffsetCommitRequest
         topic = cls.OffsetCommitRequestTopic(name=self.names[0], partitions=[cls.OffsetCommitRequestPartition()])

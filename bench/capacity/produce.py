@@ -28,7 +28,7 @@ PARTITIONS: Final = 12
 TRANSACTIONAL_PRODUCERS: Final = 64
 """More than in other rows, because Apache Kafka delays a transaction that closely follows another by 20 ms."""
 RESPONSE_BYTES: Final = 33
-"""Of a response without partitions, and again for each partition."""
+"""The size of a response without partitions, and the additional size per partition."""
 _CRC_POSITION, _ATTRIBUTES_POSITION, _PRODUCER_POSITION = 17, 21, 43
 
 

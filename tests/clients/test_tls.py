@@ -1,6 +1,7 @@
 """Stock clients over TLS, with certificates of their own: librdkafka, aiokafka, Kafka's tools and ours.
 
-The node has served the topic in plain text before, and was started anew with TLS on the same port and data."""
+The node has served the topic in plain text before, and was restarted with TLS on the same port and data.
+"""
 
 from __future__ import annotations
 

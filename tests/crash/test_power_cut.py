@@ -140,7 +140,7 @@ class History:
         return [b"%s %d %s" % (writer.encode(), number + n, b"x" * self.rng.randint(0, 700)) for n in range(count)]
 
     async def _idempotent(self, life: Life, writer: str, partition: int) -> None:
-        """Keeps several batches in flight. Resent after a cut, they must keep their offsets or be appended anew."""
+        """Keeps several batches in flight. Resent after a cut, they must keep their offsets or be appended."""
         expected = self.partitions["idempotent", partition]
         client = await life.connect()
         if writer not in self.unsent:

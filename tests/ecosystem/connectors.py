@@ -50,9 +50,11 @@ def file_sink(path: Path, topic: str) -> dict[str, str]:
 
 FAILED = "FAILED"
 EXCUSED = (LEADER_IS_GONE, "TooManyTasksException")
-"""How Connect itself fails tasks, which then stay so until somebody restarts them. One that starts has its predecessor
-fenced by the leader of the workers, and that may have just died; or it is started once more after `tasks.max` has come
-down and before there are fewer."""
+"""Errors with which Connect itself fails tasks, which stay failed until they are restarted.
+
+A starting task asks the workers' leader to fence its predecessor, and that leader may have just died. Or a task is
+started again after `tasks.max` was lowered and before the number of tasks has dropped.
+"""
 
 
 class Connectors:
@@ -99,7 +101,7 @@ class Connectors:
         return f"{what} {name}"
 
     def await_state(self, name: str, state: str = "RUNNING") -> None:
-        """Of the connector and all its tasks."""
+        """Waits until the connector and all its tasks are in the state."""
         wait_until(lambda: self.states().get(name) == {state}, f"{name} is {state}", DEADLINE_S)
 
     def states(self) -> dict[str, set[str]]:
@@ -115,7 +117,7 @@ class Connectors:
         return found
 
     def configs(self) -> dict[str, dict[str, str]]:
-        """By connector."""
+        """Returns the configuration of each connector."""
         return {name: each["info"]["config"] for name, each in self._rest.get("/connectors?expand=info").items()}
 
     def offsets(self, name: str) -> list[tuple[dict[str, str], dict[str, int]]]:

@@ -1,6 +1,6 @@
 """A share group with more workers than partitions, over three nodes; the workers and the nodes are killed.
 
-Jobs are written all the while. In the end a worker has accepted each job, or it is in the dead letter topic, and the
+Jobs are written continuously. In the end a worker has accepted each job, or it is in the dead letter topic, and the
 group has no lag. Two confirmed deliveries of one job never overlap, and none follows a confirmed end.
 """
 
@@ -58,7 +58,7 @@ class Delivery(NamedTuple):
 
 
 class Queue:
-    """Writes jobs until `finish`, and knows what its workers have printed."""
+    """Writes jobs until `finish`, and collects its workers' output."""
 
     def __init__(self, bootstrap: str, workers: list[AnyProgram]) -> None:
         self.workers = workers
@@ -131,7 +131,7 @@ def check_queue(jobs: int, deliveries: Iterable[Delivery], set_aside: set[int]) 
     for each in deliveries:
         if each.verdict == ACCEPT:
             accepted.add(each.job)
-        # After its lock a worker may be told yes for a record that another has finished.
+        # After its lock expires, a worker may get a confirmation for a record that another worker has finished.
         if each.is_confirmed and each.sent_s - each.asked_s < LOCK_S / 2:
             confirmed[each.job].append(each)
     lost = set(range(jobs)) - accepted - set_aside

@@ -31,7 +31,7 @@ class Reader:
                     assert topic is not None
                     self.records[topic].append(produced(message))
                 else:
-                    # Where an offset is gone, a record that was committed has been lost.
+                    # A missing offset means that a committed record was lost.
                     assert error.code() != KafkaError._AUTO_OFFSET_RESET, error
         return sum(map(len, self.records.values()))
 

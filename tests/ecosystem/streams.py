@@ -1,6 +1,6 @@
 """Kafka Streams with exactly_once_v2 (WordsAndPairs.java) over three nodes; its processes and the nodes are killed.
 
-Lines, and records to be joined, are written all the while. At the end the application's committed output must match
+Lines, and records to be joined, are written continuously. At the end the application's committed output must match
 them. Since every update is written out, each word has the counts 1, 2, 3, ... in that order and once each, and each
 pair of records that belong together is there once.
 """

@@ -125,7 +125,7 @@ def _configure(node: ClusterNode, wanted: Mapping[str, str]) -> None:
 
 
 def _with_ports(listeners: str, node: ClusterNode) -> str:
-    """The port of the controller's listener is the one that its cluster told all; others are free ones."""
+    """The controller listener gets the port that the whole cluster was configured with. Others get free ports."""
     placed = []
     for listener in listeners.split(","):
         port = node.controller_port if listener.startswith("CONTROLLER:") else free_ports(1)[0]

@@ -1,6 +1,7 @@
 """Kafka's test jars, all that they need, and our replacement of their cluster compiled against them.
 
-They lie in `$KAFKA_PEER/VERSION-tests` (by default under `~/.cache/kafka-peer`), fetched from Maven Central once.
+They are stored in `$KAFKA_PEER/VERSION-tests` (by default under `~/.cache/kafka-peer`), fetched from Maven Central
+once.
 """
 
 from __future__ import annotations
@@ -91,7 +92,7 @@ def suite_libs() -> Path:
 
 
 def compiled_shim(into: Path) -> Path:
-    """The replaced classes; they stand in front of the jars on the class path."""
+    """The replacement classes, which precede the jars on the class path."""
     done, sources = into / "done", [path for path in SHIM.rglob("*") if path.is_file()]
     if done.exists() and done.stat().st_mtime > max(path.stat().st_mtime for path in sources):
         return into

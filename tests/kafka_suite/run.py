@@ -5,7 +5,7 @@
 The selections are clients, server, tools, core and streams; without names it runs all of them. `--write` puts the
 outcomes into outcomes.tsv and writes outcomes.md. `--all` runs also the tests that reasons.tsv says would only wait.
 The exit code is 1 if a test that passes on Apache Kafka does not pass here and has no reason. Needs a JDK and, for the
-first run, Maven; data and logs lie in a temporary directory, which is kept with `--work`.
+first run, Maven; data and logs go to a temporary directory, which is kept with `--work`.
 """
 
 from __future__ import annotations
@@ -107,7 +107,7 @@ def read_report(path: Path) -> dict[table.Test, tuple[str, str]]:
         by_method[str(case.get("classname")), re.sub(r"\(.*", "", str(case.get("name")))].append(case)
     found = {}
     for (class_name, method), cases in by_method.items():
-        # The harness offers a test with the nodes apart and again with combined ones; which comes first is chance.
+        # The harness runs a test with dedicated and with combined nodes, in random order.
         apart = [case for case in cases if COMBINED not in case.findtext("system-out", "")] or cases
         for number, case in enumerate(sorted(apart, key=_number), 1):
             parameters = "" if class_name.startswith(STREAMS_PACKAGES) else _parameters(case)  # All have one protocol.

@@ -24,7 +24,7 @@ from tests.support.waiting import wait_until
 ROUNDS = 3
 CLIENTS = 4
 STEP = 20
-"""So many registrations are confirmed between two faults."""
+"""This many registrations are confirmed between two faults."""
 NODES = {**SHORT_SESSIONS, "log.cleaner.backoff.ms": "500", "offsets.topic.replication.factor": "3"}
 TOPIC = {"min.insync.replicas": "2", "segment.ms": "1000", "min.cleanable.dirty.ratio": "0.01"}
 

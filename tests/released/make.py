@@ -1,4 +1,4 @@
-"""Has the node of another checkout write a data directory, and keeps it: see the package."""
+"""Runs the node of another checkout to write a data directory, and archives it. See the package's docstring."""
 
 from __future__ import annotations
 

@@ -34,7 +34,7 @@ COMMAND_ROWS: Final = tuple(
 
 @dataclass(frozen=True)
 class ExactTarget(Target):
-    """Where every blank and empty line counts."""
+    """A target whose output is compared exactly, including whitespace and empty lines."""
 
     def normal(self, text: str) -> str:
         return self.replaced(text)

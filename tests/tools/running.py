@@ -32,7 +32,7 @@ PROPERTIES = {
     "offsets.topic.num.partitions": "3",
     "transaction.state.log.num.partitions": "3",
     "group.initial.rebalance.delay.ms": "0",
-    # So that a transaction can hang: in a log, without its coordinator.
+    # Lets a transaction hang: open in a log, but unknown to its coordinator.
     "transaction.partition.verification.enable": "false",
 }
 HANGING = (987_654, 987_655)
@@ -41,7 +41,7 @@ HOUR_MS = 3_600_000
 CLUSTER_PROPERTIES = {
     "offsets.topic.num.partitions": "3",
     "group.initial.rebalance.delay.ms": "0",
-    # So that there are snapshots to look into, and that leaders come back only when they are told to.
+    # Produces snapshots to inspect, and restores preferred leaders only on request.
     "metadata.log.max.record.bytes.between.snapshots": "4000",
     "auto.leader.rebalance.enable": "false",
 }

@@ -99,7 +99,7 @@ class OldCluster:
             wait_until(lambda: problem_with_running(zookeeper.read_standing()) is None, "the end of their sessions")
 
     def start_one_by_mistake(self) -> None:
-        """Has an old broker run while the cluster is away. AssertionError if it leads anything."""
+        """Starts an old broker after the migration. Raises AssertionError if it leads any partition."""
         broker = self.brokers[0]
         try:
             broker.start()

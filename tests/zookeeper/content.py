@@ -112,7 +112,7 @@ def committed(bootstrap: str) -> dict[str, int]:
 
 
 def next_of(bootstrap: str, group: str) -> int:
-    """Has a member of the group consume from where the group stands. Returns the first offset in partition 0."""
+    """Consumes as a member of the group, from its committed offsets. Returns the first offset in partition 0."""
     consumer: Consumer = group_consumer(bootstrap, group)
     consumer.subscribe(["orders"])
     try:
@@ -158,7 +158,7 @@ def listed(bootstrap: str, tools: KafkaTools) -> dict[str, list[str]]:
 
 def _clean(lines: list[str]) -> Iterator[str]:
     for line in lines:
-        # The synonyms of a setting tell the node's own file, too, which is another one now.
+        # A setting's synonyms also show the node's own properties file, which has changed.
         yield re.sub(r"\s+", " ", _MOVING.sub("", line)).replace("STATIC_BROKER_CONFIG", "").strip()
 
 

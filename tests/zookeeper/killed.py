@@ -35,7 +35,7 @@ def zookeeper(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ZooKeeperSer
 
 @pytest.fixture
 def address(zookeeper: ZooKeeperServer, tmp_path: Path) -> str:
-    """Of a cluster of the test's own."""
+    """Returns the address of the test's own cluster."""
     chroot = f"{zookeeper.address}/{tmp_path.name}"
     plant(chroot, recorded(VERSION))
     return chroot

@@ -39,7 +39,7 @@ PROPERTIES: Final = {
     "transaction.state.log.num.partitions": str(INTERNAL_PARTITIONS),
     "transaction.abort.timed.out.transaction.cleanup.interval.ms": "500",
     "metrics.port": "-1",
-    # Else one node leads everything in the end, and no marker goes from one to another.
+    # Otherwise one node leads everything in the end, and no marker goes from one to another.
     "leader.imbalance.check.interval.seconds": "2",
 }
 

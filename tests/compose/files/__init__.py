@@ -1,6 +1,6 @@
 """Compose files written in the manner of public ones for Apache Kafka's images run with the name of the image changed.
 
-Ten for each image lie here, one a document of `IMAGE.yml`, and thirty more with ZooKeeper in `zookeeper.yml`.
+There are ten for each image, one per document of `IMAGE.yml`, and thirty more with ZooKeeper in `zookeeper.yml`.
 `${PORT}`, `${PORT2}` and `${PORT3}` are free ports of this host, where public files have 9092 and so on. A document has
 one key beside Compose's own:
 

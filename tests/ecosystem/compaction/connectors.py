@@ -50,7 +50,7 @@ class Administrator:
         self._connectors = connectors
         self._draw = draw
         self._counted: dict[str, list[int]] = defaultdict(list)
-        """By counter, how far it came each time that it was sent back to the beginning."""
+        """For each counter, the number that it had reached before each reset."""
         self._configure(STEADY)
         self._set(SINK, Wanted(file_sink(sink, STEADY)))
 
@@ -66,7 +66,7 @@ class Administrator:
         return f"{what.__name__.strip('_')} {name}"
 
     def touch(self) -> None:
-        """Writes to all three topics; the offsets of one connector move on all the while."""
+        """Writes to all three topics; the offsets of one connector advance continuously."""
         self._connectors.pause(SINK)
         self._connectors.resume(SINK)
         self._connectors.await_state(SINK)

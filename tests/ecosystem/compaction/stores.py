@@ -82,7 +82,7 @@ class Updates:
         self.windows.clear()
 
     def write_some(self) -> None:
-        """To each partition."""
+        """Writes to each partition."""
         for _ in KEYS:
             self._write(int(time.time() * 1000))
         self._flush()
@@ -175,7 +175,7 @@ def application(directory: Path, bootstrap: str, guarantee: str) -> Iterator[lis
 
 
 def entries(processes: Sequence[Process]) -> Entries:
-    """Of all processes together."""
+    """Returns the entries of all processes together."""
     found: Entries = {LATEST: {}, COUNTS: {}, WINDOWS: {}}
     for process in processes:
         for store, key, value in process.entries():

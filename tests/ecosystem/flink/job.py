@@ -52,7 +52,7 @@ class Job:
 
     @property
     def log_file(self) -> Path:
-        """Of the present run."""
+        """The log file of the current run."""
         return self.directory / f"run{self._runs}.log"
 
     def checkpoints(self) -> list[tuple[int, int, Path]]:
