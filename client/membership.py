@@ -35,21 +35,21 @@ class JoinOptions(NamedTuple):
 
 
 class Membership:
-    def __init__(self, application: JoinOptions, client: Client, patient: Client) -> None:
+    def __init__(self, options: JoinOptions, client: Client, patient: Client) -> None:
         """`patient` sends JoinGroup and SyncGroup, so its request timeout must outlast a rebalance."""
-        self._application = application
+        self._options = options
         self._client = client
         self._patient = patient
         self._coordinator: Node | None = None
         self.generation = -1
-        self.protocol = application.protocol
+        self.protocol = options.protocol
         """The protocol that the group chose for this generation."""
         self.member_id = ""
         """It is empty while the coordinator does not know this member."""
 
     def others(self) -> list[bytes]:
         """Returns the metadata of the members with another instance id. It is empty during a rebalance."""
-        group = self._application.group
+        group = self._options.group
         try:
             request = DescribeGroupsRequest(groups=[group])
             address = self._client.coordinator(group).address
@@ -59,23 +59,23 @@ class Membership:
             if error.code != ErrorCode.GROUP_ID_NOT_FOUND:
                 raise
             return []
-        own = self._application.instance_id
-        return [each.member_metadata for each in found.members if each.group_instance_id != own]
+        own_id = self._options.instance_id
+        return [each.member_metadata for each in found.members if each.group_instance_id != own_id]
 
     def join(self, protocols: Mapping[str, bytes] | None = None) -> dict[str, bytes]:
         """Returns the metadata of all members by their ids, if this member has to assign. Else it returns nothing.
 
-        `protocols` replace the application's protocol and metadata."""
-        own = self._application
+        `protocols` replace the protocol and metadata of the options."""
+        options = self._options
         make = JoinGroupRequest.JoinGroupRequestProtocol
-        offered = protocols or {own.protocol: own.metadata}
+        offered = protocols or {options.protocol: options.metadata}
         request = JoinGroupRequest(
-            group_id=own.group,
-            session_timeout_ms=own.session_timeout_ms,
-            rebalance_timeout_ms=own.rebalance_timeout_ms,
+            group_id=options.group,
+            session_timeout_ms=options.session_timeout_ms,
+            rebalance_timeout_ms=options.rebalance_timeout_ms,
             member_id=self.member_id,
-            group_instance_id=own.instance_id,
-            protocol_type=own.protocol_type,
+            group_instance_id=options.instance_id,
+            protocol_type=options.protocol_type,
             protocols=[make(name=name, metadata=data) for name, data in offered.items()],
         )
         joined = self._ask(self._patient, request, JoinGroupResponse)
@@ -83,46 +83,46 @@ class Membership:
             self.member_id = request.member_id = joined.member_id
             joined = self._ask(self._patient, request, JoinGroupResponse)
             check(joined.error_code)
-        self.protocol = joined.protocol_name or own.protocol
+        self.protocol = joined.protocol_name or options.protocol
         self.member_id, self.generation = joined.member_id, joined.generation_id
         return {} if joined.skip_assignment else {each.member_id: each.metadata for each in joined.members}
 
     def sync(self, assignments: Mapping[str, bytes]) -> bytes:
         """Returns the assignment of this member."""
-        own = self._application
+        options = self._options
         make = SyncGroupRequest.SyncGroupRequestAssignment
         request = SyncGroupRequest(
-            group_id=own.group,
+            group_id=options.group,
             generation_id=self.generation,
             member_id=self.member_id,
-            group_instance_id=own.instance_id,
-            protocol_type=own.protocol_type,
+            group_instance_id=options.instance_id,
+            protocol_type=options.protocol_type,
             protocol_name=self.protocol,
             assignments=[make(member_id=member, assignment=data) for member, data in assignments.items()],
         )
         return self._ask(self._patient, request, SyncGroupResponse).assignment
 
     def heartbeat(self) -> None:
-        own = self._application
+        options = self._options
         request = HeartbeatRequest(
-            group_id=own.group,
+            group_id=options.group,
             generation_id=self.generation,
             member_id=self.member_id,
-            group_instance_id=own.instance_id,
+            group_instance_id=options.instance_id,
         )
         self._ask(self._client, request, HeartbeatResponse)
 
     def leave(self, client: Client) -> None:
         """Another thread may call it with its own client. It does nothing if the member has already left."""
-        own = self._application
-        member = LeaveGroupRequest.MemberIdentity(member_id=self.member_id, group_instance_id=own.instance_id)
-        request = LeaveGroupRequest(group_id=own.group, members=[member])
-        client.ask_at(client.coordinator(own.group).address, request, LeaveGroupResponse, oldest=3)
+        options = self._options
+        member = LeaveGroupRequest.MemberIdentity(member_id=self.member_id, group_instance_id=options.instance_id)
+        request = LeaveGroupRequest(group_id=options.group, members=[member])
+        client.ask_at(client.coordinator(options.group).address, request, LeaveGroupResponse, oldest=3)
 
     def _ask(
         self, client: Client, request: JoinGroupRequest | SyncGroupRequest | HeartbeatRequest, response_type: type[R]
     ) -> R:
-        group = self._application.group
+        group = self._options.group
         try:
             self._coordinator = self._coordinator or self._client.coordinator(group, is_new=True)
             response = client.ask_at(self._coordinator.address, request, response_type)

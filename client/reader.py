@@ -78,7 +78,7 @@ class Reader:
     def __init__(
         self,
         client: Client,
-        how: FetchConfig = FetchConfig(),  # noqa: B008
+        config: FetchConfig = FetchConfig(),  # noqa: B008
         on_error: Callable[[str], None] = lambda text: None,
         clock: Callable[[], float] = time.monotonic,
         on_wait: Callable[[str], None] | None = None,
@@ -87,7 +87,7 @@ class Reader:
         responds but cannot deliver."""
         self._on_wait = on_wait or on_error
         self._client = client
-        self._how = how
+        self._config = config
         self._on_error = on_error
         self._clock = clock
         self._positions: dict[TopicPartition, int] = {}
@@ -181,7 +181,7 @@ class Reader:
             return []
         self._looks_next = self._clock() + PAUSE_S
         wanted = [MetadataRequest.MetadataRequestTopic(name=name) for name in sorted(unknown)]
-        request = MetadataRequest(topics=wanted, allow_auto_topic_creation=self._how.creates_topics)
+        request = MetadataRequest(topics=wanted, allow_auto_topic_creation=self._config.creates_topics)
         try:
             response = self._client.ask(request, MetadataResponse)
             self._client.learn(response)
@@ -228,7 +228,7 @@ class Reader:
                 places.setdefault(self._brokers[partition], {})[partition] = position
         for broker, wanted in places.items():
             try:
-                found = offsets_from(self._client, broker, wanted, isolation=int(self._how.is_committed))
+                found = offsets_from(self._client, broker, wanted, isolation=int(self._config.is_committed))
             except UnreachableError as error:
                 self._on_error(with_remedy(error))
                 found = {}
@@ -295,7 +295,7 @@ class Reader:
             try:
                 if link is None:
                     link = self._connections[broker] = self._connect(broker)
-                link.wait_ms = max(min(2 * link.wait_ms, self._how.idle_wait_ms), self._how.max_wait_ms)
+                link.wait_ms = max(min(2 * link.wait_ms, self._config.idle_wait_ms), self._config.max_wait_ms)
                 link.due = self._clock() + link.wait_ms / 1000 + SILENCE_S
                 link.sent = link.connection.send(self._request(positions, link.wait_ms), link.due, NAMES_TOPICS)
                 link.asked = positions
@@ -308,7 +308,7 @@ class Reader:
 
     def _is_in_the_way(self, link: _BrokerConnection, positions: Mapping[TopicPartition, int]) -> bool:
         """Returns whether a long fetch is in flight that lacks some of these positions. A fetch cannot be cancelled."""
-        is_long = link.sent is not None and link.wait_ms > self._how.max_wait_ms
+        is_long = link.sent is not None and link.wait_ms > self._config.max_wait_ms
         return is_long and not positions.items() <= link.asked.items()
 
     def _connect(self, broker: int) -> _BrokerConnection:
@@ -318,7 +318,7 @@ class Reader:
         return _BrokerConnection(self._client.new_connection(node.address))
 
     def _request(self, positions: Mapping[TopicPartition, int], wait_ms: int) -> FetchRequest:
-        how = self._how
+        config = self._config
         topics: list[FetchRequest.FetchTopic] = []
         for partition, position in positions.items():
             topic, number = partition
@@ -329,16 +329,16 @@ class Reader:
                     partition=number,
                     current_leader_epoch=self._epochs.of_leader(partition),
                     fetch_offset=position,
-                    partition_max_bytes=how.partition_bytes,
+                    partition_max_bytes=config.partition_bytes,
                 )
             )
         return FetchRequest(
             max_wait_ms=wait_ms,
-            min_bytes=how.min_bytes,
-            max_bytes=how.max_bytes,
-            isolation_level=int(how.is_committed),
+            min_bytes=config.min_bytes,
+            max_bytes=config.max_bytes,
+            isolation_level=int(config.is_committed),
             topics=topics,
-            rack_id=how.rack,
+            rack_id=config.rack,
         )
 
     def _receive(self, broker: int) -> list[Fetched]:
@@ -380,7 +380,7 @@ class Reader:
             self._on_wait(waiting_text(withheld.topic))
 
     def _end_of(self, response: FetchResponse.PartitionData) -> int:
-        return response.last_stable_offset if self._how.is_committed else response.high_watermark
+        return response.last_stable_offset if self._config.is_committed else response.high_watermark
 
     def _handle_partition(
         self, partition: TopicPartition, start: int, response: FetchResponse.PartitionData, broker: int

@@ -40,7 +40,7 @@ def brokers_in(address: str, patience_s: float = PATIENCE_S, at_least: int = 1) 
     until = time.monotonic() + patience_s
     while True:
         try:
-            found = _look(address, max(until - time.monotonic(), 1.0))
+            found = _read_brokers(address, max(until - time.monotonic(), 1.0))
             if len(found.addresses) >= at_least:
                 return found
             cause = f"it knows of {len(found.addresses)} brokers"
@@ -53,7 +53,7 @@ def brokers_in(address: str, patience_s: float = PATIENCE_S, at_least: int = 1) 
         time.sleep(PAUSE_S)
 
 
-def _look(address: str, timeout_s: float) -> Brokers:
+def _read_brokers(address: str, timeout_s: float) -> Brokers:
     hosts, _, chroot = address.partition("/")
     root = f"/{chroot.strip('/')}".rstrip("/")
     client = KazooClient(hosts)

@@ -60,11 +60,11 @@ def _properties(key: str, file: str) -> dict[str, str]:
         raise ConfigError(f"{key}: {error}") from None
 
 
-def protocols_of(offer: ServiceBinding) -> Sequence[str]:
+def protocols_of(binding: ServiceBinding) -> Sequence[str]:
     """Returns the security protocols by which a service can reach the cluster, the best first."""
-    api = APIS.get(offer.name)
-    if api is not None and (api is REGISTRY or f"{api.client}security.protocol" in offer.properties):
-        return [api.protocol(offer.properties)]
+    api = APIS.get(binding.name)
+    if api is not None and (api is REGISTRY or f"{api.client}security.protocol" in binding.properties):
+        return [api.protocol(binding.properties)]
     # These services need no credentials of their own. SASL comes first, so that their users must authenticate like
     # other clients: an open listener may be meant only for other nodes.
     return ["SASL_SSL", "SASL_PLAINTEXT", "PLAINTEXT"]

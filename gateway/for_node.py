@@ -107,16 +107,16 @@ def _registry_client_properties(registry: LaunchSpec | None) -> dict[str, str]:
     """Returns the properties of a client of this process's registry. With https it trusts that one certificate."""
     if registry is None:
         return {}
-    way = {REGISTRY_URL: registry.url}
+    client_properties = {REGISTRY_URL: registry.url}
     if registry.scheme == "https":
         from client.credentials.stores import key_entry
 
         key = key_entry(registry.properties, read_file)
         assert key is not None  # The listener has it.
-        way["schema.registry.ssl.truststore.type"] = "PEM"
-        way["schema.registry.ssl.truststore.certificates"] = key.certificates[0]
-        way["schema.registry.ssl.endpoint.identification.algorithm"] = ""
-    return way
+        client_properties["schema.registry.ssl.truststore.type"] = "PEM"
+        client_properties["schema.registry.ssl.truststore.certificates"] = key.certificates[0]
+        client_properties["schema.registry.ssl.endpoint.identification.algorithm"] = ""
+    return client_properties
 
 
 def wait_for_end(

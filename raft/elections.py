@@ -282,7 +282,7 @@ def _handle_common(
         return False
     partition = response.topics[0].partitions[0]
     leader_id = partition.leader_id if partition.leader_id >= 0 else None
-    endpoints = rpc.responded_endpoints(quorum.config.listener_name, partition.leader_id, response.node_endpoints)
+    endpoints = rpc.endpoints_of_leader(quorum.config.listener_name, partition.leader_id, response.node_endpoints)
     error = rpc.error_code(partition.error_code)
     handled = checks.handle_common(quorum, error, leader_id, partition.leader_epoch, endpoints, event.node)
     if handled is None and error != ErrorCode.NONE:

@@ -263,7 +263,7 @@ def on_fetch_response(quorum: Quorum, event: ResponseArrived, response: FetchRes
     partition = response.responses[0].partitions[0]
     current = partition.current_leader
     leader_id = current.leader_id if current.leader_id >= 0 else None
-    endpoints = rpc.responded_endpoints(quorum.config.listener_name, current.leader_id, response.node_endpoints)
+    endpoints = rpc.endpoints_of_leader(quorum.config.listener_name, current.leader_id, response.node_endpoints)
     error = rpc.error_code(partition.error_code)
     if leader_id == quorum.config.node_id and current.leader_epoch >= quorum.epoch:
         return _on_duplicate_id(quorum, event.node, current.leader_epoch, error)
@@ -448,7 +448,7 @@ def on_fetch_snapshot_response(quorum: Quorum, event: ResponseArrived, response:
     partition = response.topics[0].partitions[0]
     current = partition.current_leader
     leader_id = current.leader_id if current.leader_id >= 0 else None
-    endpoints: Endpoints = rpc.responded_endpoints(
+    endpoints: Endpoints = rpc.endpoints_of_leader(
         quorum.config.listener_name, current.leader_id, response.node_endpoints
     )
     error = rpc.error_code(partition.error_code)

@@ -53,7 +53,7 @@ def listeners_of(make: Callable[..., E], endpoints: Endpoints) -> list[E]:
     return [make(name=name, host=address.host, port=address.port) for name, address in endpoints.items()]
 
 
-def responded_endpoints(listener: str, leader_id: int, node_endpoints: Iterable[object]) -> Endpoints:
+def endpoints_of_leader(listener: str, leader_id: int, node_endpoints: Iterable[object]) -> Endpoints:
     """Returns the leader's endpoints, from the node endpoints of a response that came over `listener`."""
     for node in node_endpoints:
         if node.node_id == leader_id:  # type: ignore[attr-defined]

@@ -42,7 +42,7 @@ class ClusterSampler:
     def __init__(self, client: Client, clock: Callable[[], float]) -> None:
         self._client = client
         self._clock = clock
-        self._looks = 0
+        self._samples_count = 0
         self._leaders: dict[int, dict[TopicPartition, int]] = {}
         self._groups: dict[str, tuple[int, str]] = {}
         """The coordinator and the state of each group."""
@@ -56,9 +56,9 @@ class ClusterSampler:
 
     def sample(self) -> OffsetSample:
         """Raises ClientError if no broker responds."""
-        if self._looks % METADATA_EVERY_SAMPLES == 0:
+        if self._samples_count % METADATA_EVERY_SAMPLES == 0:
             self._refresh()
-        self._looks += 1
+        self._samples_count += 1
         ends: dict[TopicPartition, int] = {}
         silent: dict[int, str] = {}
         at_s = self._clock()
@@ -70,7 +70,7 @@ class ClusterSampler:
                 silent[leader] = str(error)
         self._read_positions(ends, silent)
         if silent:
-            self._looks = 0
+            self._samples_count = 0
         states = {group: state for group, (_, state) in self._groups.items()}
         return OffsetSample(at_s, ends, dict(self._positions), states, silent, self._types, self._non_consumers)
 

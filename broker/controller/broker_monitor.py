@@ -83,7 +83,7 @@ class BrokerMonitor:
         self._first_tries: dict[BrokerIncarnation, asyncio.Task[None]] = {}
         controller.add_leadership_listener(self._on_leadership)
 
-    def heard(self, incarnation: BrokerIncarnation, connection: MonitoredConnection) -> None:
+    def on_heartbeat(self, incarnation: BrokerIncarnation, connection: MonitoredConnection) -> None:
         """Records that a heartbeat of the broker arrived on the connection."""
         known = self._connections.setdefault(incarnation, {})
         if connection not in known:

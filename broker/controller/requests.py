@@ -42,18 +42,18 @@ class ControllerRequests:
         self,
         controller: Controller,
         raft: RaftDriver,
-        watch: BrokerMonitor,
+        monitor: BrokerMonitor,
         quota: MutationQuota,
         authorizer: Authorizer | None = None,
-        needs: Mapping[int, tuple[RequiredAcl, ...]] | None = None,
+        required_acls: Mapping[int, tuple[RequiredAcl, ...]] | None = None,
     ) -> None:
-        """`needs` has the ACLs that each API requires for the whole request."""
+        """`required_acls` has the ACLs that each API requires for the whole request."""
         self._authorizer = authorizer
-        self._needs = needs or {}
+        self._required_acls = required_acls or {}
         self._quota = quota
         self._controller = controller
         self._raft = raft
-        self._watch = watch
+        self._monitor = monitor
 
     @property
     def is_active(self) -> bool:
@@ -110,7 +110,7 @@ class ControllerRequests:
         except ApiError as error:
             return _failed_future(error)
         if self._controller.is_active:
-            self._watch.heard(BrokerIncarnation(request.broker_id, request.broker_epoch), connection)
+            self._monitor.on_heartbeat(BrokerIncarnation(request.broker_id, request.broker_epoch), connection)
         return self._controller.handle(request, version, origin.principal)
 
     def handle_raft(self, request: Message, version: int, origin: Origin) -> asyncio.Future[Message]:
@@ -128,7 +128,7 @@ class ControllerRequests:
     def _check(self, request: Message, origin: Origin) -> None:
         """Raises ApiError if the sender is not authorized for the request."""
         if self._authorizer is not None and request.SPEC.key is not None:
-            check(self._authorizer, origin, self._needs.get(request.SPEC.key, ()), request)
+            check(self._authorizer, origin, self._required_acls.get(request.SPEC.key, ()), request)
 
 
 def _failed_future(error: ApiError) -> asyncio.Future[Message]:

@@ -105,7 +105,7 @@ class Node:
         self.is_wired = False
         """Whether all parts are made. They may not have started yet."""
         self.election_counts = ElectionCounts(config.node_id)
-        self.loop_watch = LoopMonitor(environment.clock, thread_cpu_s)
+        self.loop_monitor = LoopMonitor(environment.clock, thread_cpu_s)
         self.page = None if new_page is None else new_page(self)
         self.pending_startup: str | None = None
         """Why a node that has started does not report ready yet."""
@@ -160,8 +160,8 @@ class Node:
         self._down.push_async_callback(self.security.stop)
         self.security.start()
         self.listeners.bind()
-        self.loop_watch.start()
-        self._down.callback(self.loop_watch.stop)
+        self.loop_monitor.start()
+        self._down.callback(self.loop_monitor.stop)
         if self.page is not None:
             self._down.callback(self.page.close)
             await self.page.start()

@@ -60,26 +60,26 @@ class _SecuredListener:
 
     def renew(self, properties: dict[str, str], *, only_check: bool = False) -> None:
         """Reloads the stores. On CredentialsError the old ones stay in use."""
-        terms = context = None
+        tls_state = context = None
         with _about(self.name):
             if self.incoming is not None:
-                terms = self.incoming.prepared(properties)
-                self.incoming.check(terms, is_between_brokers=self.is_between_brokers)
+                tls_state = self.incoming.prepared(properties)
+                self.incoming.check(tls_state, is_between_brokers=self.is_between_brokers)
             if self.outgoing is not None:
-                context = self.outgoing.prepared(properties, None if terms is None else terms.stores)
+                context = self.outgoing.prepared(properties, None if tls_state is None else tls_state.stores)
         if only_check:
             return
         self.properties = properties
         if self.incoming is not None:
-            self.incoming.adopt(terms)
+            self.incoming.adopt(tls_state)
         if self.outgoing is not None:
             self.outgoing.adopt(context)
 
     @property
     def stores(self) -> Stores | None:
         """The contents of the stores, if they were loaded for incoming connections."""
-        terms = None if self.incoming is None else self.incoming.tls_state
-        return None if terms is None else terms.stores
+        tls_state = None if self.incoming is None else self.incoming.tls_state
+        return None if tls_state is None else tls_state.stores
 
     def with_stores_of(self, config: NodeConfig) -> dict[str, str]:
         """Returns the properties with the stores that a configuration names. The others stay while it is open."""
@@ -158,8 +158,8 @@ class NodeSecurity:
         from broker.security.sasl_config import LoginContext, SaslListenerConfig  # only needed with TLS or SASL
 
         clock, random, _, executor, *_ = self._environment
-        surroundings = LoginContext(clock, random, executor.lane("credentials"), self._image)
-        return SaslListenerConfig(secured.name, secured.properties, self._read, surroundings)
+        login_context = LoginContext(clock, random, executor.lane("credentials"), self._image)
+        return SaslListenerConfig(secured.name, secured.properties, self._read, login_context)
 
     def _login(self, secured: _SecuredListener, mechanism_key: str) -> Login:
         """Returns this node's credentials for the listeners of other nodes. Raises CredentialsError."""
@@ -236,8 +236,8 @@ class NodeSecurity:
     def _warn_of_expiry(self) -> None:
         now = datetime.fromtimestamp(self._environment.clock.wall_ms() / 1000, UTC)
         for secured in self._secured.values():
-            terms = None if secured.incoming is None else secured.incoming.tls_state
-            if terms is not None and (end := terms.certificate.expires) < now + WARNED_BEFORE:
+            tls_state = None if secured.incoming is None else secured.incoming.tls_state
+            if tls_state is not None and (end := tls_state.certificate.expires) < now + WARNED_BEFORE:
                 how = "has ended" if end < now else "ends"
                 logger.warning("listener %s: its certificate %s on %s", secured.name, how, end.date())
 

@@ -193,13 +193,15 @@ class QuorumMember:
                 local_incarnation=incarnation if config.is_broker else None,
                 is_known_config=rules.is_known,
             )
-            self._watch = BrokerMonitor(config.node_id, self.controller, config.inter_broker_listener_name, _accepts)
-            needs = {
+            self._broker_monitor = BrokerMonitor(
+                config.node_id, self.controller, config.inter_broker_listener_name, _accepts
+            )
+            acls = {
                 key: api.required_acls(ListenerKind.CONTROLLER).whole
                 for key, api in served_on(ListenerKind.CONTROLLER).items()
             }
             self.requests = ControllerRequests(
-                self.controller, self.raft, self._watch, self.quotas.mutations, self.authorizer, needs
+                self.controller, self.raft, self._broker_monitor, self.quotas.mutations, self.authorizer, acls
             )
         listener_name = config.controller_listener_names[0]
         self.channel = ClusterControllerChannel(
@@ -256,7 +258,7 @@ class QuorumMember:
         change."""
         last: list[Publisher] = [self.snapshots]
         if self._registrar is not None and self.controller is not None:
-            last = [self._registrar, self._watch, self.snapshots, self.controller]
+            last = [self._registrar, self._broker_monitor, self.snapshots, self.controller]
         self.loader.install(*last)
 
     def _register_controller(self) -> None:
@@ -278,7 +280,7 @@ class QuorumMember:
         if self._registrar is not None:
             await self._registrar.close()
         if self.controller is not None:
-            self._watch.close()
+            self._broker_monitor.close()
             self.controller.close()
         self.channel.close()
         await self.snapshots.close()

@@ -83,10 +83,10 @@ class Consumer:
         self._patient = Client(addresses, of_client._replace(request_timeout_s=JOIN_S))
         self._settings = settings
         self._clock = clock
-        how = FetchConfig(
+        config = FetchConfig(
             FETCH_WAIT_MS, 1, FETCH_BYTES, FETCH_BYTES, settings.reads_committed, idle_wait_ms=IDLE_FETCH_WAIT_MS
         )
-        self._reader = Reader(client, how, self._note_failure, clock)
+        self._reader = Reader(client, config, self._note_failure, clock)
         self._buffer = FetchBuffer(self._reader, _PLACES[settings.auto_offset_reset], budget)
         self._membership = self._new_membership()
         self._subscription: Subscription | None = None
@@ -236,8 +236,8 @@ class Consumer:
 
     def _new_membership(self) -> Membership:
         session_ms = self._settings.session_timeout_ms
-        application = JoinOptions(self._settings.group, None, CONSUMER, "", b"", session_ms, REBALANCE_MS)
-        return Membership(application, self._client, self._patient)
+        options = JoinOptions(self._settings.group, None, CONSUMER, "", b"", session_ms, REBALANCE_MS)
+        return Membership(options, self._client, self._patient)
 
     def _next_due(self) -> float:
         due = self._due

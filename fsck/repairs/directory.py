@@ -112,7 +112,7 @@ class CheckpointStep:
         self._files = files
         self._ends = ends
         self._gone = {*aside, *(each.topic_partition for each in lost)}
-        self._mended = repaired
+        self._repaired = repaired
         self._is_clean = is_clean
 
     @property
@@ -122,7 +122,7 @@ class CheckpointStep:
 
     def run(self, archive: Archive) -> None:
         archive.keep(*CHECKPOINTS)
-        repaired = {each.topic_partition: each.offsets for each in self._mended if each.offsets is not None}
+        repaired = {each.topic_partition: each.offsets for each in self._repaired if each.offsets is not None}
         ends = {**self._ends, **{each: offsets[1] for each, offsets in repaired.items()}}
         for name in CHECKPOINTS:
             known, is_whole = read_offsets(self._files, f"{self.directory}/{name}")

@@ -31,7 +31,7 @@ class TopicRow(NamedTuple):
 @dataclass(frozen=True)
 class ClusterView:
     snapshot: Snapshot
-    look: OffsetSample
+    sample: OffsetSample
     rates: Rates
     starts: Mapping[TopicPartition, int]
     sizes: Mapping[TopicPartition, int]
@@ -62,7 +62,7 @@ class ClusterView:
     def is_lag_whole(self) -> bool:
         """Whether the lag of all groups is known in all their partitions."""
         groups = self.rates.groups
-        return len(groups) == len(self.look.states) and all(each.lag_is_whole for each in groups)
+        return len(groups) == len(self.sample.states) and all(each.lag_is_whole for each in groups)
 
     def row_of(self, topic: Topic) -> TopicRow:
         partitions = [TopicPartition(topic.name, each.number) for each in topic.partitions]
@@ -79,7 +79,7 @@ class ClusterView:
 
     def records_in(self, partition: TopicPartition) -> int | None:
         """Returns the number of offsets in a partition; None if its leader does not respond."""
-        end, start = self.look.ends.get(partition), self.starts.get(partition)
+        end, start = self.sample.ends.get(partition), self.starts.get(partition)
         return None if end is None or start is None else max(0, end - start)
 
     @cached_property

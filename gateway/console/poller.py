@@ -108,7 +108,7 @@ class _Sampler:
 
     def __init__(self, client: Client, points: tuple[Point, ...]) -> None:
         self._client = client
-        self._watch = ClusterSampler(client, time.monotonic)
+        self._sampler = ClusterSampler(client, time.monotonic)
         self._before: OffsetSample | None = None
         self._starts: dict[TopicPartition, int] = {}
         self._sizes: dict[TopicPartition, int] = {}
@@ -117,33 +117,33 @@ class _Sampler:
         self.points = points
 
     def take(self) -> ClusterView:
-        look = self._watch.sample()
-        snapshot = self._watch.snapshot
+        sample = self._sampler.sample()
+        snapshot = self._sampler.snapshot
         # Sizes are refreshed with the metadata. In a small cluster they are cheap, and users expect them to move.
-        if snapshot.topics is not self._topics or len(look.ends) <= FEW_PARTITIONS:
-            self._fetch_log_sizes(snapshot, look)
+        if snapshot.topics is not self._topics or len(sample.ends) <= FEW_PARTITIONS:
+            self._fetch_log_sizes(snapshot, sample)
         self._topics = snapshot.topics
-        found = rates(self._before, look, snapshot.topics, COORDINATOR_TOPICS)
+        found = rates(self._before, sample, snapshot.topics, COORDINATOR_TOPICS)
         has_rates = self._before is not None
         if has_rates:
             self.points = append_sample(
                 self.points, time.time(), found, sum(self._sizes.values()) if self._sizes else None
             )
-        self._before = look
-        # A copy, because the watch keeps changing its snapshot.
+        self._before = sample
+        # A copy, because the sampler keeps changing its snapshot.
         kept = Snapshot(
             taken_ms=time.time_ns() // 1_000_000,
             cluster_id=snapshot.cluster_id,
             brokers=snapshot.brokers,
             topics=snapshot.topics,
         )
-        return ClusterView(kept, look, found, self._starts, self._sizes, self.points, has_rates, self._remote_sizes)
+        return ClusterView(kept, sample, found, self._starts, self._sizes, self.points, has_rates, self._remote_sizes)
 
-    def _fetch_log_sizes(self, snapshot: Snapshot, look: OffsetSample) -> None:
+    def _fetch_log_sizes(self, snapshot: Snapshot, sample: OffsetSample) -> None:
         starts: dict[TopicPartition, int] = {}
         for broker in snapshot.brokers:
             wanted = dict.fromkeys(led_partitions(snapshot, broker.id), EARLIEST)
-            if wanted and broker.id not in look.silent:
+            if wanted and broker.id not in sample.silent:
                 try:
                     starts |= {
                         each: given.offset for each, given in offsets_from(self._client, broker.id, wanted).items()
@@ -155,7 +155,7 @@ class _Sampler:
             TopicPartition(topic.name, each.number): each.leader
             for topic in snapshot.topics
             for each in topic.partitions
-            if each.leader not in look.silent
+            if each.leader not in sample.silent
         }
         self._sizes = leader_sizes(self._client, leaders, asks_for_all=True)
         has_tiering = any(topic.name == REMOTE_LOG_METADATA_TOPIC for topic in snapshot.topics)

@@ -103,9 +103,9 @@ def walk_pure(
     size = len(data)
     position = 0
     # Most records have short varints and no headers. They take the fast path if no sum can overflow.
-    short_way = INT64_MIN + 2**32 < base_timestamp < INT64_MAX - 2**32
+    cannot_overflow = INT64_MIN + 2**32 < base_timestamp < INT64_MAX - 2**32
     for index in range(count):
-        record = _walk_plain_record(data, position, index) if short_way else None
+        record = _walk_plain_record(data, position, index) if cannot_overflow else None
         if record is not None:
             delta, has_key, position = record
             timestamp = base_timestamp + delta

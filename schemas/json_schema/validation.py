@@ -149,14 +149,14 @@ class _Validation:
             if self._attempt(schema, name, None):
                 raise MismatchError("has a name that 'propertyNames' does not allow").at(name)
 
-    def dependent(self, node: Node, needs: dict[str, Any], value: dict[str, Any], seen: Seen) -> None:
-        self._budget.spend(len(needs) // 16)
-        for name, need in needs.items():
-            if name in value and isinstance(need, Node):
-                self.check(need, value, seen)
+    def dependent(self, node: Node, dependencies: dict[str, Any], value: dict[str, Any], seen: Seen) -> None:
+        self._budget.spend(len(dependencies) // 16)
+        for name, dependency in dependencies.items():
+            if name in value and isinstance(dependency, Node):
+                self.check(dependency, value, seen)
             elif name in value:
                 self._budget.spend()
-                self.required(node, need, value, seen)
+                self.required(node, dependency, value, seen)
 
     def prefix_items(self, node: Node, schemas: list[Node], value: list[Any], seen: Seen) -> None:
         for index, schema in enumerate(schemas[: len(value)]):

@@ -18,7 +18,7 @@ from tests.support.ports import free_ports
 from tests.support.zookeeper import ZooKeeperServer, running_zookeeper
 from tests.unit.zookeeper.migration.trees import recorded
 from tests.zookeeper.planted import plant
-from zookeeper.migration.commands import NOT_AWAY, give_up, migrate
+from zookeeper.migration.commands import NOT_MIGRATED, give_up, migrate
 from zookeeper.migration.connection import ZooKeeper
 from zookeeper.migration.kazoo_client import ANY_VERSION, Change, Login
 from zookeeper.migration.plan import MigrationOptions
@@ -81,7 +81,7 @@ def test_a_plan_changes_nothing_and_a_rollback_leaves_nothing(
     assert read(address).nodes == before
     said: list[str] = []
     give_up(address, Login(), said.append)
-    assert said == [NOT_AWAY]
+    assert said == [NOT_MIGRATED]
 
 
 def test_a_broker_that_starts_meanwhile_is_noticed(address: str, configs: list[Path], tmp_path: Path) -> None:

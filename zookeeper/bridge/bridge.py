@@ -63,7 +63,7 @@ class Bridge:
         client: Client,
         wake: Event,
         protocol: str,
-        say: Callable[[str], None] = lambda text: None,
+        echo: Callable[[str], None] = lambda text: None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         """`protocol` is the security protocol of `client`. `wake` is set when ZooKeeper changes."""
@@ -72,13 +72,13 @@ class Bridge:
         self._wake = wake
         self._protocol = protocol
         self._clock = clock
-        self._say = say
+        self._echo = echo
         self._watcher = ZnodeWatcher(session)
         self._reader = ClusterReader(client)
         self._cluster_id: str | None = None
         self._last: Snapshot | None = None
         """The cluster as last mirrored; None if everything must be compared."""
-        self._said = ""
+        self._last_line = ""
         self._seen_s = clock()
         self._took_s = 0.0
 
@@ -164,7 +164,7 @@ class Bridge:
             if isinstance(error, RefusedError) and error.code == ErrorCode.REQUEST_TIMED_OUT:
                 self._report(f"not done yet: {what}")
                 return False
-            self._say(f"refused: {what}: {error}")
+            self._echo(f"refused: {what}: {error}")
             self._session.apply(admin_request.if_refused, self._watcher.tree)
         except UnreachableError:
             if not isinstance(admin_request.request, Alter) or not admin_request.request.path.startswith(
@@ -174,9 +174,9 @@ class Bridge:
             self._report(f"not done yet, since the broker does not answer: {what}")
             return False
         else:
-            self._say(f"done: {what}")
+            self._echo(f"done: {what}")
             for each in refused:
-                self._say(f"refused: {each}")
+                self._echo(f"refused: {each}")
             self._session.apply(admin_request.if_done, self._watcher.tree)
         if isinstance(admin_request.request, Alter):
             self._reader.altered(admin_request.request.path)
@@ -195,9 +195,9 @@ class Bridge:
 
     def _report(self, text: str, *, is_news: bool = True) -> None:
         """Reports a status, but not twice in a row."""
-        if is_news and text != self._said:
-            self._said = text
-            self._say(text)
+        if is_news and text != self._last_line:
+            self._last_line = text
+            self._echo(text)
 
 
 def _changed_topics(cluster: Snapshot, last: Snapshot) -> set[str]:

@@ -8,7 +8,7 @@ from kazoo.client import KazooClient
 from kazoo.exceptions import AuthFailedError, KazooException, NoAuthError
 from kazoo.handlers.threading import KazooTimeoutError
 
-from zookeeper.bridge.errors import NO_RIGHTS, BridgeError
+from zookeeper.bridge.errors import NOT_AUTHORIZED, BridgeError
 from zookeeper.migration.kazoo_client import CONNECT_S, Login, new_client
 
 SESSION_S: Final = 18.0
@@ -24,7 +24,7 @@ def connect(address: str, login: Login = Login(), session_s: float = SESSION_S) 
         try:
             top.ensure_path(f"/{chroot}")
         except NoAuthError as error:
-            raise BridgeError(NO_RIGHTS) from error
+            raise BridgeError(NOT_AUTHORIZED) from error
         except KazooException as error:
             why = str(error) or type(error).__name__
             raise BridgeError(f"ZooKeeper at {address}: /{chroot} cannot be made ({why})") from error

@@ -17,7 +17,7 @@ from kazoo.exceptions import InvalidACLError, KazooException, NoAuthError, NodeE
 from kazoo.protocol.states import KazooState, WatchedEvent
 
 from zookeeper.bridge.brokers import FOLDERS, why_not_here
-from zookeeper.bridge.errors import NO_RIGHTS, BridgeError, DisconnectedError, VersionConflictError
+from zookeeper.bridge.errors import NOT_AUTHORIZED, BridgeError, DisconnectedError, VersionConflictError
 from zookeeper.bridge.tree import ACTIVE, BRIDGE, Node, Tree
 from zookeeper.migration.kazoo_client import (
     INVALID_ACL,
@@ -236,7 +236,7 @@ class _translate_errors:
         if isinstance(error, LOST):
             raise DisconnectedError from error
         if isinstance(error, NoAuthError):
-            raise BridgeError(NO_RIGHTS) from error
+            raise BridgeError(NOT_AUTHORIZED) from error
         if isinstance(error, InvalidACLError):
             raise BridgeError(f"ZooKeeper: {INVALID_ACL}") from error
         if isinstance(error, KazooException):

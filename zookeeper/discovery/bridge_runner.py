@@ -30,7 +30,7 @@ class BridgeRunner:
         self._stop, self._wake = Event(), Event()
         self._session = 0
         self._began_s = 0.0
-        self._said = ""
+        self._logged_reason = ""
 
     def ensure(self, session: int) -> None:
         """Starts a bridge unless one runs. After a new `session` of the node it needs a new client too; see
@@ -80,19 +80,19 @@ class BridgeRunner:
                     overriding_addresses({own.advertised: own.direct}),
                     Client([own.advertised], settings, sleep=sleep) as client,
                 ):
-                    say = self._say_unless(stop)
-                    Bridge(Session(zookeeper, wake.set), client, wake, properties["security.protocol"], say).run(stop)
+                    echo = self._echo_unless(stop)
+                    Bridge(Session(zookeeper, wake.set), client, wake, properties["security.protocol"], echo).run(stop)
             finally:
                 zookeeper.stop()
                 zookeeper.close()
         except (BridgeError, ClientError, KazooException, DisconnectedError, VersionConflictError, OSError) as error:
             why = str(error) or type(error).__name__
-            if not stop.is_set() and why != self._said:
-                self._said = why
+            if not stop.is_set() and why != self._logged_reason:
+                self._logged_reason = why
                 logger.warning("tools that need ZooKeeper see no cluster there: %s", why)
 
     @staticmethod
-    def _say_unless(stop: Event) -> Callable[[str], None]:
+    def _echo_unless(stop: Event) -> Callable[[str], None]:
         return lambda text: None if stop.is_set() else logger.info("bridge: %s", text)
 
 

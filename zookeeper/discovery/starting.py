@@ -60,9 +60,9 @@ def decide(own: StartingNode, view: View) -> Decision:
     # A bridge's znodes look like Kafka's metadata if its marker has been removed.
     if view.has_kafka and not any(each.is_running and each.cluster_id == view.shown_id for each in view.others):
         return Refuse(why_not_beside(view))
-    objection = _check_duplicate_id(own, view)
-    if objection is not None:
-        return objection
+    conflict = _check_duplicate_id(own, view)
+    if conflict is not None:
+        return conflict
     return _without_roster(own, view) if view.roster is None else _with_roster(own, view, view.roster)
 
 

@@ -39,9 +39,9 @@ from zookeeper.migration.state import (
 from zookeeper.migration.tree import Tree
 from zookeeper.migration.znodes.cluster import BROKERS, CONTROLLER, CONTROLLER_EPOCH, read_cluster_id
 
-Say = Callable[[str], None]
+Echo = Callable[[str], None]
 
-NOT_AWAY: Final = "The cluster is in ZooKeeper already. Start the old brokers with their old files."
+NOT_MIGRATED: Final = "The cluster is in ZooKeeper already. Start the old brokers with their old files."
 """For example after a rollback that was interrupted at its very end."""
 
 RESPONSE_TIMEOUT_S: Final = 2.0
@@ -128,7 +128,7 @@ def migrate(
     options: MigrationOptions,
     directory: str | None,
     files: Files,
-    say: Say,
+    echo: Echo,
 ) -> None:
     """Migrates a stopped cluster out of ZooKeeper. Without a directory it only prints the plan.
 
@@ -146,7 +146,7 @@ def migrate(
         departed = departure(standing, brokers)
         if departed is not None and directory is None:
             for line in departed.describe(address):
-                say(line)
+                echo(line)
             return
         if departed is not None and departed.responding:
             raise departed.refusal(address)
@@ -156,20 +156,20 @@ def migrate(
         if departed is not None and not is_claimed_with(tree, content):
             raise departed.refusal(address, "This plan is not the one by which the cluster has left ZooKeeper.")
         for line in describe(plan):
-            say(line)
-        _check_files(plan, brokers, options, say)
+            echo(line)
+        _check_files(plan, brokers, options, echo)
         if directory is None:
-            say("Nothing was written: --out DIR does it, once all brokers are stopped.")
+            echo("Nothing was written: --out DIR does it, once all brokers are stopped.")
             return
         check_stopped(tree)
         # Not that of /controller, which changes with every attempt.
         timestamp_ms = max(node.modified_ms for path, node in tree.nodes.items() if path != CONTROLLER)
         write_bundle(files, directory, plan.snapshot_id, plan.cluster.image, plan.properties, timestamp_ms)
         _claim(zookeeper, tree, content)
-    say(f"written to {directory}: {', '.join(file_names(plan))}")
-    say(f"Now copy {metadata_file(plan.snapshot_id)} and its node-ID.properties to each broker's host, side by side,")
+    echo(f"written to {directory}: {', '.join(file_names(plan))}")
+    echo(f"Now copy {metadata_file(plan.snapshot_id)} and its node-ID.properties to each broker's host, side by side,")
     flags = "".join(f" --insecure-ignore {key}" for key in sorted(options.insecure_ignore))
-    say(f"and start `barnabas serve node-ID.properties{flags}` there.")
+    echo(f"and start `barnabas serve node-ID.properties{flags}` there.")
 
 
 def undo(
@@ -178,9 +178,9 @@ def undo(
     configs: Sequence[Path],
     copies: Sequence[str],
     files: Files,
-    say: Say,
+    echo: Echo,
     *,
-    is_real: bool = True,
+    dry_run: bool = False,
 ) -> None:
     """Rolls a stopped cluster back to its old brokers. `configs` are the nodes' files, plus those of old brokers whose
     passwords must be encrypted; `copies` are metadata logs from other hosts.
@@ -188,8 +188,8 @@ def undo(
     Raises MigrationError or OSError.
     """
     nodes, brokers = _split_configs(configs)
-    logger = longest_log(files, _metadata_logs(files, nodes, copies), len(nodes[0].controller_quorum_voters))
-    image = read_image(files, logger)
+    metadata_log = longest_log(files, _metadata_logs(files, nodes, copies), len(nodes[0].controller_quorum_voters))
+    image = read_image(files, metadata_log)
     with ZooKeeper(address, login) as zookeeper:
         tree = zookeeper.read()
         check_stopped(tree)
@@ -197,28 +197,28 @@ def undo(
         if nodes[0].barnabas_migrated_cluster != cluster_id:
             raise MigrationError(f"{address} has cluster {cluster_id}, and the nodes are of another")
         if not is_claimed(tree):
-            say(NOT_AWAY)
+            echo(NOT_MIGRATED)
             return
-        back = plan_rollback(tree, image, logger.last_epoch, secrets_of(brokers))
+        back = plan_rollback(tree, image, metadata_log.last_epoch, secrets_of(brokers))
         for line in describe_rollback(tree, image, back):
-            say(line)
-        if not is_real:
-            say("Nothing was changed, because of --dry-run.")
+            echo(line)
+        if dry_run:
+            echo("Nothing was changed, because of --dry-run.")
             return
         zookeeper.apply(back.changes)
-    say("The cluster is back in ZooKeeper. Start the old brokers with their old files.")
+    echo("The cluster is back in ZooKeeper. Start the old brokers with their old files.")
 
 
-def give_up(address: str, login: Login, say: Say) -> None:
+def give_up(address: str, login: Login, echo: Echo) -> None:
     """Lets old brokers resume after a migration whose nodes were never started. Raises MigrationError."""
     with ZooKeeper(address, login) as zookeeper:
         tree = zookeeper.read_standing()
         check_stopped(tree)
         if not is_claimed(tree):
-            say(NOT_AWAY)
+            echo(NOT_MIGRATED)
             return
         zookeeper.apply([Change(CONTROLLER, None)])
-    say("ZooKeeper is as it was before. Start the old brokers with their old files.")
+    echo("ZooKeeper is as it was before. Start the old brokers with their old files.")
 
 
 def _split_configs(configs: Sequence[Path]) -> tuple[list[NodeConfig], list[OldBroker]]:
@@ -249,7 +249,7 @@ def _metadata_logs(files: Files, nodes: Sequence[NodeConfig], copies: Sequence[s
     return [*dict.fromkeys([*found, *(find_log(files, copy) for copy in copies)])]
 
 
-def _check_files(plan: Plan, brokers: Sequence[OldBroker], options: MigrationOptions, say: Say) -> None:
+def _check_files(plan: Plan, brokers: Sequence[OldBroker], options: MigrationOptions, echo: Echo) -> None:
     """Prints the warnings that the nodes will log for their files. Raises MigrationError if one could not start."""
     told: set[str] = set()
     temporary = tempfile.TemporaryDirectory()
@@ -267,7 +267,7 @@ def _check_files(plan: Plan, brokers: Sequence[OldBroker], options: MigrationOpt
             for warning in warnings:
                 if warning not in told:
                     told.add(warning)
-                    say(f"note: {broker.file}: {warning}")
+                    echo(f"note: {broker.file}: {warning}")
 
 
 def _claim(zookeeper: ZooKeeper, tree: Tree, content: bytes) -> None:

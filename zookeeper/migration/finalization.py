@@ -21,7 +21,7 @@ ALL_BROKERS = Resource(BROKER, "")
 UPGRADE = 1
 
 
-def finalize(client: Client, say: Callable[[str], None]) -> None:
+def finalize(client: Client, echo: Callable[[str], None]) -> None:
     """Raises ClientError, or MigrationError if there is nothing to finalize."""
     settings = {entry.name: entry.value for entry in describe_configs(client, [ALL_BROKERS])[ALL_BROKERS]}
     levels = _finalized_features(client)
@@ -35,10 +35,10 @@ def finalize(client: Client, say: Callable[[str], None]) -> None:
         raise MigrationError("the cluster cannot go back to ZooKeeper: the move is final already, or there was none")
     if COMPATIBLE_RELEASE in settings:
         alter_configs(client, ALL_BROKERS, {}, [COMPATIBLE_RELEASE])
-        say("The move is final. ZooKeeper can be turned off, if no other program uses it.")
+        echo("The move is final. ZooKeeper can be turned off, if no other program uses it.")
     if raised:
         client.retry(lambda: _raise(client, raised))
-        say(f"raised: {', '.join(f'{name} to {level}' for name, level in raised.items())}")
+        echo(f"raised: {', '.join(f'{name} to {level}' for name, level in raised.items())}")
 
 
 def _finalized_features(client: Client) -> dict[str, int]:

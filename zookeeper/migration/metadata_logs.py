@@ -102,12 +102,12 @@ def _batches(files: ReadableFiles, path: str, from_offset: int) -> Sequence[Reco
     return batches
 
 
-def read_image(files: ReadableFiles, logger: MetadataLog) -> MetadataImage:
+def read_image(files: ReadableFiles, metadata_log: MetadataLog) -> MetadataImage:
     """Returns the metadata as of the end of the log. Raises MigrationError."""
     try:
-        return _replay(files, logger.path)
+        return _replay(files, metadata_log.path)
     except (SnapshotError, DecodeError, ValueError) as error:
-        raise MigrationError(f"{logger.path} is damaged: {error}") from error
+        raise MigrationError(f"{metadata_log.path} is damaged: {error}") from error
 
 
 def _replay(files: ReadableFiles, path: str) -> MetadataImage:

@@ -29,7 +29,7 @@ from protocol.ids import TopicPartition
 RECORDS: Final = 100_000
 BYTES_MAX: Final = 16 << 20
 """Only this much of the end of the group's `__consumer_offsets` partition is read."""
-BETWEEN_LOOKS_S: Final = 1.0
+SAMPLE_INTERVAL_S: Final = 1.0
 LAGGING_NAMED: Final = 5
 
 
@@ -195,7 +195,7 @@ def _lags(client: Client, group: Group) -> list[Lag]:
         if ends.get(partition, position.offset) > position.offset or there.get(partition) is None
     ]
     if group.is_simple or any(each.reader for each in lags):
-        time.sleep(BETWEEN_LOOKS_S)
+        time.sleep(SAMPLE_INTERVAL_S)
         later = {str(partition): position.offset for partition, position in committed(client, group.id).items()}
         for lag in lags:
             lag.has_moved = later.get(lag.partition, lag.position) != lag.position

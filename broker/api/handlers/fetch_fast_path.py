@@ -193,7 +193,7 @@ def _encode_response(found: _FetchResult, context: RequestContext) -> Response:
     session, fetched, version = found.session, found.fetched, context.api_version
     session_id = NO_SESSION
     if session is not None:
-        session_id, fetched = session.id, session.news(fetched)
+        session_id, fetched = session.id, session.changed(fetched)
     parts = _native.write_fetched(version, context.correlation_id, session_id, found.is_committed, fetched)
     throttle_ms = 0
     if context.charges is not None:

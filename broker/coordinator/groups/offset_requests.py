@@ -148,8 +148,8 @@ class OffsetRequests:
             group.check_commit(member, client.api_version, _partitions(request.topics))
             self._on_commit(request.group_id, request.member_id)
         elif member.epoch >= 0:
-            is_told = client.api_version >= GROUP_ID_NOT_FOUND_VERSION
-            raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND if is_told else ErrorCode.ILLEGAL_GENERATION)
+            knows_error = client.api_version >= GROUP_ID_NOT_FOUND_VERSION
+            raise ApiError(ErrorCode.GROUP_ID_NOT_FOUND if knows_error else ErrorCode.ILLEGAL_GENERATION)
 
     # ---- TxnOffsetCommit
 

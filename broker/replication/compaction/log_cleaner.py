@@ -338,8 +338,8 @@ class LogCleaner:
         for path, replicas in group_by(changed, lambda replica: replica.log.log_dir).items():
             lane = self._manager.executor.lane(f"{path}:read")
             for part in slices(replicas, INSPECTED_AT_ONCE):
-                looks = await lane.run(_inspect_logs, part, now_ms)
-                for replica, found in looks:
+                inspections = await lane.run(_inspect_logs, part, now_ms)
+                for replica, found in inspections:
                     known[replica] = found
                     await self._prepare(replica, found)
                     await slicer.pause()
@@ -466,10 +466,10 @@ def _cleaner_config(config: NodeConfig) -> CleanerConfig:
 
 
 def _inspect_logs(replicas: Sequence[Replica], now_ms: int) -> list[tuple[Replica, _Inspection]]:
-    looks = []
+    inspections = []
     for replica in replicas:
         try:
-            looks.append((replica, _Inspection(replica.log, now_ms)))
+            inspections.append((replica, _Inspection(replica.log, now_ms)))
         except (OSError, ApiError, StorageError):
             continue  # The log was closed or deleted meanwhile; otherwise its next reader gets the same error.
-    return looks
+    return inspections

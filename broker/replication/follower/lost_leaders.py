@@ -38,7 +38,7 @@ class LostLeaders:
         since_s, until_s = self._lost.get(broker_id, (now_s, now_s + DOUBT_S))
         self._lost[broker_id] = (since_s, since_s + WAIT_MAX_S if is_refused else until_s)
 
-    def heard(self, broker_id: int) -> None:
+    def on_response(self, broker_id: int) -> None:
         """Records that the broker answers."""
         if self._lost.pop(broker_id, None) is not None:
             self.on_metadata()
@@ -52,6 +52,6 @@ class LostLeaders:
         """Wakes the waiters, since the metadata may now name a new leader."""
         self._notifier.notify()
 
-    async def news(self, timeout_s: float) -> None:
+    async def wait_for_change(self, timeout_s: float) -> None:
         """Waits for a change or the timeout."""
         await self._notifier.wait(timeout_s)

@@ -143,7 +143,7 @@ class ReplicaFetcher:
                 if self._failures:
                     self._failures = 0
                     self._peer_errors.resolve(self, "can be fetched from again")
-                    self._manager.lost_leaders.heard(self.leader_id)
+                    self._manager.lost_leaders.on_response(self.leader_id)
             except (OSError, ApiError, UnsupportedVersionError) as error:
                 self._log_failure(error)
                 if isinstance(error, ConnectionError):

@@ -181,15 +181,15 @@ class FetchSession:
                     gone.caught_up.leave()
         return is_changed
 
-    def news(self, fetched: Iterable[Fetched]) -> list[Fetched]:
+    def changed(self, fetched: Iterable[Fetched]) -> list[Fetched]:
         """Returns the fetched data that is new to the consumer."""
-        news = []
+        changed = []
         for each in fetched:
             topic, partition, high_watermark, _, log_start_offset, size, _ = each
             known = self.partitions[topic, partition]  # type: ignore[index]
             if size or known.high_watermark != high_watermark or known.leader_log_start_offset != log_start_offset:
-                news.append(each)
-        return news
+                changed.append(each)
+        return changed
 
     @property
     def resting(self) -> list[CaughtUpFollower]:
@@ -309,16 +309,16 @@ class _IncrementalContext(FetchContext):
             # The client sent the next request of this session without waiting for this response.
             return ErrorCode.INVALID_FETCH_SESSION_EPOCH, session.id, []
         session.waiting = None
-        news = []
+        changed = []
         for pair in responses:
             partition, partition_response = pair
             if partition.has_changed(partition_response):
                 partition.record_sent(partition_response)
-                news.append(pair)
+                changed.append(pair)
                 if partition_response.records:
                     session.awake[partition.key] = session.awake.pop(partition.key)
             session.answered(partition)
-        return ErrorCode.NONE, session.id, news
+        return ErrorCode.NONE, session.id, changed
 
     def foreseen(self, responses: PartitionResponses) -> PartitionResponses:
         if self._session.epoch != self._epoch:

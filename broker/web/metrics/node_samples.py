@@ -144,8 +144,8 @@ class NodeSamples:
             for sample in family.samples:
                 samples.add(sample.name, sample.value)
         samples.add("barnabas_build_info", 1, __version__, KAFKA_VERSION, platform.python_version())
-        add_histogram(samples, "barnabas_event_loop_lag_seconds", node.loop_watch.lag)
-        idle = node.loop_watch.idle
+        add_histogram(samples, "barnabas_event_loop_lag_seconds", node.loop_monitor.lag)
+        idle = node.loop_monitor.idle
         samples.add("kafka_network_socketserver_networkprocessoravgidle_percent", idle)
         samples.add("kafka_server_kafkarequesthandlerpool_requesthandleravgidle_percent", idle)
         for name, count in disk_bytes().items():

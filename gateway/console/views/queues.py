@@ -50,7 +50,7 @@ def queue(context: RequestContext) -> Mapping[str, Any]:
     client, name = context.client, context.fields["id"]
     group = find_of_type(client, name, SHARE)
     if group is None:
-        raise unknown_name_error(name, context.cluster.look.states, "share group")
+        raise unknown_name_error(name, context.cluster.sample.states, "share group")
     settings, settings_problem = _settings(context, name)
     values = {each.key: each.value for each in settings}
     delay_ms = int(values.get("barnabas.share.delay.ms") or 0)

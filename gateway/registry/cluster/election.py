@@ -53,7 +53,7 @@ class Election:
         self._connect = connect
         self._on_leading = on_leading
         metadata = msgspec.json.encode(own)
-        application = JoinOptions(
+        join_options = JoinOptions(
             options.group,
             f"barnabas-registry-{sha256(metadata).hexdigest()[:16]}",
             PROTOCOL_TYPE,
@@ -63,7 +63,7 @@ class Election:
             options.rebalance_timeout_ms,
         )
         self._clients = connect(self._session_s / 3), connect(options.rebalance_timeout_ms / 1000 + self._session_s)
-        self._membership = Membership(application, *self._clients)
+        self._membership = Membership(join_options, *self._clients)
         self._is_joined = False
         self._elected: Identity | None = None
         self._good_until_s = 0.0

@@ -58,7 +58,7 @@ class Bench:
 
     def heard(self) -> Connection:
         connection = Connection()
-        self.watch.heard(self.broker, connection)
+        self.watch.on_heartbeat(self.broker, connection)
         return connection
 
     @property

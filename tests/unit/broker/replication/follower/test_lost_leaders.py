@@ -26,7 +26,7 @@ def test_doubt_is_short_and_certainty_waits_a_second() -> None:
     clock.now_s += WAIT_MAX_S
     leaders.lost(1, is_refused=True)
     assert leaders.left_s([1]) <= 0, "not again and again"
-    leaders.heard(1)
+    leaders.on_response(1)
     assert not leaders
     leaders.lost(1, is_refused=False)
     assert round(leaders.left_s([1]), 6) == DOUBT_S
