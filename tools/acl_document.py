@@ -1,4 +1,4 @@
-"""Generates docs/rights.md, the ACLs that each request requires, from the table of APIs (`make docs`)."""
+"""Generates docs/permissions.md, the ACLs that each request requires, from the table of APIs (`make docs`)."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from broker.api.api import ListenerKind, served_on
 from broker.security.required_acls import RequiredAcl, RequiredAcls
 from protocol.apis import APIS
 
-DOCUMENT: Final = Path(__file__).resolve().parents[1] / "docs" / "rights.md"
+DOCUMENT: Final = Path(__file__).resolve().parents[1] / "docs" / "permissions.md"
 
 _HEAD: Final = """\
 # The ACLs that each request requires

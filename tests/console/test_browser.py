@@ -37,7 +37,7 @@ from tests.support.waiting import wait_until
 ROWS: Final = "#records tbody tr:not(.opened)"
 FOR_EVER: Final = {"retention.ms": "-1"}
 """The record of the transaction that hangs is from 1970."""
-USUAL: Final = ("/", "/topics", "/topics/orders", "/group", "/schema", "/transactions", "/access/rights", "/new-topic")
+USUAL: Final = ("/", "/topics", "/topics/orders", "/group", "/schema", "/transactions", "/access/acls", "/new-topic")
 USERS: Final = ("admin", "reader", "stranger")
 
 

@@ -30,7 +30,7 @@ def test_the_console_of_an_empty_node(browser: Browser, tmp_path: Path) -> None:
             for each, text in EMPTY.items():
                 assert text in visit(page, each), each
                 assert each not in ("/", "/topics") or faults(page) == []
-            assert "has no authorizer" in visit(page, "/access/rights")
+            assert "has no authorizer" in visit(page, "/access/acls")
             assert "--schema-registry" in visit(page, "/schemas", 404)
             assert faults(page) == []
 

@@ -166,7 +166,7 @@ def test_a_read_only_console_has_no_forms(served: Served) -> None:
         address = change.path.replace("{topic}", "seen")
         assert "There is no such page" in ask(served.read_only, address).text
         assert ask(served.read_only, address, "POST", ORIGIN).status == 404
-    for address in ("/topics", "/topics/seen", "/topics/seen/settings", "/topics/seen/partitions", "/access/rights"):
+    for address in ("/topics", "/topics/seen", "/topics/seen/settings", "/topics/seen/partitions", "/access/acls"):
         page = ask(served.read_only, address).text
         assert not any(word in page for word in ("New ", "Produce", "Delete", "Change", "Add partitions"))
 
@@ -204,15 +204,24 @@ def test_an_acl_is_added_and_removed_individually(served: Served) -> None:
 
     for name in ("logs*", "logs"):
         fields = {"principal": "anna", "kind": "topic", "name": name, "may-consume": "1"}
-        assert send(served.app, "/access/rights/new", **fields).status == 303
+        assert send(served.app, "/access/acls/new", **fields).status == 303
     literal = {("logs", "LITERAL", "READ"), ("logs", "LITERAL", "DESCRIBE")}
     assert current_acls() == literal | {("logs", "PREFIXED", "READ"), ("logs", "PREFIXED", "DESCRIBE")}
-    (address,) = (each for each in _links(served, "/access/rights", "Remove") if "prefixed" in each)
+    (address,) = (each for each in _links(served, "/access/acls", "Remove") if "prefixed" in each)
     assert "Tick the operations" in send(served.app, address).text
     assert send(served.app, address, **{f"may-{Operation.READ.value}": "1"}).status == 303
     assert current_acls() == literal | {("logs", "PREFIXED", "DESCRIBE")}
     for wrong, why in (({"host": "example.org"}, "is not an IP address"), ({"kind": "cluster"}, "is about a topic")):
-        assert why in send(served.app, "/access/rights/new", **{**fields, **wrong}).text
+        assert why in send(served.app, "/access/acls/new", **{**fields, **wrong}).text
+
+
+def test_the_earlier_urls_of_the_acl_pages_still_work(served: Served) -> None:
+    fields = {"principal": "bookmarker", "kind": "topic", "name": "bookmarked", "may-consume": "1"}
+    assert send(served.app, "/access/rights/new", **fields).status == 303
+    (address,) = (each for each in _links(served, "/access/rights", "Remove") if "bookmarked" in each)
+    ticked = {f"may-{each.value}": "1" for each in (Operation.READ, Operation.DESCRIBE)}
+    assert send(served.app, address.replace("/acls/", "/rights/"), **ticked).status == 303
+    wait_until(lambda: "bookmarked" not in ask(served.app, "/access/rights").text)
 
 
 def test_a_quota_is_set_changed_and_removed(served: Served) -> None:

@@ -48,7 +48,7 @@ WITH_DATA: Final = {
     "/nodes/directories": "data",
     "/nodes/1": "authorizer.class.name",
     "/access/users": MARKUP,
-    "/access/rights": MARKUP,
+    "/access/acls": MARKUP,
     "/access/quotas": MARKUP,
     "/new-topic": "Replicas",
     "/topics/orders/delete": MARKUP,
@@ -67,8 +67,8 @@ WITH_DATA: Final = {
     "/access/users/new": "Confirm",
     f"/access/users/password?name={_ODD}": MARKUP,
     f"/access/users/delete?name={_ODD}": MARKUP,
-    "/access/rights/new": "consume",
-    f"/access/rights/delete?{_RIGHT}": MARKUP,
+    "/access/acls/new": "consume",
+    f"/access/acls/delete?{_RIGHT}": MARKUP,
     "/access/quotas/set": "each client",
     f"/access/quotas/delete?user={_ODD}&key=producer_byte_rate": MARKUP,
 }
@@ -83,7 +83,7 @@ EMPTY: Final = {
     "/nodes/quorum": "active controller",
     "/nodes/directories": "Free",
     "/access/users": "New user",
-    "/access/rights": "ACLs",
+    "/access/acls": "ACLs",
     "/access/quotas": "There are no quotas",
 }
 """The pages that every cluster has, with a text that they have in an empty one."""

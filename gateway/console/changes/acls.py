@@ -16,7 +16,7 @@ from gateway.console.views.access import AclGroup, acls_in
 from protocol.acls import WILDCARD, Permission, ResourceType
 from protocol.operations import OPERATIONS
 
-LIST: Final = "/access/rights"
+LIST: Final = "/access/acls"
 
 
 def choices(context: RequestContext) -> Mapping[str, Any]:

@@ -43,6 +43,6 @@ VIEWS: Final = (
     View("/nodes/directories", "nodes/directories.html", nodes.directories),
     View("/nodes/{broker:int}", "nodes/broker.html", nodes.one_broker),
     View("/access/users", "access/users.html", access.users),
-    View("/access/rights", "access/acls.html", access.acls),
+    View("/access/acls", "access/acls.html", access.acls),
     View("/access/quotas", "access/quotas.html", access.quotas),
 )

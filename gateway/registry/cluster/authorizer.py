@@ -46,10 +46,10 @@ class Authorizer:
             operations = await self._executor.run(user.clients, lambda: self._operations(user))
             self._known[user.clients] = time.monotonic() + GOOD_S, operations
         if not operations & enough:
-            action, right = ("change", "write") if changes else ("read", "read")
+            action, permission = ("change", "write") if changes else ("read", "read")
             raise ApiError(
                 FORBIDDEN,
-                f"{user.name} may not {action} schemas: that requires permission to {right} topic {self._topic}",
+                f"{user.name} may not {action} schemas: that requires permission to {permission} topic {self._topic}",
             )
 
     def close(self) -> None:

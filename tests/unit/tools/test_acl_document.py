@@ -1,4 +1,4 @@
-"""docs/rights.md is written from the table of APIs."""
+"""docs/permissions.md is written from the table of APIs."""
 
 from __future__ import annotations
 

@@ -57,7 +57,7 @@ class StreamsSessions(MemberSessions[StreamsGroup, StreamsMember]):
 class HeartbeatResult(NamedTuple):
     response: Response
     to_create: tuple[CreateTopicsRequest.CreatableTopic, ...] = ()
-    """The missing internal topics. The handler has them created, if the client has the right to."""
+    """The missing internal topics. The handler has them created, if the client's ACLs allow it."""
 
 
 class _MemberUpdate(NamedTuple):

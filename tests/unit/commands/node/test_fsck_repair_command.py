@@ -67,7 +67,7 @@ def test_a_repair_and_its_copy(data: Path, capsys: Output) -> None:
     assert fsck("--repair", "--yes", data) == OK
     (kept,) = data.glob("fsck-*.tar")
     lines = capsys.readouterr().out.splitlines()
-    assert f"mended: {data}/orders-0" in lines
+    assert f"repaired: {data}/orders-0" in lines
     assert lines[-1] == f"2 repairs done. Copies of the changed files are in {kept}"
     with tarfile.open(kept) as archive:
         member = archive.extractfile(SEGMENT)
@@ -80,6 +80,7 @@ def test_json_output(data: Path, capsys: Output) -> None:
     assert fsck("--repair", "--yes", "--json", data) == OK
     told = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
     assert {"kind": "lost", "topic": "orders", "partition": 0, "first_offset": 36, "last_offset": 37} in told
+    assert {"kind": "mended", "path": f"{data}/orders-0"} in told
     assert (told[-1]["kind"], told[-1]["mended"], told[-1]["left"]) == ("summary", 2, 0)
 
 
