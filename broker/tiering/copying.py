@@ -140,8 +140,10 @@ class SegmentCopier:
         damage = self._damaged.get(replica)
         return (
             end_offset is not None
+            # Only committed records whose transactions have ended are copied.
             and end_offset <= replica.log.last_stable_offset
             and (damage is None or damage.segment is not uncopied_segments(replica.log)[0])
+            # Until then, an earlier leader's copy of this segment may be unknown.
             and self._metadata.is_loaded(key_of(replica))
             and self._context.guards.may_write()
             and self._storage.is_usable
@@ -149,8 +151,10 @@ class SegmentCopier:
         )
 
     async def _step(self, replica: Replica) -> bool:
+        """Copies at most one segment. Returns whether the replica needs another step."""
         known = self._producers.pop(replica, None)
         await self.quota.wait()
+        # Checked again, because the leadership or the log may have changed in the queue or during the wait.
         if not self._has_candidate(replica):
             self.schedule(replica)
             return False
@@ -175,6 +179,8 @@ class SegmentCopier:
 
     async def _copy_next(self, replica: Replica, known: KnownProducers | None) -> bool:
         context, log = self._context, replica.log
+        # A move to another directory replaces `replica.log`, and a truncation changes its files. Both are checked after
+        # the waits below.
         truncations, lineage, uncopied = log.truncations, lineage_of(log), uncopied_segments(log)
         segment, end_offset, lane = uncopied[0], uncopied[1].base_offset, context.read_lane(log)
         prefix = log.segments[: floor_of(log.segments, end_offset) + 1]
@@ -187,16 +193,18 @@ class SegmentCopier:
         files = await lane.run(collect_files, log, prefix, lineage, known)
         damage = await self._storage.find_damage(segment, end_offset)
         if replica.log is not log or log.truncations != truncations:
-            return False
+            return False  # Any damage may be only the effect of that change.
         if damage is not None:
             self._damaged[replica] = _Damage(segment, f"copying has stopped, because of damage in {damage}")
             raise ApiError(ErrorCode.CORRUPT_MESSAGE, damage)
+        # Recorded before the upload: the store is never listed, so an unrecorded object would stay forever.
         remote = await self._begin_attempt(replica, self._describe(replica, segment, end_offset, files, lineage))
         counters = context.counters[remote.topic]
         counters.copy_requests += 1
         try:
             custom_metadata = await self._storage.copy_segment(remote, files.source, files.indexes)
         except StoreError:
+            # A request that timed out may still write its object until then.
             settled_s = context.clock.monotonic() + context.config.barnabas_tiered_failed_copy_delete_delay_ms / 1000
             self.failures.setdefault(replica, FailedCopies()).add(remote, settled_s)
             raise
@@ -218,6 +226,7 @@ class SegmentCopier:
         """Returns a recorded attempt: a failed one with the same records if there are many, or else the new one."""
         failures = self.failures.get(replica)
         failed = None if failures is None else failures.take_settled()
+        # An id may be used again only for the same records, and while no deletion of it has begun.
         is_same = failed is not None and failed == replace(
             new, id=failed.id, event_timestamp_ms=failed.event_timestamp_ms
         )

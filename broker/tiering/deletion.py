@@ -64,6 +64,7 @@ class SegmentDeleter:
         layers = self._context.layers()
         for resource in changed:
             old, new = (each.topics.by_name.get(resource.name) for each in (before, after))
+            # A topic that was deleted and created again has not had its tiering turned off.
             if resource.type != ResourceType.TOPIC or old is None or new is None or old.id != new.id:
                 continue
             was_tiered, is_tiered = (layers.topic_values(each.configs.of(resource))[ENABLE] for each in (before, after))
@@ -109,6 +110,7 @@ class SegmentDeleter:
                 unneeded = await self._expired(replica)
             else:
                 unneeded = await self._abandoned(key, replica)
+            # Recorded first, so that no reader is sent to missing objects, and another broker can finish.
             await self._write(unneeded, SegmentState.DELETE_STARTED)
             return await self._remove_objects(key) or len(unneeded) == EVENTS_PER_BATCH
         except (ApiError, StoreError, StorageError) as error:
@@ -131,6 +133,7 @@ class SegmentDeleter:
             if not is_current or replica.log.config != config:
                 return []
             await advance_log_start(replica, leader_epoch, start_offset)
+        # The log start and the epochs below must be a leader's, and no other thread may be changing them.
         if not replica.leads_in(leader_epoch) or replica.is_writing:
             return []
         log, segments = replica.log, self._metadata.segments_of(replica)
@@ -138,6 +141,7 @@ class SegmentDeleter:
         return _first_batch(
             chain(
                 obsolete_segments(segments, lineage, log.log_start_offset),
+                # Only those whose state has not changed during the waits above.
                 (each for each in discarded if segments.by_id.get(each.id) is each),
                 failed_copies(segments, lineage, log.log_start_offset, now_ms - self._failed_copy_delay_ms),
             )
@@ -180,12 +184,14 @@ class SegmentDeleter:
         removed: list[RemoteSegment] = []
         try:
             for segment in due:
+                # Checked before each deletion, because the backup may find this cluster fenced at any time.
                 if not self._context.guards.may_write():
                     return False
                 self._context.counters[segment.topic].delete_requests += 1
                 await self._storage.delete_segment(segment)
                 removed.append(segment)
         except StoreError:
+            # The segments that are gone are still recorded, so that the next attempt starts after them.
             self._context.counters[due[0].topic].delete_errors += 1
             await self._write(removed, SegmentState.DELETE_FINISHED)
             raise

@@ -56,6 +56,7 @@ class _Read:
         self.pause_s = PAUSE_MIN_S
         """The longest time between two requests for it."""
         self.truncations = 0
+        """The log's count when the read started."""
         self.held_bytes = 0
         self.result: RemoteRecords | ErrorCode | None = None
 
@@ -68,8 +69,14 @@ class _Read:
 
 
 class PendingFetches:
-    """A `RemoteFetches`. A read goes from `_waiting` over `_running` and `_finished` to `_taken`. An abandoned one
-    goes to `_dropped`, and from there back to `_waiting`."""
+    """A `RemoteFetches`. The state of a read is the one dictionary that has it:
+
+    `_waiting`   for its turn, or for space in the cache
+    `_running`   reading, with space reserved
+    `_finished`  has a result that no fetch has used
+    `_taken`     used, and kept briefly; the first to give up its space
+    `_dropped`   abandoned; only its consumer's pause is remembered, for when it returns to `_waiting`
+    """
 
     def __init__(self, context: TieringContext, reader: RemoteReader, cache: BlockCache) -> None:
         self._context = context
@@ -103,9 +110,11 @@ class PendingFetches:
                 self._waiting[key].ask(now_s)
                 self._start_waiting()
             return None
+        # A used result expires TAKEN_EXPIRY_S after the request that took it, however often it is read again.
         if key not in self._taken:
             read.ask(now_s)
         result = read.result
+        # The records may no longer be in the log. The client retries after this error.
         if result is not None and read.truncations != replica.log.truncations:
             result = ErrorCode.NOT_LEADER_OR_FOLLOWER
         if isinstance(result, ErrorCode):
@@ -156,10 +165,12 @@ class PendingFetches:
             if not self._cache.can_hold(size):
                 break
             key, read = self._waiting.popitem(last=False)
-            if read.is_abandoned(now_s) or key[0].is_stopped:
+            assert read.result is None and not read.held_bytes, "a waiting read holds nothing"
+            replica, _, _ = key
+            if read.is_abandoned(now_s) or replica.is_stopped:
                 self._remember(key, read)
                 continue
-            self._running[key], read.truncations = read, key[0].log.truncations
+            self._running[key], read.truncations = read, replica.log.truncations
             self._hold(read, size)
             task = asyncio.get_running_loop().create_task(self._run(key, read))
             self._tasks.add(task)
@@ -205,10 +216,11 @@ class PendingFetches:
             self._discard(next(iter(self._taken)))
         for key, read in list(self._finished.items()):
             # An old error or an empty result may no longer be true.
-            is_in_the_way = bool(self._waiting) or not read.held_bytes
-            if key[0].is_stopped or now_s - read.asked_s > 2 * PAUSE_MAX_S:
+            may_drop = bool(self._waiting) or not read.held_bytes
+            replica, _, _ = key
+            if replica.is_stopped or now_s - read.asked_s > 2 * PAUSE_MAX_S:
                 self._discard(key)
-            elif is_in_the_way and read.is_abandoned(now_s):
+            elif may_drop and read.is_abandoned(now_s):
                 self._remember(key, self._discard(key))
         while self._dropped and now_s - next(iter(self._dropped.values())).asked_s > 2 * PAUSE_MAX_S:
             self._dropped.popitem(last=False)

@@ -56,6 +56,7 @@ class FollowerStarts:
     async def _find_prefix(self, replica: Replica, leader: _Leader) -> RemotePrefix | None:
         start_offset = await leader.offset(EARLIEST)
         next_offset = await leader.offset(EARLIEST_LOCAL)
+        # The leader has no remote-only records that this follower lacks.
         if next_offset <= max(start_offset, replica.log.log_end_offset):
             return None
         if self._context.config.follower_fetch_last_tiered_offset_enable and not replica.log.size_bytes:
@@ -72,6 +73,7 @@ class FollowerStarts:
         segments = self._metadata.segments_of(replica).ending_from(offset - 1)
         for segment in [each for each in segments if each.start_offset < offset]:
             end = await leader.end_of_epoch(segment.last_epoch)
+            # The leader has the segment's last offset in the same epoch, so their logs are equal up to there.
             if end.epoch == segment.last_epoch and end.offset > segment.end_offset:
                 try:
                     return segment, await self._storage.fetch_indexes(segment)

@@ -78,6 +78,7 @@ class LocalRetention:
         deleted = await delete_log_segments(
             self._context.replicas,
             replica,
+            # Evaluated at the deletion. After a move or a truncation, the checks may be of other records.
             lambda: checked_end if replica.log is log and log.truncations == truncations else 0,
         )
         return deleted > 0 and failure is None and checked_end < due_end
@@ -121,6 +122,7 @@ class LocalRetention:
             else:
                 return segment.end_offset + 1
         detail = f"the local segments from offset {offset} on stay, because their copy cannot be read: {problem}"
+        # A new copy helps only if all are damaged. Any other error may pass.
         is_replaced = len(damaged) == len(copies) < COPIES_MAX
         return _Failure(detail, self._context.clock.monotonic() + RETRY_S, frozenset(damaged if is_replaced else ()))
 

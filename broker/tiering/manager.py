@@ -91,6 +91,7 @@ class RemoteLogManager:
             self._is_round_due.set()
 
     def _on_remote_change(self, event: SegmentEvent | None) -> None:
+        # A partition of the metadata has loaded, or the reader has started over.
         if event is None:
             self._is_round_due.set()
         elif event.state in (SegmentState.COPY_FINISHED, SegmentState.DELETE_STARTED):
@@ -106,13 +107,14 @@ class RemoteLogManager:
         def update() -> None:
             log, key = replica.log, key_of(replica)
             if not log.config.is_tiered or not self.metadata.is_loaded(key):
-                log.tiered_end_offset = 0
+                log.tiered_end_offset = 0  # Unknown counts as not copied.
                 return
             offset = max(log.local_start_offset, log.tiered_end_offset if is_appended else 0)
             segments, damaged = self.metadata.state.partition(*key), self._local_retention.damaged_copies(replica)
             end_offset = segments.copied_end(offset, lineage_of(log), log.log_end_offset, damaged)
             log.tiered_end_offset = end_offset if end_offset > log.log_start_offset else 0
 
+        # With a slow directory, another thread may be writing to the log.
         replica.when_idle(update)
 
     # Rounds.
@@ -121,6 +123,7 @@ class RemoteLogManager:
         interval_s = min(self.context.config.remote_log_manager_task_interval_ms / 1000, INTERVAL_MAX_S)
         pause_s = min(SHORTEST_PAUSE_S, interval_s)
         while True:
+            # Cleared before the round, so that a change during it causes another.
             self._is_round_due.clear()
             try:
                 await self._run_round()

@@ -53,6 +53,7 @@ class Cursor:
         self.leader_epoch = -1
         self.offset = 0
         self.end_offset: int | None = None
+        """The leader's first reported end, at which the partition is loaded; None until it has answered."""
 
     @property
     def is_loaded(self) -> bool:
@@ -192,6 +193,7 @@ class MetadataReader:
             if not batch.is_valid_crc():
                 raise ApiError(ErrorCode.CORRUPT_MESSAGE, f"partition {cursor.partition}, offset {batch.base_offset}")
             for record in () if batch.is_control else batch.records():
+                # A cancelled task may have applied the first records of this batch.
                 if record.offset >= cursor.offset and record.value is not None:
                     self._apply_value(cursor, record.offset, record.value)
                     cursor.offset = record.offset + 1
@@ -232,7 +234,7 @@ class _LocalLeader:
             elif timestamp == EARLIEST:
                 offsets[cursor] = replica.log.log_start_offset
             elif replica.log.high_watermark < (replica.state.leader_epoch_start_offset or 0):
-                offsets[cursor] = ErrorCode.OFFSET_NOT_AVAILABLE
+                offsets[cursor] = ErrorCode.OFFSET_NOT_AVAILABLE  # The previous leader may have committed more.
             else:
                 offsets[cursor] = replica.log.high_watermark
         return offsets
@@ -245,6 +247,8 @@ class _LocalLeader:
         size = 0
         for cursor, replica in replicas.items():
             log = replica.log
+            # A cursor above a new leader's high watermark just waits. One beyond the log end is read, to get
+            # OFFSET_OUT_OF_RANGE.
             if size < RESPONSE_BYTES and not log.high_watermark <= cursor.offset <= log.log_end_offset:
                 try:
                     records = await self._context.read_lane(log).run(_read, log, cursor.offset, log.high_watermark)

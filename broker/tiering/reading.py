@@ -98,6 +98,7 @@ class RemoteLogReader:
             if code in (ErrorCode.KAFKA_STORAGE_ERROR, ErrorCode.CORRUPT_MESSAGE):
                 self._context.counters[name.topic].fetch_errors += 1
                 self._expire_failures()
+                # Removed first, to keep the dictionary in the order of time.
                 self._failures.pop(name, None)
                 self._failures[name] = _Failure(self._context.clock.monotonic(), offset, str(error))
                 if self._error_throttle.is_due(name.topic, self._context.clock.monotonic()):
@@ -124,6 +125,7 @@ class RemoteLogReader:
             raise
         finally:
             self.quota.record(-expected_bytes)
+        # An empty result also makes the client fetch again at once.
         if not records.size:
             await asyncio.sleep(ERROR_DELAY_S)
         if log.truncations != truncations:
@@ -145,6 +147,7 @@ class RemoteLogReader:
                 self._prefetch_next(replica, segment, offset, found.upper_bound_offset, lineage)
                 aborted = await self._aborted(replica, offset, found.upper_bound_offset) if is_read_committed else ()
                 return RemoteRecords(found.ranges, found.size, found.first_batch_size, aborted)
+            # At least one further, so that the loop ends.
             offset = max(lineage.common_end(segment), offset + 1)
         return RemoteRecords()
 
@@ -176,9 +179,10 @@ class RemoteLogReader:
         """Starts the next segment's download with the read that comes within PREFETCH_BYTES of this one's end."""
         next_offset = segment.end_offset + 1
         offsets = next_offset - segment.start_offset
+        # Estimated from the average size of a record.
         threshold = max(next_offset - offsets * PREFETCH_BYTES // max(segment.size, 1), segment.start_offset)
-        has_room = len(self._prefetches) < PREFETCHES_MAX and not self._storage.block_cache.is_contended
-        if start <= threshold < end and replica.log.is_remote(next_offset) and has_room:
+        may_prefetch = len(self._prefetches) < PREFETCHES_MAX and not self._storage.block_cache.is_contended
+        if start <= threshold < end and replica.log.is_remote(next_offset) and may_prefetch:
             following = self._metadata.segments_of(replica).find(next_offset, lineage)
             if following is not None:
                 task = asyncio.get_running_loop().create_task(self._storage.prefetch(following))
@@ -201,6 +205,7 @@ class RemoteLogReader:
             entries = []
             with self._skipping_replaced(replica, segment, damaged):
                 entries = await self._storage.aborted_transactions(segment)
+            # The segment diverges from the log, and the markers beyond that point were discarded.
             if common_end <= segment.end_offset:
                 entries = [each for each in entries if each.last_offset < common_end]
             matching, is_complete = transaction_index.collect(entries, start_offset, upper_bound)

@@ -153,6 +153,7 @@ class SegmentReader:
     async def _end_of_batches(self, first: _Batch, limit: int, end_offset: int) -> tuple[int, int]:
         """Returns the end of the last batch within `limit` and below `end_offset`, and an offset above its records."""
         positions = self._index.positions
+        # The scan starts at the last index entry within both limits, so it reads only a few headers.
         slot = bisect_right(positions, min(limit - _HEADER.size, self._index.lookup(end_offset)))
         position = max(first.end, positions[slot - 1] if slot else 0)
         upper_bound_offset = first.last_offset + 1 if position == first.end else None

@@ -34,6 +34,7 @@ class WorkQueue(Generic[K]):
         while self._waiting and len(self._running) < self._concurrency():
             key = next(iter(self._waiting))
             del self._waiting[key]
+            assert key not in self._running, "a key has one step at a time"
             self._running[key] = asyncio.get_running_loop().create_task(self._run(key), name=self._name)
 
     async def _run(self, key: K) -> None:
@@ -49,7 +50,7 @@ class WorkQueue(Generic[K]):
 
     async def close(self) -> None:
         self._waiting.clear()
-        self._concurrency = lambda: 0
+        self._concurrency = lambda: 0  # No further step starts.
         tasks = list(self._running.values())
         for task in tasks:
             task.cancel()
