@@ -84,12 +84,12 @@ class CoordinatorLog:
         )
         rules, size = replica.settings.rules, len(batch)
         if (
-            attributes
+            attributes  # Compressed, transactional or a control batch.
             or producer_id != NO_PRODUCER_ID
             or size > rules.max_message_bytes
             or rules.compression
             or rules.timestamp_type != CREATE_TIME
-            or replica.writes is not None
+            or replica.writes is not None  # The batch must not overtake queued appends.
             or replica.is_stopped
             or not replica.state.has_enough_in_sync
         ):

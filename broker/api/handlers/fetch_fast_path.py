@@ -61,17 +61,21 @@ def try_fetch(frame: Frame, context: RequestContext, handle: Handle) -> Response
         context.principal, context.client_host, Operation.READ, found.topics()
     ):
         return None
-    if found.size >= found.min_bytes or request[0] <= 0:
+    max_wait_ms, _, _, _, _, _, _ = request
+    if found.size >= found.min_bytes or max_wait_ms <= 0:
         return _encode_response(found, context)
 
-    kept = bytes(frame)
+    # The frame may be a view of a shared buffer, which is reused during the wait.
+    frame_copy = bytes(frame)
 
     def complete(fetch: DelayedFetch) -> None:
         if fetch.done():
             return
         try:
-            now = _read_partitions(request, context)
-            result = _take_general_path(kept, context, handle) if now is None else _encode_response(now, context)
+            reread = _read_partitions(request, context)
+            result = (
+                _take_general_path(frame_copy, context, handle) if reread is None else _encode_response(reread, context)
+            )
         except Exception as error:
             fetch.set_exception(error)  # The client must get a response in any case.
             return
@@ -80,7 +84,7 @@ def try_fetch(frame: Frame, context: RequestContext, handle: Handle) -> Response
         else:
             fetch.set_result(result)
 
-    return _wait(request[0], found, context, complete)
+    return _wait(max_wait_ms, found, context, complete)
 
 
 class _FetchResult(msgspec.Struct, gc=False):
@@ -113,13 +117,14 @@ def _read_partitions(request: Fetch, context: RequestContext) -> _FetchResult | 
         requested = _separate_idle(session, hosted, is_committed, idle)
     if len(requested) > READ_AT_ONCE or not (requested or idle):
         return None
-    room = node.config.fetch_max_bytes
+    remaining_bytes = node.config.fetch_max_bytes
     if context.charges is not None:
-        room = int(min(room, context.charges.fetch_max_bytes))
-    if max_bytes < room:
-        room = max_bytes
-    if room < min_bytes:
-        min_bytes = room
+        remaining_bytes = int(min(remaining_bytes, context.charges.fetch_max_bytes))
+    if max_bytes < remaining_bytes:
+        remaining_bytes = max_bytes
+    # Otherwise the fetch would wait for more bytes than its response may have.
+    if remaining_bytes < min_bytes:
+        min_bytes = remaining_bytes
     total = 0
     replicas: list[Replica] = []
     fetched: list[Fetched] = []
@@ -135,23 +140,31 @@ def _read_partitions(request: Fetch, context: RequestContext) -> _FetchResult | 
         records: Any = b""
         size = 0
         if offset != end_offset:
-            if room > 0:
+            if remaining_bytes > 0:
                 recent = log.read_recent(
-                    offset, partition_max if partition_max < room else room, end_offset, COPIED_BYTES_MAX
+                    offset,
+                    partition_max if partition_max < remaining_bytes else remaining_bytes,
+                    end_offset,
+                    COPIED_BYTES_MAX,
                 )
+                # `write_fetched` cannot list aborted transactions. The read is in the active segment, so their markers
+                # would be there too.
                 if recent is None or (is_committed and log.segments[-1].aborted):
                     return None
                 file, position, size, records = recent
                 if records is None:
+                    # A file range keeps its file open until it is sent, and the general path limits those.
                     if log.are_files_scarce:
                         return None
                     records = FileRange(file, position, size, log.log_dir)
-                room -= size
+                remaining_bytes -= size
                 total += size
             elif not total or not start_offset <= offset < end_offset:
+                # The first batch is returned whatever the limit (KIP-74), and an offset may be out of range.
                 return None
         replicas.append(replica)
         fetched.append((topic, partition, high_watermark, stable_offset, start_offset, size, records))
+    # A partition is named twice, and `_wait` has only one entry per replica.
     if len(replicas) > 1 and len(set(replicas)) < len(replicas):
         return None
     return _FetchResult(session, replicas, requested, fetched, idle, total, min_bytes, is_committed)
@@ -168,6 +181,7 @@ def _separate_idle(
             state, log = replica.state, replica.log
             if (
                 known.fetch_offset == (log.last_stable_offset if is_committed else log.high_watermark)
+                # A changed offset is reported even without records.
                 and known.high_watermark == log.high_watermark
                 and known.leader_log_start_offset == log.log_start_offset
                 and state.is_leader
@@ -175,7 +189,8 @@ def _separate_idle(
             ):
                 idle[replica] = known
                 continue
-        others.append((key[0], key[1], leader_epoch, known.fetch_offset, known.log_start_offset, known.max_bytes))
+        topic, partition = key
+        others.append((topic, partition, leader_epoch, known.fetch_offset, known.log_start_offset, known.max_bytes))
     return others
 
 
@@ -200,6 +215,7 @@ def _encode_response(found: _FetchResult, context: RequestContext) -> Response:
         header_bytes = 5 if version >= FLEXIBLE_VERSION else 4  # Quotas do not count the header.
         throttle_ms = context.charges.fetched(lambda: sum(map(len, parts)) - header_bytes)
     if session is not None:
+        # A throttled response has no partitions, so the session must not record them as sent.
         context.node.fetch_sessions.finish_next(session, [] if throttle_ms else fetched)
     if throttle_ms:
         return FetchResponse(throttle_time_ms=throttle_ms, session_id=session_id)
@@ -227,13 +243,18 @@ def _wait(
         end_offset = log.last_stable_offset if is_committed else log.high_watermark
         if offset == end_offset:
             return 0
+        # Any new record satisfies a minimum of one byte, so the size is not needed then.
         recent = log.locate_recent(offset, max(partition_max, 0), end_offset) if min_bytes > 1 else None
-        return min_bytes if recent is None else recent[2]
+        if recent is None:
+            return min_bytes
+        _, _, size = recent
+        return size
 
     requested: dict[Replica, Any] = found.idle
     sizes = dict.fromkeys(requested, 0)
     for index, replica in enumerate(found.replicas):
-        requested[replica], sizes[replica] = found.asked[index], found.fetched[index][5]
+        _, _, _, _, _, size, _ = found.fetched[index]
+        requested[replica], sizes[replica] = found.asked[index], size
     return context.node.replicas.wait_for_data(max_wait_ms, min_bytes, requested, sizes, available, complete)
 
 
@@ -241,5 +262,5 @@ def _take_general_path(frame: bytes, context: RequestContext, handle: Handle) ->
     version = context.api_version
     _, position = decode_prefix(RequestHeader, request_header_version(FETCH, version), frame, 0)
     request = decode(FetchRequest, version, frame, position)
-    request.max_wait_ms = 0
+    request.max_wait_ms = 0  # It has waited already.
     return handle(request, context)

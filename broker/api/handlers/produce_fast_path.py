@@ -48,12 +48,13 @@ _CODE: Final = Struct(">h")
 
 Response = Parts | ProduceResponse
 _Append = tuple[Replica, int, NextBatch]
-"""The integer is the partition's position in the response."""
+"""The integer is the position of the partition's offsets in the response."""
 
 
 def handle_fast_path(frame: Frame, context: RequestContext) -> Response | asyncio.Future[Response] | None:
     node = context.node
     replicas, clock = node.replicas, node.clock
+    # Everything here runs on the event loop, which a slow disk or a large request would block.
     if replicas.slow_directories.slow or len(frame) > ON_LOOP_BYTES_MAX:
         return None
     request = _native.read_produce(frame, crc32c, lz4_block_decompressor)
@@ -62,25 +63,28 @@ def handle_fast_path(frame: Frame, context: RequestContext) -> Response | asynci
     acks, timeout_ms, batches, transactional_id, response = request
     now_ms = clock.wall_ms()
     appends = _validate(frame, context, batches, now_ms) if acks in (ACKS_ALL, 1) else None
-    if not appends or (transactional_id is not None and not _continue_transaction(appends)):
+    # The first batch of a transaction in a partition has to be verified with the coordinator.
+    if not appends or (transactional_id is not None and not _is_in_open_transaction(appends)):
         return None
     if node.authorizer is not None and not _is_authorized(node.authorizer, context, appends, transactional_id):
         return None
+    # No fallback from here on: the general path would append the earlier batches again. Nothing below yields to the
+    # event loop, so the leadership that `_validate` saw still holds.
     has_errors = False
     waiting: list[tuple[int, OffsetQueue, int]] = []
     for replica, response_position, batch in appends:
+        start, size, records_count, _, _, _, _, _ = batch
         error = None
         try:
             first_offset = replica.append_next(frame, batch)
         except Exception as raised:
             first_offset, error = -1, raised
         if first_offset < 0:
-            start, size, *_ = batch
             append = _append_on_general_path(replica, memoryview(frame)[start : start + size], acks, now_ms, error)
-            one = append.response
-            code = one.error_code
+            result = append.response
+            code = result.error_code
             _OFFSETS.pack_into(
-                response, response_position, one.base_offset, one.log_append_time_ms, one.log_start_offset
+                response, response_position, result.base_offset, result.log_append_time_ms, result.log_start_offset
             )
             if append.wait_queue is not None:
                 waiting.append((response_position, append.wait_queue, append.wait_offset))
@@ -88,10 +92,11 @@ def handle_fast_path(frame: Frame, context: RequestContext) -> Response | asynci
             log, code = replica.log, 0
             _OFFSETS.pack_into(response, response_position, first_offset, -1, log.log_start_offset)
             if acks == ACKS_ALL:
-                end_offset = first_offset + batch[2]
+                end_offset = first_offset + records_count
                 if log.high_watermark < end_offset:
                     waiting.append((response_position, replica.high_watermark_waiters, end_offset))
                 else:
+                    # Committed by the append itself, as with a single replica.
                     code = replica.state.acknowledgement
         if code:
             _CODE.pack_into(response, response_position - _CODE.size, code)
@@ -111,16 +116,18 @@ def _validate(frame: Frame, context: RequestContext, batches: list[Produced], no
     """Returns the appends, or None if a batch or its partition needs the general path."""
     replicas = context.node.replicas
     hosted: Mapping[Any, Replica] = replicas.by_id if context.api_version >= TOPIC_ID_VERSION else replicas.by_name
-    found: list[_Append] = []
-    latest_topic = settings = None
+    appends: list[_Append] = []
+    previous_topic = settings = None
     size_max = decompressed_max = earliest_min = latest_max = 0
     needs_keys, only_codec = False, None
     for topic, partition, codec, decompressed, earliest, lacks_key, response_position, batch in batches:
         replica = hosted.get((topic, partition))
         if replica is None:
             return None
-        if topic is not latest_topic or replica.settings is not settings:
-            latest_topic, settings = topic, replica.settings
+        # The partitions of a topic are adjacent in the request, so its limits are computed once.
+        if topic is not previous_topic or replica.settings is not settings:
+            previous_topic, settings = topic, replica.settings
+            # The general path waits for the sync, and decides who may write to an internal topic.
             if settings.is_synced or replica.topic_partition.topic in COORDINATOR_TOPICS:
                 return None
             size_max, decompressed_max, earliest_min, latest_max, needs_keys, only_codec = fast_path_limits(
@@ -131,26 +138,29 @@ def _validate(frame: Frame, context: RequestContext, batches: list[Produced], no
         if (
             not state.is_leader
             or not state.has_enough_in_sync
-            or replica.writes is not None
+            or replica.writes is not None  # The batch must not overtake queued appends.
             or size > size_max
             or decompressed > decompressed_max
             or latest > latest_max
             or earliest < earliest_min
             or (lacks_key and needs_keys)
             or (only_codec is not None and codec != only_codec)
+            # The C extension has not read these records. This check decompresses them, so it comes last.
             or (decompressed < 0 and not has_sound_records(frame[start : start + size], settings.rules_on_loop, now_ms))
         ):
             return None
-        found.append((replica, response_position, batch))
-    return found
+        appends.append((replica, response_position, batch))
+    return appends
 
 
-def _continue_transaction(appends: list[_Append]) -> bool:
+def _is_in_open_transaction(appends: list[_Append]) -> bool:
     """Whether all batches are from one producer, whose transaction is open in their partitions."""
-    producer = appends[0][2][3:5]
+    _, _, (_, _, _, first_id, first_epoch, _, _, _) = appends[0]
     return all(
-        batch[3:5] == producer and replica.log.producer_state.has_ongoing_transaction(*producer)
-        for replica, _, batch in appends
+        producer_id == first_id
+        and epoch == first_epoch
+        and replica.log.producer_state.has_ongoing_transaction(producer_id, epoch)
+        for replica, _, (_, _, _, producer_id, epoch, _, _, _) in appends
     )
 
 
@@ -198,9 +208,10 @@ def _respond_when_committed(
     has_errors: bool,
 ) -> asyncio.Future[Response]:
     """Responds once each offset is reached, or after the timeout. It keeps no reference to the frame."""
+    # A list, so that the callbacks can set it.
     failed = [has_errors]
 
-    def set_error(response_position: int) -> OnOutcome:
+    def error_callback(response_position: int) -> OnOutcome:
         def on_error(code: ErrorCode) -> None:
             if code:
                 _CODE.pack_into(response, response_position - _CODE.size, code)
@@ -210,7 +221,7 @@ def _respond_when_committed(
 
     delayed = DelayedProduce(asyncio.get_running_loop(), timeout_ms / 1000)
     for response_position, queue, offset in waiting:
-        delayed.wait_for(queue, offset, set_error(response_position))
+        delayed.wait_for(queue, offset, error_callback(response_position))
     return then(delayed.future, lambda _: _with_leaders(response, context) if failed[0] else [response])
 
 

@@ -67,6 +67,7 @@ class OffsetRequests:
             stale = self._stale.stale_topics(
                 self._groups.get(group_id), group_id, request.generation_id_or_member_epoch
             )
+        # The fast path writes a record for every offset, and none with an expiry time.
         is_plain = retention_ms == DEFAULT_RETENTION_TIME and not stale
         if is_plain and (result := self._commit_encoded(request, now_ms)) is not None:
             return result
@@ -74,6 +75,7 @@ class OffsetRequests:
         records: list[CoordinatorRecord] = []
         topics = []
         for topic in request.topics:
+            # The commit for a deleted topic succeeds, but its records are discarded (stale_commits.py).
             kept = [] if topic.name in stale else records
             partitions = self._add_records(kept, request.group_id, topic, CommitResult, now_ms, expiry_ms)
             topics.append(
@@ -104,6 +106,7 @@ class OffsetRequests:
             )
             count += len(results)
         self._counters.offset_commits += count
+        # The shard applies the request itself, so the records are never decoded.
         records = EncodedRecords(
             request.group_id, count, payload, lambda offset, shard: shard.replay_commit(offset, request, now_ms)
         )
