@@ -42,13 +42,16 @@ async def write_final_point(context: BackupContext, writer: PointWriter, uploade
         raise BackupError(uploaded.error)
     diverged = {each.key for each in uploaded.tasks if each.diverges_at >= 0} & others.keys()
     for key in diverged:
-        # Only a leader may drop records from the backup.
-        draft.partitions[key] = known[key]
+        # Only a leader may drop records from the backup. Those of a new partition may be only in the draft so far.
+        if key in known:
+            draft.partitions[key] = known[key]
+        else:
+            del draft.partitions[key]
     if draft.unfinished.keys() - diverged:
         raise RetryError(uploaded.problem or f"{len(draft.unfinished)} partitions are still being uploaded")
     partitions = dict(known)
     partitions.update((key, replace(draft.partitions[key], is_final=True)) for key in final)
-    partitions.update((key, draft.partitions[key]) for key in others)
+    partitions.update((key, draft.partitions[key]) for key in others if key not in diverged)
     stale = [
         (topic.id, index)
         for topic, index, registration in image.topics.partitions()

@@ -2,11 +2,15 @@
 
 import asyncio
 from itertools import islice
+from unittest.mock import patch
 
 import pytest
 
 from bench import backup_growth
 from broker.backup import consolidation, uploader, writer
+from broker.backup.coordinator import Coordinator
+from broker.backup.status import RetryError
+from broker.replication.replica import Replica
 from protocol.messages.delete_records import DeleteRecordsRequest, DeleteRecordsResponse
 from restore.verification import verify
 from tests.support import requests_in_memory as requests
@@ -105,6 +109,31 @@ async def test_a_cluster_that_stops_broker_by_broker_loses_nothing(cluster):
     await cluster.stop(cluster.machines[2])
     assert cluster.values("orders") == [b"last", b"very last"]
     assert cluster.chain.latest().is_clean_stop
+
+
+@run(3)
+async def test_a_coordinator_that_lags_behind_an_unwritten_point_still_writes_its_final_point(cluster):
+    first, learn = cluster.machines[0], Replica.learn
+    await cluster.create("single", 3, replicas=1)
+    await cluster.until_backed_up()
+    with (
+        patch.object(Coordinator, "_differs", side_effect=RetryError("uploaded, but not written")),
+        patch.object(Replica, "learn", lambda replica, offset, start: learn(replica, min(offset, 1), start)),
+    ):
+        await cluster.create("orders", 3)
+        followed = next(each for each in range(3) if cluster.leader("orders", each) is not first)
+        own = next(each for each in range(3) if cluster.leader("single", each) is first)
+        for value in (b"one", b"two"):
+            await cluster.produce("orders", value, (followed,))
+        await cluster.produce("single", b"last", (own,))
+        draft, key = first.node.broker.backup._writer.draft, (cluster.ids["orders"], followed)
+        await cluster.until(lambda: key in draft.partitions and draft.partitions[key].end_offset == 2)
+        await cluster.stop(first)
+        assert cluster.values("single", own) == [b"last"]
+        assert key in cluster.chain.latest().stale
+    await cluster.produce("orders", b"three", (followed,))
+    await cluster.until_backed_up()
+    assert cluster.values("orders", followed) == [b"one", b"two", b"three"]
 
 
 @run(3)
