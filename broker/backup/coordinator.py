@@ -66,11 +66,14 @@ class Coordinator:
         self._digests: dict[int, bytes] = {}
         """The brokers' digests at the last cut that the backup has."""
         self._members: list[Uuid] = []
+        """The incarnations of the unfenced brokers at the last poll."""
         self._pause_ms = PAUSE_MS
         self._stale_since_s: float | None = None
+        """When the current wait for stale partitions began; None if there is none."""
         self._expiry_s = self._clock.monotonic() + writer.expiry_period_s
         self._has_written = False
         self._erased_expiry_s = math.inf
+        """When the points from before the last erasure leave the window, so that an extra expiry is due."""
         self._maintenance = Maintenance(writer.erasure)
         self.checker = Checker(context, writer, self._maintenance)
         self.gaps = ""
@@ -95,7 +98,9 @@ class Coordinator:
         if is_idle and await writer.has_metadata(image):
             self._note_current(now)
             return
-        self._digests = {}
+        self._digests = {}  # If this attempt fails, the next must not find the cluster idle.
+        # Usually the conditional write of the point is enough to detect another writer. While partitions are stale,
+        # their leader may have stopped and written a final point.
         if not writer.is_in_sync or writer.is_full_due or is_expiry_due or self._stale_since_s is not None:
             await writer.sync()
         if is_expiry_due:
@@ -115,6 +120,7 @@ class Coordinator:
         return is_rewriting or writer.needs_full or writer.is_proof_deleted
 
     def _note_current(self, time: Instant) -> None:
+        # An incomplete point may lack committed records of its stale partitions.
         if self._writer.latest is not None and self._writer.latest.header.is_complete:
             self.current = time
 
@@ -123,9 +129,11 @@ class Coordinator:
 
     async def _take_cut(self, broker_ids: list[int]) -> Cut:
         cut_id, time = self._context.environment.random.uuid(), self._context.point_clock.now()
+        # A single broker reads all its positions in one step of the event loop, and needs no pause.
         limit_ms = self._pause_ms if len(broker_ids) > 1 else 0
         await self._call_all(broker_ids, Pause(cut_id, limit_ms))
         replies = await self._call_all(broker_ids, Resume(cut_id))
+        # A broker has resumed by its timer, perhaps before another paused: the positions are not of one instant.
         if limit_ms and not all(reply.was_paused for reply in replies.values()):
             self._pause_ms = min(2 * limit_ms, PAUSE_MS_MAX)
             raise RetryError(f"the brokers did not all respond within {limit_ms} ms")
@@ -134,6 +142,7 @@ class Coordinator:
 
     async def _make_point(self, cut: Cut) -> None:
         writer = self._writer
+        # After the cut, so that the image has every topic and every election from before it.
         if not await self._context.refresh_metadata():
             raise BackupError("the metadata quorum does not respond")
         image = self._context.image()
@@ -142,6 +151,7 @@ class Coordinator:
         await self._upload(cut, positions)
         known = {} if writer.latest is None else writer.latest.partitions
         partitions = {key: writer.draft.partitions[key] for key in positions.valid}
+        # A partition without a valid position keeps what the latest point has.
         partitions.update((key, known[key]) for key in positions.others if key in known)
         await writer.note_deletions(partitions)
         self._measure_rate(cut)
@@ -151,6 +161,7 @@ class Coordinator:
             if not self._has_written:
                 # A coordinator may never last for a whole period.
                 self._has_written, self._expiry_s = True, self._first_expiry_s()
+        # A check from before the gaps appeared, or were closed, says nothing about this point.
         if bool(gaps) != bool(self.gaps):
             self.checker.drop_proof()
         self.gaps = gaps
@@ -175,6 +186,7 @@ class Coordinator:
         for topic, index, registration in image.topics.partitions():
             key, leader = (topic.id, index), registration.leader
             position = reported[leader].get(key) if leader in reported else None
+            # A deposed leader may still report a position, while its successor has committed more.
             if position is not None and position.leader_epoch == registration.leader_epoch:
                 found.valid[key], found.leaders[key] = position, leader
             else:
@@ -189,6 +201,7 @@ class Coordinator:
     def _wait_for_leaders(self, stale: list[PartitionKey], image: MetadataImage) -> None:
         """Raises RetryError unless there are no stale partitions, or there have been some for a while."""
         now_s, latest = self._clock.monotonic(), self._writer.latest
+        # Once this coordinator's points are incomplete, waiting again would only delay the other partitions.
         if not stale or (latest is not None and self._has_written and latest.header.stale):
             self._stale_since_s = None
             return
@@ -204,6 +217,7 @@ class Coordinator:
         tasks = group_by(draft.tasks(), lambda task: positions.leaders[task.key])
         results = await gather({broker: self._upload_on(broker, cut, some) for broker, some in tasks.items()})
         for uploaded in results.values():
+            # Applied before any error is raised, so that the next attempt does not upload these ranges again.
             await in_slices(draft.apply(uploaded), self._clock)
         for broker_id, uploaded in results.items():
             if uploaded.error:

@@ -30,6 +30,7 @@ NO_LEADER_EPOCH: Final = -1
 
 async def write_final_point(context: BackupContext, writer: PointWriter, uploader: Uploader) -> None:
     """Makes one attempt. Raises BackupError or StoreError."""
+    # The quorum may be gone already, so this broker's image has to do.
     await writer.sync(refresh_metadata=False)
     image, clock, draft = context.image(), context.environment.clock, writer.draft
     known = {} if writer.latest is None else writer.latest.partitions
@@ -57,8 +58,10 @@ async def write_final_point(context: BackupContext, writer: PointWriter, uploade
         for topic, index, registration in image.topics.partitions()
         if not is_final(partitions.get((topic.id, index)), registration)
     ]
-    is_newest = writer.latest is None or image.offset >= writer.latest.header.metadata_offset
-    if is_newest:
+    # A partition that the image lacks is deleted only if the image is at least as new as the latest point's. Otherwise
+    # it may have been created since, so it stays, and counts as stale.
+    has_newest_metadata = writer.latest is None or image.offset >= writer.latest.header.metadata_offset
+    if has_newest_metadata:
         partitions = {key: each for key, each in partitions.items() if image.topics.partition(*key) is not None}
     elif writer.latest is not None and not await writer.has_metadata(image):
         stale += [key for key in (*writer.latest.header.stale, *known) if image.topics.partition(*key) is None]
@@ -82,9 +85,11 @@ def _snapshots(
     for replica in context.replicas:
         key, log = (replica.topic_id, replica.topic_partition.partition), replica.log
         registration, backup = image.topics.partition(*key), known.get(key)
+        # The partition is deleted, or a later leader than this broker knows of has backed it up.
         if registration is None or (backup is not None and backup.leader_epoch > registration.leader_epoch):
             continue
         end_offset = 0 if backup is None else backup.end_offset
+        # Without a leader, a replica that could be elected has all committed records.
         is_eligible = registration.leader < 0 and node_id in (*registration.isr, *registration.elr)
         if is_final(backup, registration) and log.log_end_offset <= end_offset:
             continue

@@ -46,6 +46,7 @@ async def check_ownership(
         raise FencedError(f"it is the backup of cluster {latest.cluster_id}, and this is {cluster_id}: {_ADVICE}")
     if latest.generation != generation_of(image, cluster_id):
         raise TakenOverError(latest.generation)
+    # A copy of the directories runs in another process, so it has another incarnation.
     if incarnation in latest.incarnations or latest.metadata_timestamp_ms < 0:
         return
     copy = f"point {latest.number} was written by another copy of this cluster"

@@ -76,6 +76,7 @@ class Participant:
 
     def _pause(self, call: Pause) -> Reply:
         self.drop_cut()
+        # Nothing yields to the event loop between the snapshots and the pause, so no high watermark can move.
         self._cut, self._snapshots = call.cut, list(_snapshots(self._replicas))
         if call.limit_ms > 0:
             self._replicas.pause_high_watermarks()
@@ -100,6 +101,7 @@ class Participant:
             self._snapshots = []
             self._upload = asyncio.create_task(self._check_and_upload(call, snapshots))
         upload = self._upload
+        # An upload may outlast the timeout of a request, so the coordinator asks repeatedly.
         await asyncio.wait((upload,), timeout=UPLOAD_WAIT_S)
         if upload.cancelled():
             return Reply(error="its upload was cancelled")
@@ -108,6 +110,7 @@ class Participant:
     async def _check_and_upload(self, call: Upload, snapshots: dict[PartitionKey, LogSnapshot]) -> Uploaded:
         if self._backup_id != call.backup_id:
             try:
+                # The same URL can be different storage on each broker, for example a folder that is not shared.
                 self._backup_id = await self._store.run(ReadBackupId())
             except StoreError as error:
                 return Uploaded(error=str(error))

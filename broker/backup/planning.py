@@ -69,6 +69,7 @@ def plan(
             spans.append(replace(span, start_offset=max(span.start_offset, start)))
     if ranges[-1].end_offset < end:
         spans.append(Span(ranges[-1].end_offset, end, is_divisible=True, needs_all_records=position.is_compacted))
+    # Only the leader that uploaded the last range is known to continue it. Any other log is compared first.
     if not 0 <= old.leader_epoch == position.leader_epoch or ranges[-1].end_offset > end:
         return Plan(target, Task(position.key, tuple(spans), ranges[-1].end_offset - 1, ranges[-1].last_epoch))
     return Plan(target, Task(position.key, tuple(spans)) if spans else None)

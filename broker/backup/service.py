@@ -46,11 +46,14 @@ class BackupService:
         self._warnings = LogThrottle(WARNING_INTERVAL_S)
         self._started_s = self._succeeded_s = self._clock.monotonic()
         self._is_fenced = False
+        """Whether this broker has itself found that the backup is another's. It then makes no further attempt."""
         self._fenced_by: str | None = None
-        """The generation that has taken the backup over."""
+        """The generation that has taken the backup over. Only such a fence can be lifted without a restart."""
         self._status = BackupStatus()
         self._current: Instant | None = None
+        """The backup has everything that was committed then."""
         self._proven: Instant | None = None
+        """When the latest check that found no damage began. Neither instant moves back with a new coordinator."""
 
     @property
     def status(self) -> BackupStatus:
@@ -91,6 +94,7 @@ class BackupService:
     def may_change_tiered_storage(self) -> bool:
         """A fenced cluster shares its remote segments with the cluster that owns the backup."""
         status = self.status
+        # While it starts, it is not known yet whose backup this is.
         return status.state is not State.FENCED and (status.is_owner or status.state is not State.STARTING)
 
     def point_time_ms(self) -> int:
@@ -131,11 +135,13 @@ class BackupService:
                 await self._step()
             except Exception as error:
                 self._failed(error)
+                # A backlog is uploaded in several attempts, which must not back off.
                 is_progress = isinstance(error, RetryError) and self.uploaded_bytes > uploaded_bytes
                 await asyncio.sleep(interval_s if isinstance(error, UnsupportedError) else min(retry_s, interval_s))
                 retry_s = RETRY_S if is_progress else min(2 * retry_s, interval_s)
             else:
                 retry_s, self._succeeded_s = RETRY_S, self._clock.monotonic()
+                # Tiered storage waits for the end of this state, so the coordinator is asked more often.
                 is_starting = self.status.state is State.STARTING
                 await asyncio.sleep(begun_s + min(interval_s, 1.0 if is_starting else interval_s) - self._succeeded_s)
 
@@ -143,6 +149,7 @@ class BackupService:
         now = self._context.point_clock.now()
         brokers = self._context.image().cluster.brokers.values()
         coordinator_id = min((broker.id for broker in brokers if broker.is_active), default=None)
+        # The operator has named the restore that this cluster takes the backup back from.
         if self._fenced_by is not None and self._fenced_by == generation_to_replace(self._context):
             self._is_fenced, self._fenced_by = False, None
         if self._is_fenced:
@@ -186,12 +193,14 @@ class BackupService:
         return "" if self._coordinator is None else self._coordinator.checker.damage or self._coordinator.gaps
 
     def _failed(self, error: Exception) -> None:
+        """Turns a failed step into a state of the backup."""
         if isinstance(error, FencedError):
             self._is_fenced = True
             self._fenced_by = error.generation if isinstance(error, TakenOverError) else None
         elif self._status.state is State.FENCED and self._coordinator is None:
             return  # It stays fenced while the coordinator cannot be reached.
         if isinstance(error, RetryError):
+            # Races are ordinary, so they count as a failure only if they last. The first point may need many attempts.
             if self.status.point == 0 and self._writer.is_owner:
                 self._report(State.STARTING, f"there is no backup yet: {error}")
             elif self._clock.monotonic() - self._succeeded_s > QUIET_INTERVALS * self._context.interval_s:
@@ -251,10 +260,12 @@ class BackupService:
                         await write_final_point(context, self._writer, self._participant.uploader)
                     except (BackupError, StoreError) as error:
                         reason = str(error)
+                        # Another attempt cannot succeed.
                         if isinstance(error, FencedError | UnsupportedError):
                             break
                         if isinstance(error, StoreError) and not error.retriable:
                             break
+                        # Random, because brokers that stop together compete for the same point number.
                         await asyncio.sleep(RETRY_S * (1 + context.environment.random.random()))
                     else:
                         logger.info("The backup in %s has all records of this broker", context.store.location)

@@ -61,12 +61,14 @@ class PointWriter:
         self.backup_id = ZERO_UUID
         self.oldest_ms = -1
         self.is_owner = False
+        """Whether a `sync` has found the backup to be this cluster's. A later fence does not reset it."""
         self._in_sync_s: float | None = None
         """When `latest` was last known to be the store's latest point; None if that is in doubt."""
         self._digest = MetadataDigest(self._executor)
         self._replaced: PointHeader | None = None
         """The last point of the generation that this cluster takes the backup from."""
         self._next_oldest: PointHeader | None = None
+        """The point that the next one will name as the oldest. Earlier ones are deleted only after that."""
         self._deletion: asyncio.Task[None] | None = None
         self._lost_metadata_key: str | None = None
         self._lost_generation_start = 0
@@ -140,7 +142,7 @@ class PointWriter:
                 await self._prepare_store()
             await self._load(header)
             self.is_owner = True
-        self._in_sync_s = begun_s
+        self._in_sync_s = begun_s  # Another point may have appeared during the reads.
 
     async def _check_ownership(self, header: PointHeader) -> None:
         context, image = self._context, self._context.image()
@@ -198,11 +200,13 @@ class PointWriter:
         is_clean_stop: bool = False,
     ) -> None:
         """Appends a point, whose ranges are those of `latest` or `draft`. Raises RetryError if the number is taken."""
+        assert self.is_owner, "a point is written only after the check of the ownership"
+        assert not (is_clean_stop and stale), "a clean stop lacks nothing"
         before, begun_s = self.latest, self._clock.monotonic()
         header = await self._header(image, time_ms, tuple(stale), is_clean_stop)
         state = BackupState(header, partitions, self.draft.object_sizes)
         state, data = await self._executor.run(_encode, None if self.is_full_due else before, state)
-        self._in_sync_s = None
+        self._in_sync_s = None  # A request that fails may still have created the point.
         try:
             await self._store.run(AppendPoint(header.number, data))
         except ObjectExistsError:
