@@ -30,8 +30,8 @@ RUN useradd --uid 1000 --user-group --no-create-home --home-dir /var/lib/barnaba
         /bitnami /bitnami/kafka /bitnami/kafka/data /bitnami/kafka/config /kafka /tmp/kafka-logs /tmp/kraft-combined-logs \
         /mnt/shared /mnt/shared/config
 COPY --from=build /opt/barnabas /opt/barnabas
-COPY docker/entrypoint.sh docker/ready.py /opt/barnabas/docker/
-COPY docker/files /
+COPY ops/docker/entrypoint.sh ops/docker/ready.py /opt/barnabas/docker/
+COPY ops/docker/files /
 RUN sh /opt/barnabas/docker/link-commands.sh
 # Metrics and health checks listen for other containers. They stay private unless the port is published.
 ENV PATH=/opt/barnabas/bin:$PATH KAFKA_METRICS_HOST=0.0.0.0 KAFKA_HOME=/opt/kafka

@@ -7,8 +7,8 @@ BIN := .venv/bin
 # cleared: otherwise every worker would compile all tests on every run.
 PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -n $(WORKERS) --dist loadgroup
 INSTALL := $(BIN)/pip install --quiet --disable-pip-version-check
-NATIVE_SOURCES := hatch_build.py tools/build_native.py $(wildcard protocol/records/*.[ch])
-PACKAGES := admin barnabas broker client commands config fsck gateway protocol raft restore schemas storage zookeeper
+NATIVE_SOURCES := hatch_build.py ops/build_native.py $(wildcard protocol/records/*.[ch])
+PACKAGES := admin barnabas broker client commands common config credentials fsck gateway protocol raft restore schemas storage zookeeper
 
 .PHONY: help setup run cluster check format test test-all long unit conformance conformance-table secured-table tools-table crash sim
 .PHONY: kafka-tests bench stalls soak soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
@@ -67,7 +67,7 @@ run: .venv/.run
 
 cluster: .venv/.run
 	@$(COMPILE)
-	$(BIN)/python -m tools.cluster
+	$(BIN)/python -m ops.cluster
 
 check: setup
 	$(BIN)/ruff check .
@@ -182,8 +182,8 @@ bridge: setup
 	$(BIN)/pytest -n 0 tests/bridge/bridges.py
 
 docs: setup
-	$(BIN)/python -m tools.config_document
-	$(BIN)/python -m tools.acl_document
+	$(BIN)/python -m docs.generators.config_document
+	$(BIN)/python -m docs.generators.acl_document
 	cp ops/prometheus/alerts.yml ops/helm/barnabas/files/alerts.yml
 	$(BIN)/python -m tests.conformance.differences
 	$(BIN)/python -m tests.kafka_suite.table

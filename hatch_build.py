@@ -1,6 +1,6 @@
 """Build hooks: what an installation brings along, and the optional helper that is compiled for it.
 
-The extension (see tools/build_native.py) is made for a wheel or an editable install. An editable install has it in the
+The extension (see ops/build_native.py) is made for a wheel or an editable install. An editable install has it in the
 checkout. A wheel is made with one of its own, and leaves the checkout as it is: the library there may be another
 installation's, and was perhaps built for another machine.
 """
@@ -66,8 +66,8 @@ def _platform() -> str:
 
 
 def _build_native(root: Path) -> ModuleType:
-    """tools/ is no package of the build environment."""
-    spec = importlib.util.spec_from_file_location("build_native", root / "tools" / "build_native.py")
+    """ops/ is no package of the build environment."""
+    spec = importlib.util.spec_from_file_location("build_native", root / "ops" / "build_native.py")
     assert spec is not None and spec.loader is not None
     module = importlib.util.module_from_spec(spec)
     spec.loader.exec_module(module)

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from admin.name_matching import did_you_mean
 from client.acls import Entry, Pattern
+from client.name_matching import did_you_mean
 from protocol.acls import CLUSTER_NAME, WILDCARD, Operation, PatternType, Permission, ResourceType
 from protocol.operations import OPERATIONS
 

@@ -6,12 +6,12 @@ from collections.abc import Collection, Iterator
 from contextlib import suppress
 from typing import Final
 
-from admin.name_matching import did_you_mean
 from admin.settings import SOURCES, key_table
 from client.client import Client
 from client.configs import BROKER, Resource, describe_configs
 from client.errors import ClientError
-from client.listing import some_of
+from client.name_matching import did_you_mean
+from common.listing import some_of
 
 TIMEOUT_S: Final = 3.0
 OWN_KEY: Final = "metrics.port"

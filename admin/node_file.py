@@ -11,17 +11,18 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from client.addresses import Address, own_host_name
-from client.credentials.errors import CredentialsError
-from client.credentials.jaas import MODULE_OF_MECHANISM, LoginModule, as_property
-from client.credentials.outgoing import OVER_SASL, read_file
-from client.credentials.sasl_properties import JAAS, SaslProperties
+from client.addresses import Address
 from client.errors import ClientError
+from common.host_name import own_host_name
 from config.definition import ConfigError
 from config.java_options import java_options
 from config.listeners import Endpoint
 from config.node_config import NodeConfig
 from config.properties import load_node_config
+from credentials.errors import CredentialsError
+from credentials.jaas import MODULE_OF_MECHANISM, LoginModule, as_property
+from credentials.outgoing import OVER_SASL, read_file
+from credentials.sasl_properties import JAAS, SaslProperties
 from protocol.errors import DecodeError
 from protocol.ids import Uuid
 from storage.files import DiskFiles

@@ -12,10 +12,10 @@ from collections.abc import Collection
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
-from admin.quantities import LONG_MAX, parse_duration, parse_timestamp
 from client.client import Client
 from client.errors import ClientError
 from client.offsets import EARLIEST, LATEST, Offsets, offsets_at, offsets_since, within_log
+from common.quantities import LONG_MAX, parse_duration, parse_timestamp
 from protocol.ids import TopicPartition
 
 CANNOT_TRIM_COMPACTED = (

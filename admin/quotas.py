@@ -8,8 +8,8 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from admin.ineffective_acls import canonical_user, is_user_list
-from admin.name_matching import did_you_mean
-from admin.quantities import LONG_MAX, parse_size
+from client.name_matching import did_you_mean
+from common.quantities import LONG_MAX, parse_size
 
 KINDS: Final = {"user": "user", "client": "client-id", "ip": "ip"}
 _DEFAULTS: Final = {f"default-{word}": kind for word, kind in KINDS.items()}

@@ -1,10 +1,9 @@
-"""Parses times and durations as Kafka's tools do, and formats timestamps."""
+"""Parses times and durations as Kafka's tools do."""
 
 from __future__ import annotations
 
 import re
 from datetime import UTC, datetime
-from functools import lru_cache
 from typing import Final
 
 from client.errors import ClientError
@@ -34,15 +33,3 @@ def duration_s(text: str) -> float:
     sign, days, hours, minutes, seconds = parts
     total = int(days or 0) * 86400 + int(hours or 0) * 3600 + int(minutes or 0) * 60 + float(seconds or 0)
     return -total if sign == "-" else total
-
-
-@lru_cache(maxsize=1024)  # Many records share a timestamp.
-def time_text(milliseconds: int | None) -> str | None:
-    """Formats a timestamp as ISO 8601 in UTC. Returns None if it is unset or out of range."""
-    if milliseconds is None or milliseconds < 0:
-        return None
-    try:
-        when = datetime.fromtimestamp(milliseconds / 1000, UTC)
-    except (OverflowError, ValueError, OSError):
-        return None
-    return when.isoformat(timespec="milliseconds").replace("+00:00", "Z")

@@ -1,5 +1,15 @@
 """Barnabas: a Kafka-compatible event broker. The command is `barnabas`; see `barnabas --help`."""
 
-__version__ = "0.1.0"
-KAFKA_VERSION = "4.4.0"
-"""The release of Apache Kafka that this one behaves like."""
+import os
+
+_HERE = os.path.dirname(os.path.realpath(__file__))
+_APP = os.path.join(_HERE, "_app") if os.path.isdir(os.path.join(_HERE, "_app")) else os.path.dirname(_HERE)
+"""The folder of the other packages. Only the command puts it on `sys.path`."""
+
+
+def __getattr__(name: str) -> str:
+    if name not in ("__version__", "KAFKA_VERSION"):
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    import runpy
+
+    return str(runpy.run_path(os.path.join(_APP, "common", "version.py"))[name])

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import re
-import socket
-import sys
 from typing import Final, NamedTuple
 
 from client.errors import ClientError
@@ -37,11 +35,3 @@ def _parse(entry: str) -> Address:
     if int(port) > PORT_MAX:
         raise ClientError(f"Invalid port in bootstrap.servers: {entry} (ports end at {PORT_MAX})")
     return Address(bracketed or plain, int(port))
-
-
-def own_host_name() -> str:
-    """Returns the default host name of a node, as Kafka determines it."""
-    if sys.platform == "darwin":
-        # A Mac's host name is already fully qualified, and a reverse lookup can take seconds for a useless result.
-        return socket.gethostname()
-    return socket.getfqdn()

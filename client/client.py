@@ -18,7 +18,6 @@ from typing import Final, NamedTuple, TypeVar
 from client.address_overrides import resolve_override
 from client.addresses import Address
 from client.connection import Connection
-from client.credentials.errors import AuthenticationError, LoginError
 from client.errors import (
     ClientError,
     LoginRefusedError,
@@ -32,6 +31,7 @@ from client.errors import (
     name_of,
 )
 from client.settings import Settings
+from credentials.errors import AuthenticationError, LoginError
 from protocol.errors import ErrorCode
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.schema import Message, UnsupportedVersionError

@@ -111,3 +111,11 @@ def _unregister(client: Client, ask: Callable[[], UnregisterBrokerResponse | Unr
 
 def _host(host: str) -> str:
     return f"[{host}]" if ":" in host else host
+
+
+def brokers(client: Client) -> list[Broker]:
+    """Returns the brokers, including fenced ones if the cluster can list them."""
+    try:
+        return describe_brokers(client, include_fenced=True)
+    except UnsupportedApiError:
+        return describe_brokers(client)

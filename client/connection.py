@@ -17,8 +17,8 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from client.addresses import Address
-from client.credentials.errors import AuthenticationError
-from client.credentials.outgoing import OPEN, Outgoing, SaslClient
+from credentials.errors import AuthenticationError
+from credentials.outgoing import OPEN, Outgoing, SaslClient
 from protocol.errors import DecodeError
 from protocol.exchange import (
     BEFORE_AGREEMENT,
@@ -164,7 +164,7 @@ class Connection:
         raise (refusals or failures)[0]
 
     def _secure(self, context: ssl.SSLContext, until: float) -> None:
-        from client.credentials.handshakes import describe_handshake_error
+        from credentials.handshakes import describe_handshake_error
 
         self._socket.settimeout(self._left(until))
         try:
@@ -175,7 +175,7 @@ class Connection:
             raise AuthenticationError(describe_handshake_error(error, is_server=False)) from None
 
     def _authenticate(self, client: SaslClient, until: float) -> None:
-        from client.credentials.login import login
+        from credentials.login import login
 
         self._session_due_s, began_s = math.inf, self._clock()
         steps = login(client)
@@ -207,7 +207,7 @@ class Connection:
             return self._negotiate_versions(until)
         except ssl.SSLError as error:
             # A server's rejection of our certificate only shows here.
-            from client.credentials.handshakes import describe_handshake_error
+            from credentials.handshakes import describe_handshake_error
 
             raise AuthenticationError(describe_handshake_error(error, is_server=False)) from None
         except ConnectionError as error:

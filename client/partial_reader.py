@@ -14,8 +14,8 @@ from typing import Final, TypeVar
 from client.client import Client
 from client.errors import RefusedError, UnreachableError
 from client.groups import Listing, list_groups_at
-from client.listing import some_of
 from client.offsets import Offset, leaders, offsets_from
+from common.listing import some_of
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
 from protocol.ids import TopicPartition
 

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from client.credentials.errors import CredentialsError
-from client.credentials.outgoing import OPEN, PLAINTEXT, Outgoing
 from client.errors import ClientError
+from credentials.errors import CredentialsError
+from credentials.outgoing import OPEN, PLAINTEXT, Outgoing
 
 REGISTRY_URL: Final = "schema.registry.url"
 """The same properties may name a Schema Registry, under this key."""

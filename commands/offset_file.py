@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from client.errors import ClientError
-from client.escaping import escape
 from client.offsets import Offsets
+from common.escaping import escape
 from protocol.ids import TopicPartition
 
 

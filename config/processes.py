@@ -14,16 +14,15 @@ user has not set counts as unset on every node. Pure: a NodeConfig in, settings 
 
 from __future__ import annotations
 
-import posixpath
 from collections import Counter
-from collections.abc import Collection, Iterable
+from collections.abc import Iterable
 
+from common.process_layout import NODE_IDS_APART, folder_of
 from config.checks import BUILT_IN
 from config.definition import ConfigError, as_list
 from config.listeners import Endpoint
 from config.node_config import GATEWAY_PORTS, METRICS_PORT, NO_PORT, NodeConfig
 
-NODE_IDS_APART = 1000
 PORTS_APART = 10
 MAX_PROCESSES = 256
 DEFAULT_PORT = 9092
@@ -123,14 +122,3 @@ def _listeners(config: NodeConfig, entries: Iterable[str], number: int) -> list[
 
 def _inside(directories: Iterable[str], node_id: int) -> list[str]:
     return [folder_of(directory, node_id) for directory in directories]
-
-
-def folder_of(directory: str, node_id: int) -> str:
-    """Returns the folder of a node in a log directory of the configuration."""
-    return f"{directory}/node{node_id}"
-
-
-def is_in_same_service(node_id: int, other_id: int, log_dirs: Collection[str]) -> bool:
-    """Whether the ids of two nodes on one host, and the other's log directories, are those of one `--processes`."""
-    has_own_folders = all(each == folder_of(posixpath.dirname(each), other_id) for each in log_dirs)
-    return (node_id - other_id) % NODE_IDS_APART == 0 and bool(log_dirs) and has_own_folders

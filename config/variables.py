@@ -4,7 +4,7 @@ The variables of Apache Kafka's images work here too, so that a Compose file nee
 (apache/kafka, confluentinc/cp-kafka) and `KAFKA_CFG_LOG_DIRS` (bitnami/kafka) set `log.dirs`, and the host names and
 ports of older images become listeners. Many other variables start with KAFKA_: Kubernetes service links for a service
 named kafka, an application's client settings, JVM options. They are ignored, and likely typos get a warning. The
-scripts in docker/ handle variables that run a command or are specific to one image.
+scripts in ops/docker/ handle variables that run a command or are specific to one image.
 """
 
 from __future__ import annotations

@@ -23,7 +23,7 @@ from broker.metadata.image_records import image_records
 from broker.metadata.raft_log import DIRECTORY_NAME, KafkaMetadataLog, MetadataLogConfig
 from broker.metadata.registrations import UNASSIGNED_DIRECTORY
 from broker.metadata.snapshot_files import SnapshotFileWriter
-from client.listing import some_of
+from common.listing import some_of
 from config.tiered_topics import ENABLE
 from fsck.checks.directory import DirectoryReport
 from fsck.checks.findings import Finding, FindingKind

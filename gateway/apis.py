@@ -12,14 +12,15 @@ from typing import Final
 
 from starlette.types import ASGIApp
 
-from client.addresses import Address, own_host_name, parse_addresses
-from client.credentials.errors import CredentialsError
-from client.credentials.keys import SYSTEM_STORE_KEYS
-from client.credentials.outgoing import OVER_SASL, PLAINTEXT, Outgoing, read_file
+from client.addresses import Address, parse_addresses
 from client.errors import ClientError
-from client.escaping import escape
 from client.settings import Settings, settings_of, with_timeouts
+from common.escaping import escape
+from common.host_name import own_host_name
 from config.services import REGISTRY, ServiceSpec
+from credentials.errors import CredentialsError
+from credentials.keys import SYSTEM_STORE_KEYS
+from credentials.outgoing import OVER_SASL, PLAINTEXT, Outgoing, read_file
 from gateway.http.guard import ApiGuard
 from gateway.http.server import Listener
 from gateway.http.service import Service, ServiceConfig
@@ -104,7 +105,7 @@ def settings_without_login(client: Mapping[str, str]) -> Settings:
     protocol = client["security.protocol"].strip().upper()
     if protocol not in OVER_SASL:
         return settings_of(client)
-    from client.credentials.sasl_login import NoLogin
+    from credentials.sasl_login import NoLogin
 
     try:
         security = Outgoing(protocol, client, login=NoLogin("only its users have credentials"))
@@ -143,8 +144,8 @@ class RenewalMonitor:
 
 
 def _tls(properties: Mapping[str, str]) -> ssl.SSLContext:
-    from client.credentials.contexts import CLIENT_AUTH, server_context
-    from client.credentials.stores import read_stores
+    from credentials.contexts import CLIENT_AUTH, server_context
+    from credentials.stores import read_stores
 
     wanted = (properties.get("ssl.client.authentication") or properties.get(CLIENT_AUTH) or "none").strip().lower()
     properties = {**properties, CLIENT_AUTH: _CLIENT_AUTHENTICATION.get(wanted, wanted)}

@@ -20,9 +20,9 @@ import msgspec
 
 from client.addresses import parse_addresses
 from client.advice import advising_for
-from client.credentials.outgoing import OVER_SASL, read_file
 from client.settings import REGISTRY_URL
 from config.services import APIS, CONSOLE, REGISTRY, REST
+from credentials.outgoing import OVER_SASL, read_file
 from gateway.apis import RenewalMonitor, api_of, listening_with, settings_without_login
 from gateway.http.server import Listener, serve
 from gateway.http.service import LazyService, Service
@@ -109,7 +109,7 @@ def _registry_client_properties(registry: LaunchSpec | None) -> dict[str, str]:
         return {}
     client_properties = {REGISTRY_URL: registry.url}
     if registry.scheme == "https":
-        from client.credentials.stores import key_entry
+        from credentials.stores import key_entry
 
         key = key_entry(registry.properties, read_file)
         assert key is not None  # The listener has it.

@@ -6,12 +6,12 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final
 
-from client.credentials.keys import SASL_KEYS, STORE_KEYS, SYSTEM_STORE_KEYS
-from client.credentials.outgoing import OVER_SASL, OVER_TLS
 from client.schemas import access
 from client.settings import KEYS as CLIENT_KEYS
 from client.settings import REGISTRY_URL
 from config.services import REGISTRY, ServiceSpec
+from credentials.keys import SASL_KEYS, STORE_KEYS, SYSTEM_STORE_KEYS
+from credentials.outgoing import OVER_SASL, OVER_TLS
 
 OF_COMMAND: Final = (
     *("listeners", "port", "bootstrap.servers", "kafkastore.connection.url", "zookeeper.connect"),

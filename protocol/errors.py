@@ -164,6 +164,14 @@ class ErrorCode(IntEnum):
         return _MESSAGES[self]
 
 
+def error_code(code: int) -> ErrorCode:
+    """Tolerates unknown error codes, since a peer may be newer."""
+    try:
+        return ErrorCode(code)
+    except ValueError:
+        return ErrorCode.UNKNOWN_SERVER_ERROR
+
+
 class ApiError(Exception):
     """An expected error in a request. The response carries `code`, and `message` if it has a field for it."""
 

@@ -10,7 +10,7 @@ import struct
 from collections.abc import Mapping
 from typing import Final
 
-from barnabas import __version__
+from common.version import __version__
 from protocol.apis import API_VERSIONS, APIS, request_header_version, response_class, response_header_version
 from protocol.errors import DecodeError, ErrorCode
 from protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse

@@ -10,12 +10,11 @@ import logging
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Final
 
-from protocol.errors import ErrorCode
+from common.peer_errors import LOG_AFTER_S
+from protocol.errors import ErrorCode, error_code
 from protocol.ids import Uuid, uuid_to_string
 from protocol.messages.control_records import LeaderChangeMessage
-from raft.peer_errors import LOG_AFTER_S
 from raft.records import ControlRecord
-from raft.rpc import error_code
 from raft.voters import Endpoints, Node, ReplicaKey
 
 if TYPE_CHECKING:

@@ -19,6 +19,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol
 
+from common.peer_errors import PeerErrorLog
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import OffsetAndEpoch
 from protocol.messages.fetch import FetchResponse
@@ -73,7 +74,6 @@ from raft.leader import Leader
 from raft.listeners import BatchCache, CommittedBatch, Listener, ListenerContext, VersionedRecord, committed_batch
 from raft.loading import load_membership
 from raft.log import Buffer, LogRange, NoSpaceError, RawSnapshotWriter, ReplicatedLog, ValidationKind
-from raft.peer_errors import PeerErrorLog
 from raft.quorum import Quorum
 from raft.quorum_state import QuorumStateStore
 from raft.records import DataBatch

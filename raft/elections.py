@@ -11,7 +11,7 @@ import logging
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from protocol.errors import ErrorCode
+from protocol.errors import ErrorCode, error_code
 from protocol.ids import OffsetAndEpoch
 from protocol.messages.begin_quorum_epoch import BeginQuorumEpochRequest, BeginQuorumEpochResponse
 from protocol.messages.end_quorum_epoch import EndQuorumEpochRequest, EndQuorumEpochResponse
@@ -283,7 +283,7 @@ def _handle_common(
     partition = response.topics[0].partitions[0]
     leader_id = partition.leader_id if partition.leader_id >= 0 else None
     endpoints = rpc.endpoints_of_leader(quorum.config.listener_name, partition.leader_id, response.node_endpoints)
-    error = rpc.error_code(partition.error_code)
+    error = error_code(partition.error_code)
     handled = checks.handle_common(quorum, error, leader_id, partition.leader_epoch, endpoints, event.node)
     if handled is None and error != ErrorCode.NONE:
         return disagreements.on_refusal(quorum, event.node, partition.error_code)

@@ -13,7 +13,7 @@ import logging
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from protocol.errors import ErrorCode
+from protocol.errors import ErrorCode, error_code
 from protocol.exchange import first_request
 from protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
 from protocol.messages.api_versions import ApiVersionsResponse
@@ -189,7 +189,7 @@ def on_api_versions_response(quorum: Quorum, event: ResponseArrived, response: A
     if pending.voter.id != event.node.id or pending.last_offset is not None:
         return True
     if response.error_code != ErrorCode.NONE:
-        name = rpc.error_code(response.error_code).name
+        name = error_code(response.error_code).name
         _finish_add(quorum, leader, ErrorCode.REQUEST_TIMED_OUT, f"voter {event.node.id} responded with {name}")
         return False
     versions = rpc.supported_kraft_versions(response)
@@ -416,7 +416,7 @@ def _send_to_leader(quorum: Quorum, follower: Follower, make: Callable[[], Messa
 
 
 def on_update_voter_response(quorum: Quorum, event: ResponseArrived, response: UpdateRaftVoterResponse) -> bool:
-    error = rpc.error_code(response.error_code)
+    error = error_code(response.error_code)
     current = response.current_leader
     leader_id = current.leader_id if current.leader_id >= 0 else None
     endpoints = Endpoints()
@@ -445,7 +445,7 @@ def on_remove_voter_response(quorum: Quorum, response: RemoveRaftVoterResponse) 
 
 def _on_join_response(code: int, expected: tuple[ErrorCode, ...]) -> bool:
     """Handles the response to a request to join. If the leader is busy, this node retries in the next period."""
-    error = rpc.error_code(code)
+    error = error_code(code)
     if error == ErrorCode.NONE or error in expected:
         return True
     logger.warning("the leader refused a change of the voters: %s", error.name)

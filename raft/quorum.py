@@ -25,6 +25,8 @@ import logging
 from collections.abc import Callable, Sequence
 from typing import Final, TypeAlias
 
+from common.log_throttle import LogThrottle
+from common.peer_errors import PeerErrorLog
 from protocol.errors import ErrorCode
 from protocol.schema import Message
 from raft import dispatch, elections, membership, replication
@@ -65,8 +67,6 @@ from raft.events import (
 from raft.follower import Follower, Unattached
 from raft.leader import Leader, Resigned, initial_progress
 from raft.log import LogOutline
-from raft.log_throttle import LogThrottle
-from raft.peer_errors import PeerErrorLog
 from raft.quorum_state import ElectionState
 from raft.records import ControlRecord, control_batch, leader_change_records
 from raft.rpc import Leadership

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from protocol.errors import DecodeError, ErrorCode
+from protocol.errors import DecodeError, ErrorCode, error_code
 from protocol.ids import METADATA_TOPIC_ID, OffsetAndEpoch
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.fetch_snapshot import FetchSnapshotRequest, FetchSnapshotResponse
@@ -264,7 +264,7 @@ def on_fetch_response(quorum: Quorum, event: ResponseArrived, response: FetchRes
     current = partition.current_leader
     leader_id = current.leader_id if current.leader_id >= 0 else None
     endpoints = rpc.endpoints_of_leader(quorum.config.listener_name, current.leader_id, response.node_endpoints)
-    error = rpc.error_code(partition.error_code)
+    error = error_code(partition.error_code)
     if leader_id == quorum.config.node_id and current.leader_epoch >= quorum.epoch:
         return _on_duplicate_id(quorum, event.node, current.leader_epoch, error)
     if error == ErrorCode.UNKNOWN_LEADER_EPOCH and quorum.duplicate_id_epoch > quorum.epoch:
@@ -451,7 +451,7 @@ def on_fetch_snapshot_response(quorum: Quorum, event: ResponseArrived, response:
     endpoints: Endpoints = rpc.endpoints_of_leader(
         quorum.config.listener_name, current.leader_id, response.node_endpoints
     )
-    error = rpc.error_code(partition.error_code)
+    error = error_code(partition.error_code)
     handled = checks.handle_common(quorum, error, leader_id, current.leader_epoch, endpoints, event.node)
     if handled is not None:
         return handled
@@ -469,7 +469,7 @@ def _on_snapshot_slice(
     partition: FetchSnapshotResponse.PartitionSnapshot,
 ) -> bool:
     snapshot_id = OffsetAndEpoch(partition.snapshot_id.end_offset, partition.snapshot_id.epoch)
-    error = rpc.error_code(partition.error_code)
+    error = error_code(partition.error_code)
     if error == ErrorCode.SNAPSHOT_NOT_FOUND or (error == ErrorCode.NONE and min(snapshot_id) < 0):
         if quorum.log_throttle.is_due(fetching.snapshot_id, quorum.now.ms):
             logger.info("the leader no longer has snapshot %s; asking it again", fetching.snapshot_id)

@@ -366,11 +366,3 @@ def names_metadata_partition(message: Message) -> bool:
         return False
     partitions = topics[0].partitions
     return len(partitions) == 1 and partitions[0].partition_index == PARTITION
-
-
-def error_code(code: int) -> ErrorCode:
-    """Tolerates unknown error codes, since a peer may be newer."""
-    try:
-        return ErrorCode(code)
-    except ValueError:
-        return ErrorCode.UNKNOWN_SERVER_ERROR

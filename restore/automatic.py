@@ -5,8 +5,8 @@ from __future__ import annotations
 import logging
 from collections.abc import Sequence
 
-from admin.times import time_text
 from broker.environment.environment import Random
+from common.times import time_text
 from config.node_config import NodeConfig
 from restore.directories import NodeDirectories
 from restore.errors import RestoreError

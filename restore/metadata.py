@@ -12,7 +12,6 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from admin.name_matching import UnknownNameError, match_names
 from broker.metadata.image import (
     CLUSTER_DEFAULT,
     ClusterImage,
@@ -27,6 +26,7 @@ from broker.metadata.image import (
 )
 from broker.metadata.partitions import NO_LEADER, PartitionRegistration
 from broker.metadata.registrations import MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY, BrokerRegistration
+from client.name_matching import UnknownNameError, match_names
 from config.restore_keys import GENERATION, READ_ONLY, RESTORE_EPOCH, TAKE_OVER
 from protocol.features import supported_features
 from protocol.ids import Uuid, derived_id

@@ -18,8 +18,8 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from admin.times import time_text
 from broker.environment.environment import Random
+from common.times import time_text
 from config.node_config import NodeConfig
 from config.restore_keys import METADATA_OFFSET_GAP
 from config.single_node import is_single_node

@@ -8,8 +8,8 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple
 
 from admin.balance.layout import Broker, Layout, LogDir, Move, Moves, Partition, is_on_full_disk
-from admin.cluster_info import brokers
 from client.client import Client
+from client.cluster import brokers
 from client.log_dirs import Directory, describe_log_dirs
 from client.reassignments import Reassignment, reassignments
 from client.topics import everything

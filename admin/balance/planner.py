@@ -14,7 +14,7 @@ from typing import Final
 from admin.balance.layout import Broker, Layout, Move, Moves, PlanError, cordon, is_on_full_disk
 from admin.balance.leaders import balance_leaders
 from admin.balance.replicas import ReplicaBalancer
-from admin.quantities import pluralize, size_text
+from common.quantities import pluralize, size_text
 
 TOLERANCE: Final = 0.1
 NEGLIGIBLE: Final = 0.005

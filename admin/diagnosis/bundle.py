@@ -25,8 +25,6 @@ from admin.diagnosis.node_pages import NodePage, get
 from admin.diagnosis.redaction import Redactor
 from admin.diagnosis.snapshot import Broker, Outcome
 from admin.diagnosis.unstable_groups import states_of
-from admin.quantities import pluralize
-from barnabas import __version__
 from client.addresses import Address
 from client.any_group import find_group, positions_of
 from client.client import Client
@@ -35,6 +33,8 @@ from client.errors import ClientError, name_of
 from client.log_dirs import describe_log_dirs
 from client.settings import Settings
 from client.transactions import list_transactions
+from common.quantities import pluralize
+from common.version import __version__
 from config.definition import ConfigError
 from config.property_file import read_properties
 from config.text_file import decode_text

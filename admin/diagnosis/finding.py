@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from enum import Enum
 from typing import Final, NamedTuple
 
-from client.listing import some_of
+from common.listing import some_of
 
 NAMED_MAX: Final = 3
 

@@ -16,10 +16,10 @@ from typing import Final, NamedTuple
 from admin.diagnosis.snapshot import Outcome, Probe
 from client.addresses import Address
 from client.connection import Connection
-from client.credentials.errors import AuthenticationError
-from client.credentials.host_names import bare_host
-from client.credentials.outgoing import OPEN, OVER_SASL, OVER_TLS, Outgoing
 from client.settings import Settings
+from credentials.errors import AuthenticationError
+from credentials.host_names import bare_host
+from credentials.outgoing import OPEN, OVER_SASL, OVER_TLS, Outgoing
 from protocol.apis import METADATA
 from protocol.messages.metadata import MetadataRequest
 from protocol.schema import UnsupportedVersionError

@@ -20,7 +20,7 @@ from broker.backup.participant import Participant
 from broker.backup.status import BackupError, BackupStatus, FencedError, RetryError, State, UnsupportedError
 from broker.backup.take_over import generation_to_replace
 from broker.backup.writer import PointWriter
-from raft.log_throttle import LogThrottle
+from common.log_throttle import LogThrottle
 from storage.remote.errors import StoreError
 
 RETRY_S: Final = 0.1

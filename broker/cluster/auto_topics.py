@@ -22,12 +22,12 @@ from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import MetadataImage, TopicsImage
 from broker.metadata.publishers import LoaderManifest
 from broker.security.origin import Origin
+from common.log_throttle import LogThrottle
 from config.node_config import NodeConfig
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.errors import ErrorCode
 from protocol.internal_topics import COORDINATOR_TOPICS, INTERNAL_TOPICS
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
-from raft.log_throttle import LogThrottle
 
 logger = logging.getLogger(__name__)
 

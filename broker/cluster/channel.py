@@ -20,7 +20,7 @@ from broker.environment.environment import Clock, Random
 from broker.network.generations import OwnGeneration
 from broker.network.reachability import OnAttempt
 from broker.security.origin import Origin
-from client.credentials.outgoing import OPEN, Outgoing
+from credentials.outgoing import OPEN, Outgoing
 from protocol import apis
 from protocol.acls import ANONYMOUS
 from protocol.errors import ApiError, ErrorCode

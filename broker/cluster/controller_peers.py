@@ -18,7 +18,7 @@ from broker.network.generations import OwnGeneration
 from broker.network.peer import Peer, PeerSettings, TooManyPendingRequestsError
 from broker.network.reachability import OnAttempt
 from broker.security.origin import Origin
-from client.credentials.outgoing import OPEN, Outgoing
+from credentials.outgoing import OPEN, Outgoing
 from protocol.apis import VOTE
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest

@@ -19,10 +19,9 @@ from broker.environment.retry import RetryBackoff
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import MetadataImage
 from broker.metadata.publishers import LoaderManifest
-from protocol.errors import ApiError
+from protocol.errors import ApiError, error_code
 from protocol.ids import Uuid
 from protocol.messages.assign_replicas_to_dirs import AssignReplicasToDirsRequest, AssignReplicasToDirsResponse
-from raft.rpc import error_code
 
 logger = logging.getLogger(__name__)
 

@@ -28,6 +28,7 @@ from broker.metadata.image import MetadataImage
 from broker.metadata.part_deltas import ClusterDelta
 from broker.metadata.publishers import LoaderManifest
 from broker.metadata.registrations import Endpoint
+from common.peer_errors import LOG_AFTER_S, PeerErrorLog
 from protocol.errors import ApiError, ErrorCode
 from protocol.features import VersionRange
 from protocol.full_directories import set_full_directories
@@ -35,7 +36,6 @@ from protocol.ids import Uuid
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 from protocol.messages.broker_registration import BrokerRegistrationRequest, BrokerRegistrationResponse
 from protocol.messages.controller_registration import ControllerRegistrationRequest
-from raft.peer_errors import LOG_AFTER_S, PeerErrorLog
 
 logger = logging.getLogger(__name__)
 

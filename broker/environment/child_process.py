@@ -10,9 +10,8 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-import barnabas
-
-ENTRY: Final = Path(barnabas.__file__).with_name("__main__.py")
+_APP: Final = Path(__file__).resolve().parents[2]
+ENTRY: Final = (_APP.parent if _APP.name == "_app" else _APP / "barnabas") / "__main__.py"
 
 
 def start_child_process(

@@ -18,7 +18,7 @@ from datetime import UTC, datetime
 from typing import Final, TextIO
 
 from broker.environment.output import NonBlockingOutput
-from client.escaping import escape
+from common.escaping import escape
 from config.definition import ConfigError
 
 # Subsystem -> its packages; the most specific package wins. Authorization denials use Kafka's logger name, so that
@@ -30,7 +30,7 @@ SUBSYSTEMS: Final = {
     "coordinator": ("broker.coordinator",),
     "kafka.authorizer.logger": ("kafka.authorizer.logger",),
     "metadata": ("broker.metadata",),
-    "node": ("broker", "client", "fsck", "restore", "zookeeper"),
+    "node": ("broker", "barnabas", "client", "credentials", "fsck", "restore", "zookeeper"),
     "protocol": ("protocol",),
     "raft": ("raft",),
     "replication": ("broker.replication",),

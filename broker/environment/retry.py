@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 
-from raft.peer_errors import PeerErrorLog
+from common.peer_errors import PeerErrorLog
 
 
 class RetryBackoff:

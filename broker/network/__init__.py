@@ -1,5 +1,5 @@
 """Listeners and connections (`server/`), and connections to other nodes (`peer.py`).
 
-Errors between nodes repeat many times per second. Callers report each one to `raft/peer_errors.py`, which logs an error
-when it persists, then once a minute, and when it ends. Retries use exponential backoff.
+Errors between nodes repeat many times per second. Callers report each one to `common/peer_errors.py`, which logs an
+error when it persists, then once a minute, and when it ends. Retries use exponential backoff.
 """

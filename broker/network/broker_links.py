@@ -12,8 +12,8 @@ from typing import TYPE_CHECKING, Final
 from broker.environment.environment import Clock, Random
 from broker.metadata.registrations import Endpoint
 from broker.network.reachability import OnAttempt
-from client.credentials.outgoing import OPEN, Outgoing
 from config.node_config import NodeConfig
+from credentials.outgoing import OPEN, Outgoing
 from protocol.apis import BACKUP_CLIENT_ID, PRODUCE
 from protocol.errors import ApiError, ErrorCode
 

@@ -13,7 +13,7 @@ from broker.environment.environment import Clock, Random
 from broker.network.generations import OwnGeneration
 from broker.network.reachability import OnAttempt
 from broker.network.traffic import Traffic
-from client.credentials.outgoing import OPEN, Outgoing
+from credentials.outgoing import OPEN, Outgoing
 from protocol.apis import VOTE
 from protocol.schema import Message
 from raft.voters import Node

@@ -1,6 +1,6 @@
 """Logs unreachable nodes, with their address, their id and the cause.
 
-Every connection attempt of a `Peer` is reported here; `raft/peer_errors.py` limits the logging.
+Every connection attempt of a `Peer` is reported here; `common/peer_errors.py` limits the logging.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from typing import Final
 
 from broker.metadata.image import MetadataImage
 from broker.network.generations import REMEDY, OtherGenerationError
-from raft.peer_errors import PeerErrorLog
+from common.peer_errors import PeerErrorLog
 from raft.voters import Address, Node, VoterSet
 
 OnAttempt = Callable[[str, int, BaseException | None], None]

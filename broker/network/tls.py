@@ -16,8 +16,8 @@ from collections.abc import Callable, Iterable
 from contextlib import suppress
 from typing import Any, Final, Protocol, cast
 
-from client.credentials.errors import AuthenticationError
-from client.credentials.handshakes import describe_handshake_error
+from credentials.errors import AuthenticationError
+from credentials.handshakes import describe_handshake_error
 from protocol.wire import Buffer
 
 HANDSHAKE_BYTES_MAX: Final = 256 * 1024

@@ -15,8 +15,8 @@ from broker.environment.errors import StartupError
 from broker.environment.store_clients import StoreClient
 from broker.network import broker_links
 from broker.replication.replica_manager import ReplicaManager
-from client.credentials.outgoing import Outgoing
 from config.node_config import NodeConfig
+from credentials.outgoing import Outgoing
 from protocol.errors import ApiError
 from protocol.records.batch import RecordBatch
 from storage.remote.errors import InvalidLocationError

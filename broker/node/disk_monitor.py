@@ -11,7 +11,7 @@ from typing import Final
 
 from broker.environment.environment import Clock, Executor
 from broker.environment.periodic import PeriodicJobs
-from raft.log_throttle import LogThrottle
+from common.log_throttle import LogThrottle
 from storage.disk_space import DiskSpace
 
 logger = logging.getLogger(__name__)

@@ -15,7 +15,7 @@ from broker.metadata.image import CLUSTER_DEFAULT, ConfigResource, ConfigsImage,
 from broker.metadata.part_deltas import ConfigsDelta
 from broker.metadata.publishers import LoaderManifest
 from broker.metadata.topics_delta import TopicsDelta
-from client.listing import some_of
+from common.listing import some_of
 from config.checks import is_off_default
 from config.definition import Effect
 from config.keys import GROUP_KEYS, TOPIC_KEYS

@@ -47,7 +47,7 @@ from broker.node.node_logs import NodeLogs
 from broker.node.node_security import NodeSecurity
 from broker.node.quorum_member import QuorumMember
 from broker.node.wait_reporter import A_LEADER, WaitReporter
-from client.addresses import own_host_name
+from common.host_name import own_host_name
 from config.authorizer import allows_without_acl, has_authorizer, super_users
 from config.listeners import SECURITY_PROTOCOLS, Endpoint
 from config.node_config import NodeConfig

@@ -28,13 +28,13 @@ from broker.network.sockets import (
     start_listening,
 )
 from broker.security.listener_security import OPEN, ListenerSecurity
-from client.credentials.errors import CredentialsError
 from config.checks import BUILT_IN
 from config.definition import as_int
 from config.descriptor_limit import raise_descriptor_limit
 from config.dynamic import ConfigLayers
 from config.listeners import Endpoint
 from config.node_config import NodeConfig
+from credentials.errors import CredentialsError
 
 logger = logging.getLogger("broker.node.node")
 

@@ -22,20 +22,20 @@ from broker.environment.periodic import PeriodicJobs
 from broker.metadata.image import MetadataImage
 from broker.security import listener_security
 from broker.security.listener_security import ListenerSecurity
-from client.credentials import outgoing
-from client.credentials.errors import CredentialsError
-from client.credentials.outgoing import OVER_SASL, PLAINTEXT, Outgoing
 from config.broker_changes import STORE_KEYS
 from config.definition import ConfigError
 from config.dynamic import ConfigLayers
 from config.listeners import Endpoint
 from config.node_config import NodeConfig
 from config.single_node import is_single_node
+from credentials import outgoing
+from credentials.errors import CredentialsError
+from credentials.outgoing import OVER_SASL, PLAINTEXT, Outgoing
 
 if TYPE_CHECKING:
     from broker.security.sasl_config import SaslListenerConfig
-    from client.credentials.sasl_login import Login
-    from client.credentials.stores import Stores
+    from credentials.sasl_login import Login
+    from credentials.stores import Stores
 
 logger = logging.getLogger("broker.node.node")
 
@@ -163,8 +163,8 @@ class NodeSecurity:
 
     def _login(self, secured: _SecuredListener, mechanism_key: str) -> Login:
         """Returns this node's credentials for the listeners of other nodes. Raises CredentialsError."""
-        from client.credentials.sasl_login import NoLogin, SaslLogin
-        from client.credentials.sasl_properties import SaslProperties
+        from credentials.sasl_login import NoLogin, SaslLogin
+        from credentials.sasl_properties import SaslProperties
 
         mechanism, environment = str(self._config.value(mechanism_key)), self._environment
         try:

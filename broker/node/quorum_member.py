@@ -38,14 +38,14 @@ from broker.network.server.outcome import CloseConnectionError
 from broker.network.traffic import Traffic
 from broker.node.generation import NodeGeneration, read_generation
 from broker.security.quotas.node_quotas import NodeQuotas
-from client.credentials.outgoing import Outgoing
+from common.peer_errors import PeerErrorLog
 from config.node_config import NodeConfig
 from config.single_node import is_single_node
+from credentials.outgoing import Outgoing
 from protocol.features import supported_features
 from protocol.ids import Uuid
 from raft.driver import RaftDriver
 from raft.events import QuorumConfig
-from raft.peer_errors import PeerErrorLog
 from raft.quorum_state import FILE_NAME, QuorumStateFile
 from raft.voters import NO_VOTERS, Address, Endpoints, Node, ReplicaKey, VoterNode, VoterSet
 from storage.disk_space import DiskSpace

@@ -10,7 +10,7 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
-from raft.peer_errors import PeerErrorLog
+from common.peer_errors import PeerErrorLog
 
 CHECK_INTERVAL_S: Final = 1.0
 START_REPORT_DELAY_S: Final = 5.0

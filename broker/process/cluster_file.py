@@ -21,7 +21,7 @@ import msgspec
 from broker.environment.child_process import start_child_process
 from broker.environment.environment import Environment
 from broker.environment.errors import StartupError
-from client.listing import some_of
+from common.listing import some_of
 from config.apply_messages import ApplyReport, ApplyRequest
 from config.node_config import NodeConfig
 from protocol.ids import METADATA_TOPIC_NAME

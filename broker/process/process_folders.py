@@ -10,8 +10,9 @@ import posixpath
 import shlex
 
 from broker.node.lost_metadata import problem_with_lost_metadata
+from common.process_layout import NODE_IDS_APART, folder_of
 from config.node_config import NodeConfig
-from config.processes import MAX_PROCESSES, NODE_IDS_APART, folder_of
+from config.processes import MAX_PROCESSES
 from storage.checkpoints import META_PROPERTIES
 from storage.files import Files
 

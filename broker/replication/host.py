@@ -8,8 +8,8 @@ from broker.environment.counters import TopicsStats
 from broker.environment.environment import Clock
 from broker.replication.directories.slow_directories import DirectoryThread, SlowDirectories
 from broker.replication.partition import FollowerState
+from common.log_throttle import LogThrottle
 from protocol.errors import StorageError
-from raft.log_throttle import LogThrottle
 
 if TYPE_CHECKING:
     from broker.replication.leader.rejected_batches import RejectedBatches

@@ -43,11 +43,11 @@ from broker.replication.partition import Partition
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
 from broker.replication.topic_settings import TopicSettings, effective_overrides, topic_settings
+from common.log_throttle import LogThrottle
 from config.dynamic import ConfigLayers
 from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.ids import TopicPartition, Uuid, uuid_to_string
 from protocol.safeguards import Reason
-from raft.log_throttle import LogThrottle
 from storage.directory import LoadJob, LogDirectory
 from storage.failures import ForeignFolderError, TransientStorageError
 from storage.log import Log

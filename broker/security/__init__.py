@@ -7,5 +7,5 @@
 
 `broker/node/node_security.py` builds these from the configuration, and reloads certificates without closing
 connections. SCRAM users and delegation tokens are metadata, so authentication reads this node's image. Signing keys and
-Kerberos use a thread. `client/credentials/` authenticates outgoing connections.
+Kerberos use a thread. `credentials/` authenticates outgoing connections.
 """

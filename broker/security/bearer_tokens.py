@@ -18,13 +18,13 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, TypeGuard
 
 from broker.security.mechanisms import AuthenticationPendingError, Identity, InvalidTokenError
-from client.credentials.allowed_resources import check_url, reader
-from client.credentials.errors import CredentialsError
-from client.credentials.issuers import issuer_context
+from credentials.allowed_resources import check_url, reader
+from credentials.errors import CredentialsError
+from credentials.issuers import issuer_context
 
 if TYPE_CHECKING:
     from broker.security.sasl_config import LoginContext
-    from client.credentials.sasl_properties import SaslProperties
+    from credentials.sasl_properties import SaslProperties
 
 logger = logging.getLogger(__name__)
 

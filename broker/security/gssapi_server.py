@@ -12,11 +12,11 @@ from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from broker.security.mechanisms import CredentialsRejectedError, Identity
-from client.credentials.errors import CredentialsError
-from client.credentials.kerberos import NO_LAYER, keytab_of, library
+from credentials.errors import CredentialsError
+from credentials.kerberos import NO_LAYER, keytab_of, library
 
 if TYPE_CHECKING:
-    from client.credentials.sasl_properties import SaslProperties
+    from credentials.sasl_properties import SaslProperties
 
 GSSAPI: Final = "GSSAPI"
 

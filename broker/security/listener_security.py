@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final, Protocol
 
-from client.credentials.outgoing import OVER_TLS, PLAINTEXT, read_file
+from credentials.outgoing import OVER_TLS, PLAINTEXT, read_file
 from protocol.acls import ANONYMOUS
 
 if TYPE_CHECKING:
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
     from broker.security.login import Login, Session
     from broker.security.tls_state import TlsState
-    from client.credentials.stores import Properties, ReadFile
+    from credentials.stores import Properties, ReadFile
 
 UNAUTHENTICATED_BYTES_MAX: Final = 512 * 1024
 """The maximum request size before authentication."""
@@ -98,8 +98,8 @@ class ListenerSecurity:
         certificate = None if speaker is None else speaker.getpeercert(binary_form=True)
         if certificate is None or self._tls_state is None:
             return ANONYMOUS
-        from client.credentials.certificates import read_certificate
-        from client.credentials.distinguished_name import name_of
+        from credentials.certificates import read_certificate
+        from credentials.distinguished_name import name_of
 
         return f"User:{self._tls_state.mapper.name_of(name_of(read_certificate(certificate).subject))}"
 

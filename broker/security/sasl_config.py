@@ -16,14 +16,14 @@ from broker.environment.environment import Clock, Executor, Random
 from broker.metadata.image import MetadataImage
 from broker.security.login import RENEWAL_PAUSE_S, Login, Session
 from broker.security.mechanisms import BearerServer, PlainServer, SaslServer, ScramServer, as_java_reads
-from client.credentials.errors import CredentialsError
-from client.credentials.jaas import MODULE_OF_MECHANISM
-from client.credentials.sasl_properties import SaslProperties
-from client.escaping import escape
+from common.escaping import escape
+from credentials.errors import CredentialsError
+from credentials.jaas import MODULE_OF_MECHANISM
+from credentials.sasl_properties import SaslProperties
 from protocol.sasl.scram import MECHANISMS as SCRAM_MECHANISMS
 
 if TYPE_CHECKING:
-    from client.credentials.stores import ReadFile
+    from credentials.stores import ReadFile
 
 logger = logging.getLogger(__name__)
 

@@ -17,11 +17,11 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from jwt import PyJWTError
 from jwt.algorithms import ECAlgorithm, OKPAlgorithm, RSAAlgorithm
 
-from client.credentials.errors import CredentialsError
+from credentials.errors import CredentialsError
 
 if TYPE_CHECKING:
     from broker.environment.environment import Executor
-    from client.credentials.allowed_resources import Fetch
+    from credentials.allowed_resources import Fetch
 
 logger = logging.getLogger(__name__)
 

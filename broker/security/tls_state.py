@@ -11,12 +11,12 @@ import ssl
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from client.credentials.certificates import Certificate, read_pem
-from client.credentials.contexts import IDENTIFICATION, client_context, server_context
-from client.credentials.distinguished_name import name_of
-from client.credentials.errors import CredentialsError
-from client.credentials.stores import KEYSTORE, TRUSTSTORE, Now, Properties, ReadFile, Stores, read_stores
-from client.credentials.trial import check_handshake
+from credentials.certificates import Certificate, read_pem
+from credentials.contexts import IDENTIFICATION, client_context, server_context
+from credentials.distinguished_name import name_of
+from credentials.errors import CredentialsError
+from credentials.stores import KEYSTORE, TRUSTSTORE, Now, Properties, ReadFile, Stores, read_stores
+from credentials.trial import check_handshake
 
 DEFAULT: Final = "DEFAULT"
 

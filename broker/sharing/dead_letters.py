@@ -23,11 +23,11 @@ from broker.sharing.dead_letter_topics import DeadLetterTopics, Destination, Ref
 from broker.sharing.original_records import OriginalRecords
 from broker.sharing.runs import Run
 from broker.sharing.share_partition import SharePartition
+from common.log_throttle import LogThrottle
 from config.dead_letters import HEADER_PREFIX, VALUE_MISSING
 from protocol.records.batch import HEADER_BYTES
 from protocol.records.builder import RecordsBuilder
 from protocol.records.record import Header, Record, encode_record
-from raft.log_throttle import LogThrottle
 
 logger = logging.getLogger(__name__)
 

@@ -24,10 +24,10 @@ from broker.tiering.quota import ByteQuota
 from broker.tiering.segment_files import KnownProducers, SegmentFiles, collect_files
 from broker.tiering.storage_manager import RemoteStorageManager
 from broker.tiering.work_queue import WorkQueue
+from common.log_throttle import LogThrottle
 from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.ids import uuid_to_string
 from protocol.safeguards import Reason
-from raft.log_throttle import LogThrottle
 from storage.log import Log
 from storage.log_config import LogConfig
 from storage.readable_log import floor_of

@@ -25,11 +25,11 @@ from broker.tiering.metadata_topic import EVENTS_PER_BATCH, MetadataTopic
 from broker.tiering.remote_parts import RemoteParts
 from broker.tiering.storage_manager import RemoteStorageManager
 from broker.tiering.work_queue import WorkQueue
+from common.log_throttle import LogThrottle
 from config.tiered_topics import ENABLE
 from protocol.errors import ApiError, StorageError
 from protocol.ids import Uuid
 from protocol.safeguards import Reason
-from raft.log_throttle import LogThrottle
 from storage.log import Log
 from storage.remote.errors import StoreError
 from storage.remote.expiration import LocalPart, expired_unreferenced, failed_copies, obsolete_segments, retained_start

@@ -23,9 +23,9 @@ from broker.tiering.metadata_topic import MetadataTopic
 from broker.tiering.quota import ByteQuota
 from broker.tiering.segment_reader import RemoteSlice
 from broker.tiering.storage_manager import RemoteStorageManager
+from common.log_throttle import LogThrottle
 from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.ids import TopicPartition, Uuid
-from raft.log_throttle import LogThrottle
 from storage import transaction_index
 from storage.log import Log, TimestampAndOffset
 from storage.remote.errors import DamagedCopyError, StoreError

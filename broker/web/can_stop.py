@@ -1,6 +1,6 @@
 """The routes that gate a restart.
 
-    /can-stop       200 if this node can stop, otherwise 503 and the reasons (`client/stop_check.py`)
+    /can-stop       200 if this node can stop, otherwise 503 and the reasons (`client/availability/stop_check.py`)
         nodes=1,2                       asks about these nodes together instead
         allow-single-replica            accepts the downtime of partitions with one replica
         allow-min-isr-equals-replicas   accepts that partitions which need all their replicas reject writes
@@ -23,10 +23,10 @@ from typing import TYPE_CHECKING, Final
 from broker.environment.environment import Environment
 from broker.web.http import HttpResponse
 from broker.web.node_source import NodeSource, UnknownStateError
-from client.availability import ALLOW_MIN_ISR_EQUALS_REPLICAS, ALLOW_SINGLE_REPLICA, Allowances, describe_verdict
-from client.stop_check import collect
+from client.availability.rules import ALLOW_MIN_ISR_EQUALS_REPLICAS, ALLOW_SINGLE_REPLICA, Allowances, describe_verdict
+from client.availability.stop_check import collect
+from common.process_layout import is_in_same_service
 from config.node_config import NodeConfig
-from config.processes import is_in_same_service
 
 if TYPE_CHECKING:
     from broker.node.node import Node

@@ -21,7 +21,6 @@ import msgspec
 from broker.environment.environment import Environment
 from broker.environment.errors import StartupError
 from broker.network.sockets import bind_all, close_all, start_listening
-from client.credentials.outgoing import PLAINTEXT
 from config.gateway import (
     ServiceBinding,
     advertised_host,
@@ -33,6 +32,7 @@ from config.gateway import (
 from config.listeners import Endpoint, HostPort
 from config.node_config import NodeConfig
 from config.services import APIS, CONSOLE
+from credentials.outgoing import PLAINTEXT
 from protocol.ids import uuid_to_string
 
 if TYPE_CHECKING:

@@ -11,11 +11,11 @@ from broker.metadata.dynamic_config import MIN_INSYNC_REPLICAS
 from broker.metadata.image import MetadataImage
 from broker.metadata.registrations import BrokerRegistration, Endpoint
 from broker.network import broker_links
-from client.availability import POLL_S, PartitionState
+from client.availability.rules import POLL_S, PartitionState
+from client.availability.stop_check import RegisteredBroker
 from client.cluster import Quorum, describe_quorum_request
 from client.errors import ClientError
 from client.log_dirs import Directory, read_directories
-from client.stop_check import RegisteredBroker
 from config.node_config import NodeConfig
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.describe_log_dirs import DescribeLogDirsRequest, DescribeLogDirsResponse

@@ -17,13 +17,13 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from client.credentials.errors import CredentialsError
-from client.credentials.keys import STORE_KEYS
-from client.credentials.outgoing import read_file
 from client.errors import ClientError
 from client.schemas import http_options
 from client.schemas.http_options import HttpOptions
 from client.settings import REGISTRY_URL
+from credentials.errors import CredentialsError
+from credentials.keys import STORE_KEYS
+from credentials.outgoing import read_file
 
 if TYPE_CHECKING:
     import ssl
@@ -85,7 +85,7 @@ def _basic(properties: Mapping[str, str]) -> Callable[[], str] | None:
         if not found:
             raise CredentialsError(f"{_USER_INFO} must be USER:PASSWORD")
     elif source == "SASL_INHERIT":
-        from client.credentials.sasl_properties import SaslProperties
+        from credentials.sasl_properties import SaslProperties
 
         options = SaslProperties(properties, read_file).module("PLAIN").options
         user, password = options.get("username", ""), options.get("password", "")
@@ -104,15 +104,15 @@ def _bearer(properties: Mapping[str, str]) -> Callable[[], str] | None:
         return lambda: f"Bearer {properties[_TOKEN]}"
     if source != "SASL_OAUTHBEARER_INHERIT":
         raise CredentialsError(f"{_BEARER} = {source}: must be STATIC_TOKEN or SASL_OAUTHBEARER_INHERIT")
-    from client.credentials.bearer_source import BearerSource
-    from client.credentials.sasl_properties import SaslProperties
+    from credentials.bearer_source import BearerSource
+    from credentials.sasl_properties import SaslProperties
 
     tokens = BearerSource(SaslProperties(properties, read_file), lambda: time.time_ns() // 1_000_000)
     return lambda: f"Bearer {tokens.token()}"
 
 
 def _context(stores: Mapping[str, str], of_cluster: Mapping[str, str]) -> ssl.SSLContext:
-    from client.credentials.contexts import https_context
-    from client.credentials.stores import trusted_certificates
+    from credentials.contexts import https_context
+    from credentials.stores import trusted_certificates
 
     return https_context(stores, of_cluster, None if stores else trusted_certificates(of_cluster, read_file), read_file)

@@ -16,11 +16,11 @@ from functools import cached_property
 from typing import Any, Final, NamedTuple
 from urllib.parse import unquote, urlsplit
 
-from client.credentials.errors import AuthenticationError, CredentialsError
-from client.credentials.handshakes import describe_handshake_error
 from client.errors import ClientError
 from client.schemas.access import Access, basic
 from client.schemas.errors import RegistryRefusedError, RegistryUnavailableError
+from credentials.errors import AuthenticationError, CredentialsError
+from credentials.handshakes import describe_handshake_error
 
 CONTENT_TYPE: Final = "application/vnd.schemaregistry.v1+json"
 ANSWER_BYTES_MAX: Final = 64 << 20

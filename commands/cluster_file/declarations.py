@@ -13,11 +13,11 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from admin import acl_syntax
-from admin.name_matching import did_you_mean
 from admin.quotas import QuotaSyntaxError, parse_entity, quota
 from admin.settings import key_table, setting_hint, without_listener
 from client.acls import Entry, Pattern
 from client.errors import ClientError
+from client.name_matching import did_you_mean
 from client.schemas.languages import language_of
 from client.schemas.registry import AVRO, JSON, PROTOBUF, Definition
 from commands.cluster_file.document import FileError, Value, read_document

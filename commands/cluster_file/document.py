@@ -13,8 +13,8 @@ from typing import Any, Final, NamedTuple
 
 import yaml
 
-from admin.name_matching import did_you_mean
 from client.errors import ClientError
+from client.name_matching import did_you_mean
 from config.definition import ConfigError
 from config.text_file import decode_text
 

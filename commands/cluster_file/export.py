@@ -22,7 +22,6 @@ from client.acls import Pattern
 from client.client import Client
 from client.configs import BROKER, GROUP, STATIC, TOPIC, Entry, Resource, config_resources, describe_configs
 from client.errors import ClientError, UnsupportedApiError
-from client.listing import some_of
 from client.quotas import describe_quotas
 from client.schemas.registry import DEPTH_MAX, LATEST, Registry
 from client.topics import all_topics
@@ -31,6 +30,7 @@ from commands.cluster_file.access import HALF_CREATED, existing_acls
 from commands.cluster_file.declarations import SCHEMA_KEYS, STATE_KEYS, parse_acls, parse_quotas, parse_setting
 from commands.cluster_file.document import FileError, Value
 from commands.cluster_file.topics import CLUSTER, replica_counts
+from common.listing import some_of
 from protocol.acls import WILDCARD, ResourceType
 from protocol.internal_topics import INTERNAL_TOPICS
 from protocol.sasl.scram import MECHANISMS, MIN_ITERATIONS

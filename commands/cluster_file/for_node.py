@@ -26,7 +26,7 @@ from commands.cluster_file.declarations import Declarations, read_declarations
 from commands.cluster_file.document import STANDARD_INPUT
 from commands.cluster_file.plan import Applier, UnsettledError
 from commands.clusters.arguments import COMMAND_CONFIG
-from commands.kafka.connection import read_properties
+from commands.connecting.connection import read_properties
 from commands.schemas.locator import VARIABLE
 from config.apply_messages import MESSAGE_BYTES_MAX, ApplyReport, ApplyRequest
 from protocol.errors import ErrorCode

@@ -11,13 +11,13 @@ from typing import Final, NamedTuple
 
 from client.client import Client
 from client.errors import ClientError, RefusedError
-from client.listing import some_of
 from client.schemas.registry import Registry
 from commands.cluster_file.access import plan_acls, plan_quotas, plan_users
 from commands.cluster_file.changes import Plan
 from commands.cluster_file.declarations import Declarations
 from commands.cluster_file.subjects import SubjectPlanner
 from commands.cluster_file.topics import TopicPlanner
+from common.listing import some_of
 
 VISIBLE_S: Final = 15.0
 """The time for the changes to reach the broker that this client asks."""

@@ -13,11 +13,11 @@ from admin.settings import SOURCES, config_error_hints, key_table, without_liste
 from client.client import ANYONE, Client
 from client.configs import BROKER, GROUP, TOPIC, Entry, Resource, alter_configs, describe_configs
 from client.errors import ClientError, RefusedError
-from client.listing import some_of
 from client.reassignments import reassignments_if_available
 from client.topics import CLUSTER_DEFAULT, NewTopic, Topic, add_partitions, all_topics, create_topics
 from commands.cluster_file.changes import Change, Plan
 from commands.cluster_file.declarations import Declarations
+from common.listing import some_of
 from config.definition import ConfigError, parse_type
 from config.dynamic import TOPIC_SYNONYMS
 from protocol.errors import ErrorCode

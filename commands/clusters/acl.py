@@ -13,12 +13,12 @@ from client.acls import EVERYTHING, Entry, Pattern, create_acls, delete_acls, de
 from client.advice import command
 from client.client import Client
 from client.errors import ClientError
-from client.escaping import escape
-from client.exits import OK
 from commands.clusters.arguments import add_action, add_actions, client_of, output_format, usage_error
 from commands.clusters.attempts import Attempts
 from commands.terminal.questions import confirm
 from commands.terminal.rows import Column, Row, show
+from common.escaping import escape
+from common.exits import OK
 from protocol.acls import Permission
 
 _WORDS: Final = (

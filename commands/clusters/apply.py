@@ -9,13 +9,13 @@ from pathlib import Path
 from typing import Final
 
 from client.errors import ClientError, with_remedy
-from client.escaping import escape, escape_lines
-from client.exits import FAILED, OK
-from client.listing import some_of
 from commands.clusters.arguments import add_cluster, add_common, add_yes, client_of, output_format, usage_error
 from commands.schemas.locator import add_registry, named_url, open_registry
 from commands.terminal.questions import confirm
 from commands.terminal.rows import Column, note, show, warn
+from common.escaping import escape, escape_lines
+from common.exits import FAILED, OK
+from common.listing import some_of
 
 JSON_SCHEMA: Final = Path(__file__).parents[1] / "cluster_file" / "schema.json"
 _COLUMNS: Final = (*map(Column, ("kind", "name", "action")), Column("old", "from"), Column("new", "to"), Column("risk"))

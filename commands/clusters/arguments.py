@@ -9,7 +9,7 @@ from typing import Final, NoReturn, TypeAlias
 
 from client.client import Client
 from client.settings import Settings
-from commands.kafka.connection import node_file, open_client, read_properties
+from commands.connecting.connection import node_file, open_client, read_properties
 from commands.terminal.rows import OutputFormat, OutputMode, Template, output_mode, warn
 
 Actions: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"

@@ -12,14 +12,14 @@ from typing import TYPE_CHECKING, Final
 
 from admin.backup_status import OK as STATE_OK
 from admin.backup_status import backup_status
-from admin.quantities import count_text, duration_text, size_text
-from admin.times import time_text
 from client.errors import ClientError
-from client.escaping import escape_lines
-from client.exits import FAILED, OK, unusable
 from commands.clusters.arguments import add_action, add_actions, client_of, output_format, usage_error
 from commands.node.restore import TypedTime, add_point_options, add_settings_options, parse_time, say_time_zone
 from commands.terminal.rows import Column, Row, show, show_details
+from common.escaping import escape_lines
+from common.exits import FAILED, OK, unusable
+from common.quantities import count_text, duration_text, size_text
+from common.times import time_text
 
 if TYPE_CHECKING:
     from storage.backup.chain import Chain

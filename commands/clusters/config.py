@@ -7,16 +7,16 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from admin.ineffective_settings import find_ineffective_changes
-from admin.name_matching import is_pattern, match_names, unknown_name_error
 from admin.settings import config_error_hints, known_keys, without_listener
 from client.client import Client
 from client.configs import BROKER, DEFAULT, STATIC, TOPIC, Entry, Resource, alter_configs, describe_configs
-from client.exits import OK
+from client.name_matching import is_pattern, match_names, unknown_name_error
 from commands.clusters.arguments import add_action, add_actions, add_names, client_of, output_format
 from commands.clusters.attempts import Attempts
 from commands.clusters.names import names_in
 from commands.clusters.settings import ENTRY_COLUMNS, entry_rows, key_value
 from commands.terminal.rows import Column, Row, show, warn
+from common.exits import OK
 from config.dead_letters import TOPIC_NAME
 from protocol.internal_topics import INTERNAL_TOPICS
 

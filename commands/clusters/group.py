@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from admin.name_matching import UnknownNameError, is_pattern, match_names
 from admin.offsets import (
     HELP,
     offsets_of_group,
@@ -14,11 +13,10 @@ from admin.offsets import (
     require_empty_group,
     resolve_offsets,
 )
-from admin.quantities import pluralize
 from client.client import Client
 from client.errors import ClientError, check
-from client.exits import FAILED, OK
 from client.groups import CLASSIC, SHARE, STREAMS, Group, Listing, Member, delete_group, list_all_groups
+from client.name_matching import UnknownNameError, is_pattern, match_names
 from client.offsets import Offsets, within_log
 from client.partial_reader import PartialReader
 from commands.clusters.arguments import add_action, add_actions, client_of, output_format, wanted_states
@@ -27,6 +25,8 @@ from commands.clusters.partitions import partitions_in
 from commands.offset_file import offsets_for, read_offsets
 from commands.terminal.questions import confirm, describe_names
 from commands.terminal.rows import Column, OutputMode, Row, show, show_details
+from common.exits import FAILED, OK
+from common.quantities import pluralize
 
 _NAMES = "a name, or a pattern such as 'order*'"
 _STATES = (

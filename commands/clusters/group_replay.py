@@ -10,13 +10,13 @@ from typing import Final
 
 from admin.dead_letters.letters import DeadLetterQueue
 from admin.dead_letters.replay import Origin, Replay, ReplayResult, TimeRange, describe_overwrites, other_readers
-from admin.quantities import pluralize
-from admin.times import time_text
-from client.escaping import escape
-from client.exits import FAILED, OK
 from commands.clusters.arguments import client_of, output_format
 from commands.terminal.questions import confirm, describe_names
 from commands.terminal.rows import Column, Row, show
+from common.escaping import escape
+from common.exits import FAILED, OK
+from common.quantities import pluralize
+from common.times import time_text
 
 _COLUMNS: Final = (
     Column("topic"),

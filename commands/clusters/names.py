@@ -13,7 +13,7 @@ from client.client import Client
 from client.errors import ClientError
 from client.settings import Settings, settings_of
 from commands.clusters.arguments import bootstrap_of
-from commands.kafka.connection import client_properties
+from commands.connecting.connection import client_properties
 
 _TIMEOUT_S: Final = 1.0
 """The longest acceptable delay after a key press."""

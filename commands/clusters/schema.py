@@ -10,10 +10,8 @@ from typing import Final
 
 import msgspec
 
-from admin.name_matching import did_you_mean, is_pattern, match_names
 from client.errors import ClientError
-from client.escaping import escape, escape_lines
-from client.exits import FAILED, OK
+from client.name_matching import did_you_mean, is_pattern, match_names
 from client.schemas.errors import RegistryRefusedError, UnusableSchemaError
 from client.schemas.registry import LATEST, PROTOBUF, Definition, Reference, Registry
 from commands.clusters.arguments import Actions, Run, add_action, add_actions, add_names, output_format, usage_error
@@ -25,6 +23,8 @@ from commands.schemas.options import add_type, number
 from commands.schemas.subjects import check, live_versions, prefix_errors, reasons_of, register, version_of
 from commands.terminal.questions import confirm, describe_names
 from commands.terminal.rows import Column, OutputMode, Row, show, show_details
+from common.escaping import escape, escape_lines
+from common.exits import FAILED, OK
 
 LEVELS: Final = (
     *("BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE"),

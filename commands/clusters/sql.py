@@ -8,10 +8,10 @@ from importlib.util import find_spec
 from typing import Final
 
 from client.errors import ClientError
-from client.packages import install_command
 from commands.clusters.arguments import add_common
 from commands.records.formulas import add_escape_option
 from commands.schemas.locator import add_registry
+from common.packages import install_command
 
 REQUIREMENTS: Final = {"duckdb": "duckdb>=2.0.1,<2.1", "nanoarrow": "nanoarrow>=0.9"}
 

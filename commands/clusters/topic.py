@@ -5,12 +5,10 @@ from __future__ import annotations
 import argparse
 from collections.abc import Collection, Iterator, Sequence
 
-from admin.name_matching import is_pattern, match_names
-from admin.quantities import count_text, parse_timestamp, pluralize, size_text
 from admin.settings import config_error_hints
 from client.client import Client
 from client.errors import ClientError, RefusedError
-from client.exits import OK
+from client.name_matching import is_pattern, match_names
 from client.topics import (
     CLUSTER_DEFAULT,
     NewTopic,
@@ -28,6 +26,8 @@ from commands.clusters.attempts import Attempts
 from commands.clusters.settings import ENTRY_COLUMNS, add_settings, entry_rows
 from commands.terminal.questions import confirm, describe_names
 from commands.terminal.rows import Column, Row, note, show, show_details, warn
+from common.exits import OK
+from common.quantities import count_text, parse_timestamp, pluralize, size_text
 from protocol.errors import ErrorCode
 from protocol.ids import ZERO_UUID, TopicPartition, uuid_to_string
 from protocol.internal_topics import COORDINATOR_TOPICS, INTERNAL_TOPICS

@@ -5,15 +5,15 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 
-from admin.quantities import pluralize
 from client.client import Client
 from client.configs import TOPIC, Resource, describe_configs
 from client.errors import ClientError
-from client.exits import FAILED, OK
 from client.tiered_storage import verify_remote_segments
 from client.topics import describe_topics
 from commands.clusters.arguments import output_format
 from commands.terminal.rows import Column, Row, note, show
+from common.exits import FAILED, OK
+from common.quantities import pluralize
 from config.tiered_topics import ENABLE
 from protocol.ids import TopicPartition
 from protocol.tiering_status import UnreadableRange

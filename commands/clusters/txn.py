@@ -6,12 +6,9 @@ import argparse
 import time
 from typing import Final
 
-from admin.name_matching import match_names
-from admin.quantities import duration_text, parse_duration
-from admin.times import time_text
 from client.client import Client
 from client.errors import ClientError
-from client.exits import OK
+from client.name_matching import match_names
 from client.topics import topic_names
 from client.transactions import (
     ENDED,
@@ -27,6 +24,9 @@ from commands.clusters.arguments import add_action, add_actions, client_of, outp
 from commands.clusters.partitions import partitions_in
 from commands.terminal.questions import confirm
 from commands.terminal.rows import Column, Row, show, show_details
+from common.exits import OK
+from common.quantities import duration_text, parse_duration
+from common.times import time_text
 
 IDLE: Final = "20m"
 """Above the default transaction.max.timeout.ms of 15 minutes."""

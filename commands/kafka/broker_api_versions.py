@@ -12,10 +12,10 @@ from typing import Final
 
 from client.client import Client, Node
 from client.errors import ClientError, NoBrokersError, UnreachableError
-from client.escaping import escape
 from client.settings import Settings
-from commands.kafka.connection import open_client
+from commands.connecting.connection import open_client
 from commands.kafka.options import BOOTSTRAP_SERVER, COMMAND_CONFIG, Options
+from common.escaping import escape
 from protocol.apis import APIS
 from protocol.messages.api_versions import ApiVersionsResponse
 

@@ -11,11 +11,10 @@ from typing import Final, NamedTuple
 from client.client import Client
 from client.configs import Entry, Resource, alter_configs, config_resources, describe_configs
 from client.errors import ClientError
-from client.escaping import escape
 from client.groups import list_all_groups
 from client.topics import topic_names
+from commands.connecting.connection import open_client, read_properties
 from commands.kafka import quota_configs
-from commands.kafka.connection import open_client, read_properties
 from commands.kafka.options import (
     BOOTSTRAP_SERVER,
     COMMAND_CONFIG,
@@ -26,6 +25,7 @@ from commands.kafka.options import (
     ValueMode,
 )
 from commands.kafka.quota_configs import CLIENTS, DEFAULT, IPS, USERS
+from common.escaping import escape
 
 OPTIONS: Final = Options(
     "kafka-configs",

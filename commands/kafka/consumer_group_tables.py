@@ -8,12 +8,12 @@ from typing import Final
 
 from client.client import Client
 from client.errors import ClientError, RefusedError
-from client.escaping import escape
 from client.groups import CONSUMER, DEAD, EMPTY, Group, describe_group
 from client.lag import describe_lag
 from commands.kafka.java_errors import exception
 from commands.kafka.options import ParsedOptions
 from commands.kafka.tables import MISSING, Column, lines, print_apart
+from common.escaping import escape
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 

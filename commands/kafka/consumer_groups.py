@@ -10,11 +10,11 @@ from collections.abc import Sequence
 from typing import Final
 
 from client.client import Client
-from client.escaping import escape
 from client.groups import CONSUMER, list_groups
 from commands.kafka.group_tool import COMMON, OF_OFFSETS, RELATIVE, TOPICS, GroupTool, chosen
 from commands.kafka.options import Option, Options, ParsedOptions, ValueMode
 from commands.kafka.tables import Column, lines
+from common.escaping import escape
 from protocol.patterns.re2 import compile_re2
 from protocol.patterns.syntax import PatternError
 

@@ -13,11 +13,11 @@ from typing import Final
 from client.addresses import parse_addresses
 from client.client import Client
 from client.errors import ClientError
-from client.escaping import escape
 from client.settings import Settings, settings_of
+from commands.connecting.connection import client_properties
 from commands.examples import CommandParser
-from commands.kafka.connection import client_properties
 from commands.kafka.options import UsageError
+from common.escaping import escape
 
 PAUSE_S: Final = 1.0
 LATER: Final = (

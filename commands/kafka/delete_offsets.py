@@ -6,12 +6,12 @@ from collections.abc import Sequence
 
 from client.client import Client
 from client.errors import RefusedError
-from client.escaping import escape
 from client.groups import delete_offsets
 from client.offsets import leaders
 from commands.kafka.group_tool import partitions_of
 from commands.kafka.java_errors import exception, sentence
 from commands.kafka.tables import Column, lines, print_apart
+from common.escaping import escape
 from protocol.errors import ErrorCode
 
 

@@ -7,7 +7,6 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from client.errors import ClientError
-from client.escaping import escape
 from client.offsets import (
     EARLIEST,
     EARLIEST_LOCAL,
@@ -19,9 +18,10 @@ from client.offsets import (
     list_offsets,
 )
 from client.topics import topic_names
-from commands.kafka.connection import open_client
+from commands.connecting.connection import open_client
 from commands.kafka.options import BOOTSTRAP_SERVER, COMMAND_CONFIG, Option, Options, ParsedOptions, ValueMode
 from commands.kafka.topic_filter import partition_rule, topic_pattern
+from common.escaping import escape
 from protocol.ids import TopicPartition
 from protocol.internal_topics import COORDINATOR_TOPICS
 

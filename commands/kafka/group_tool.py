@@ -8,10 +8,9 @@ from typing import Final, NamedTuple
 from client.any_group import describe_of_type
 from client.client import Client
 from client.errors import ClientError, RefusedError
-from client.escaping import escape
 from client.groups import CONSUMER, Group, Listing, delete_group, list_all_groups, list_groups
 from client.settings import Settings
-from commands.kafka.connection import open_client
+from commands.connecting.connection import open_client
 from commands.kafka.java_errors import exception
 from commands.kafka.options import (
     BOOTSTRAP_SERVER,
@@ -23,6 +22,7 @@ from commands.kafka.options import (
     ValueMode,
 )
 from commands.kafka.tables import Column, lines
+from common.escaping import escape
 from protocol.ids import TopicPartition
 
 TIMEOUT_S: Final = 30.0

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from client.escaping import escape
 from client.groups import CLASSIC, CONSUMER, SHARE, STREAMS, Listing, list_all_groups
-from commands.kafka.connection import open_client
+from commands.connecting.connection import open_client
 from commands.kafka.options import BOOTSTRAP_SERVER, COMMAND_CONFIG, Option, Options, ParsedOptions, ValueMode
+from common.escaping import escape
 
 OPTIONS: Final = Options(
     "kafka-groups",

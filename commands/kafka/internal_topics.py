@@ -13,9 +13,9 @@ from typing import Final
 from client.any_group import find_of_type
 from client.client import Client
 from client.errors import RefusedError
-from client.escaping import escape
 from client.groups import STREAMS
 from client.topics import delete_topics
+from common.escaping import escape
 
 _ENDING: Final = re.compile(
     r"-(changelog|repartition|subscription-(registration|response)-topic"

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple, Protocol
 
 from client.errors import ClientError
-from client.escaping import escape
+from common.escaping import escape
 
 LINE_BYTES_MAX: Final = 1 << 27
 """Far above any record size. Without a limit, input without line ends would be read entirely into memory."""

@@ -10,9 +10,9 @@ from collections.abc import Iterable, Sequence
 from enum import Enum
 from typing import Final, NamedTuple
 
-from barnabas import KAFKA_VERSION
-from client.escaping import escape
 from commands.examples import examples_text
+from common.escaping import escape
+from common.version import KAFKA_VERSION
 
 
 class UsageError(Exception):

@@ -9,12 +9,12 @@ from typing import Final, NamedTuple
 
 from admin.quotas import find_ineffective_names
 from client.client import Client
-from client.escaping import escape
-from client.java_order import hash_order
 from client.quotas import ANYONE, alter_quotas, describe_quotas
 from commands.kafka.options import UsageError
+from common.escaping import escape
 from config.definition import format_double
 from protocol.coordinator.partitioning import java_string_hash
+from protocol.java_order import hash_order
 
 USERS, CLIENTS, IPS = "users", "clients", "ips"
 

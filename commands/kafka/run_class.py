@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from client.escaping import escape
 from commands.examples import examples_text
 from commands.kafka.names import import_tool
 from commands.kafka.options import UsageError
+from common.escaping import escape
 
 COMMANDS: Final = {
     "AclCommand": "kafka-acls",

@@ -7,9 +7,9 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from client.client import Client
-from client.escaping import escape
 from client.users import NewPassword, alter_passwords, describe_passwords
 from commands.kafka.options import UsageError
+from common.escaping import escape
 from protocol.sasl.scram import MECHANISMS, MIN_ITERATIONS
 
 _PASSWORD: Final = re.compile(r"(?:iterations=(-?[0-9]+),)?password=(.*)", re.DOTALL)

@@ -11,7 +11,6 @@ from typing import Final
 
 from client.client import Client
 from client.errors import RefusedError
-from client.escaping import escape
 from client.groups import EMPTY, SHARE, Group
 from client.share_groups import delete_start_offsets, start_offsets
 from commands.kafka.consumer_group_tables import assignment_text
@@ -20,6 +19,7 @@ from commands.kafka.java_errors import sentence
 from commands.kafka.options import Options, ParsedOptions
 from commands.kafka.reset_offsets import reset
 from commands.kafka.tables import Column, lines, print_apart
+from common.escaping import escape
 
 OPTIONS: Final = Options(
     "kafka-share-groups",

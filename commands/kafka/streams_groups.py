@@ -10,7 +10,6 @@ from itertools import groupby
 from typing import Final
 
 from client.client import Client
-from client.escaping import escape
 from client.groups import EMPTY, STREAMS, Group, Tasks
 from client.lag import describe_full_lag
 from commands.kafka import internal_topics
@@ -19,6 +18,7 @@ from commands.kafka.group_tool import COMMON, OF_OFFSETS, RELATIVE, GroupTool
 from commands.kafka.options import Option, Options, ParsedOptions, ValueMode
 from commands.kafka.reset_offsets import committed_inputs, reset
 from commands.kafka.tables import Column, lines
+from common.escaping import escape
 
 OPTIONS: Final = Options(
     "kafka-streams-groups",

@@ -7,8 +7,8 @@ import sys
 from typing import NoReturn
 
 from client.client import Client
+from commands.connecting.connection import open_client
 from commands.examples import CommandParser
-from commands.kafka.connection import open_client
 
 
 class Parser(CommandParser):

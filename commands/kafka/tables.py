@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
-from client.escaping import escape
+from common.escaping import escape
 
 MISSING: Final = "-"
 

@@ -8,8 +8,6 @@ from typing import Final
 from client.client import Client
 from client.configs import DEFAULT, TOPIC, Entry, Resource, describe_configs
 from client.errors import ClientError, RefusedError
-from client.escaping import escape
-from client.java_order import hash_order
 from client.reassignments import Reassignment, reassignments_if_available
 from client.topics import (
     CLUSTER_DEFAULT,
@@ -23,7 +21,7 @@ from client.topics import (
     describe_topics,
     topic_names,
 )
-from commands.kafka.connection import open_client
+from commands.connecting.connection import open_client
 from commands.kafka.options import (
     BOOTSTRAP_SERVER,
     COMMAND_CONFIG,
@@ -34,9 +32,11 @@ from commands.kafka.options import (
     ValueMode,
 )
 from commands.kafka.topic_filter import topic_pattern
+from common.escaping import escape
 from protocol.errors import ErrorCode
 from protocol.ids import ZERO_UUID, TopicPartition, uuid_to_string
 from protocol.internal_topics import COORDINATOR_TOPICS
+from protocol.java_order import hash_order
 
 ACTIONS: Final = ("list", "describe", "create", "alter", "delete")
 REPLICATION_FACTOR_MAX: Final = 32767

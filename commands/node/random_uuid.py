@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import argparse
 
-from client.exits import OK
 from commands.node import Commands
+from common.exits import OK
 
 
 def add(commands: Commands) -> None:

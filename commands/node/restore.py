@@ -10,9 +10,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
-from client.exits import FAILED, OK, unusable
 from commands.node import Commands
 from commands.node.serve import data_directory
+from common.exits import FAILED, OK, unusable
 
 if TYPE_CHECKING:
     from config.node_config import NodeConfig
@@ -112,7 +112,7 @@ def add_point_options(parser: argparse.ArgumentParser) -> argparse._MutuallyExcl
 
 
 def parse_time(text: str) -> TypedTime:
-    from admin.quantities import parse_timestamp
+    from common.quantities import parse_timestamp
 
     return TypedTime(text, parse_timestamp(text))
 
@@ -121,7 +121,7 @@ def say_time_zone(option: str, time: TypedTime) -> None:
     """Points are shown in UTC, but a time without a zone is local."""
     from datetime import datetime
 
-    from admin.times import time_text
+    from common.times import time_text
 
     try:
         typed = datetime.fromisoformat(time.text.strip())
@@ -149,9 +149,9 @@ def _node_ids(text: str) -> list[int]:
 
 def run(options: argparse.Namespace) -> int:
     from broker.environment.environment import SystemClock, SystemRandom
-    from client.escaping import escape_lines
     from commands.node.restore_report import print_result
     from commands.terminal.progress import byte_progress
+    from common.escaping import escape_lines
     from config.definition import ConfigError
     from restore.errors import RestoreError
     from restore.plan import Mode

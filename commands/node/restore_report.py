@@ -6,9 +6,9 @@ import json
 import sys
 from collections.abc import Iterator, Sequence
 
-from admin.quantities import pluralize, size_text
-from admin.times import time_text
-from client.escaping import escape_lines
+from common.escaping import escape_lines
+from common.quantities import pluralize, size_text
+from common.times import time_text
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC, SCHEMAS_TOPIC
 from restore.damage import Loss

@@ -13,7 +13,7 @@ from admin.offsets import OffsetSpec, OffsetSpecKind, resolve_offsets
 from client.client import Client
 from client.errors import ClientError
 from client.offsets import EARLIEST, Offsets
-from commands.kafka.librdkafka import as_client_errors, text_of, warn
+from commands.connecting.librdkafka import as_client_errors, text_of, warn
 from commands.records.printer import Print
 from commands.records.read_loop import ReadLoop
 from commands.records.selection import Selection

@@ -13,9 +13,9 @@ from typing import Any, Final
 import msgspec
 
 from admin.records import ConsumerRecord
-from client.escaping import escape
 from commands.records.csv_cells import NUMBERS, OMITTED, CellError, CellParser
 from commands.records.decoder import TypedJson
+from common.escaping import escape
 from schemas import InvalidValueError, json_values
 from schemas.field_types import CONTAINERS, TIMES, FieldType, Kind
 

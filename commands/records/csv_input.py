@@ -12,10 +12,9 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Any, Final, NamedTuple
 
-from admin.name_matching import did_you_mean
 from admin.records import ProducerRecord
 from client.errors import ClientError
-from client.escaping import escape
+from client.name_matching import did_you_mean
 from commands.records.csv_cells import (
     NULL_MARKERS,
     OMITTED,
@@ -27,6 +26,7 @@ from commands.records.csv_cells import (
 )
 from commands.records.csv_output import KEY, VALUE
 from commands.records.csv_table import LOOK_AHEAD_ROWS, CsvTable, Row
+from common.escaping import escape
 from schemas import InvalidValueError, json_values
 from schemas.field_types import FieldType, Kind
 

@@ -17,11 +17,11 @@ import msgspec
 from admin.columns import Records
 from admin.json_lines import json_data
 from admin.records import ConsumerRecord
-from admin.times import time_text
 from client.errors import ClientError
-from client.escaping import escape_lines
 from commands.records.csv_changes import ChangeDetector
 from commands.records.formulas import FormulaGuard
+from common.escaping import escape_lines
+from common.times import time_text
 
 KEY: Final = "kafka_key"
 VALUE: Final = "kafka_value"

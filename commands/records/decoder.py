@@ -13,12 +13,12 @@ import msgspec
 from admin import formats
 from admin.columns import Data, Records
 from client.errors import ClientError
-from client.escaping import escape
 from client.schemas.errors import SerializationError, UnknownSchemaError
 from client.schemas.wire import Headers, SchemaId, Source, names_schema
 from commands.records.options import CSV
 from commands.records.printer import Print
 from commands.schemas.locator import registry_of, with_remedy
+from common.escaping import escape
 from protocol.records.record import Header
 
 if TYPE_CHECKING:

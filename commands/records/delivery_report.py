@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from client.advice import command
 from client.errors import with_remedy
-from commands.kafka.librdkafka import why_not_written
+from commands.connecting.librdkafka import why_not_written
 from commands.terminal.rows import Column, Row
 from protocol.ids import TopicPartition
 

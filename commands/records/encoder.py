@@ -11,7 +11,6 @@ from typing import NamedTuple
 
 from admin.records import ProducerRecord
 from client.errors import ClientError
-from client.escaping import escape
 from client.schemas.errors import InvalidJsonError, SerializationError
 from client.schemas.registry import Registry
 from client.schemas.serde import Serde, Target
@@ -20,6 +19,7 @@ from commands.clusters.arguments import usage_error
 from commands.schemas.files import read_schema
 from commands.schemas.locator import open_registry
 from commands.schemas.subjects import prefix_errors, register, version_of
+from common.escaping import escape
 from schemas.field_types import FieldType, Kind
 
 

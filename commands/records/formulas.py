@@ -6,7 +6,7 @@ import argparse
 import sys
 
 from admin.formulas import escape_formula, is_formula
-from client.escaping import escape
+from common.escaping import escape
 
 
 def add_escape_option(parser: argparse.ArgumentParser) -> None:

@@ -7,12 +7,12 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from client.errors import ClientError
-from client.escaping import escape
 from commands.clusters.arguments import add_common, bootstrap_of
-from commands.kafka.connection import client_properties, key_values
-from commands.kafka.library_settings import has_counterpart, is_of_java
-from commands.kafka.librdkafka import translate_properties
+from commands.connecting.connection import client_properties, key_values
+from commands.connecting.library_settings import has_counterpart, is_of_java
+from commands.connecting.librdkafka import translate_properties
 from commands.records.template import Part, TemplateError, parse_template
+from common.escaping import escape
 
 JSON: Final = "json"
 """One JSON object per record, as `consume` writes to a pipe."""

@@ -10,11 +10,11 @@ from typing import Any, Final
 from admin.columns import FetchedRecords, Records
 from admin.json_lines import json_data
 from admin.records import ConsumerRecord
-from admin.times import time_text
 from client.errors import ClientError
-from client.escaping import escape, escape_lines
 from commands.records.template import INTEGER_FORMS, ISO, TEXTS, Field, Headers, Item, Part, Text
 from commands.terminal.rows import NOTHING
+from common.escaping import escape, escape_lines
+from common.times import time_text
 from protocol.ids import TopicPartition
 from protocol.records.record import Header, RawRecord
 

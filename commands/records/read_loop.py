@@ -18,9 +18,9 @@ from typing import Any, BinaryIO, Final
 from admin.columns import MessageRecords, Records
 from client.client import Client
 from client.errors import ClientError
-from client.escaping import escape
-from commands.kafka.librdkafka import as_client_errors, is_refusal, library, text_of, warn
+from commands.connecting.librdkafka import as_client_errors, is_refusal, library, text_of, warn
 from commands.records.standalone_consumer import ReadRefusedError, StandaloneConsumer
+from common.escaping import escape
 from protocol.ids import TopicPartition
 
 SLICE_S: Final = 0.2

@@ -15,7 +15,6 @@ from admin.json_lines import parse_json_data
 from admin.records import ProducerRecord
 from admin.times import timestamp_ms
 from client.errors import ClientError
-from client.escaping import escape
 from commands.records.template import (
     INTEGER_FORMS,
     ISO,
@@ -28,6 +27,7 @@ from commands.records.template import (
     TemplateError,
     Text,
 )
+from common.escaping import escape
 
 RECORD_BYTES_MAX: Final = 1 << 27
 """Far above any record size. Without a limit, input without a delimiter would be read entirely into memory."""

@@ -20,7 +20,7 @@ from client.groups import SHARE
 from client.offsets import EARLIEST, EARLIEST_LOCAL, LATEST, offsets_at
 from client.reader import waiting_text
 from client.share_consumer import Acknowledgement, AcquiredRecords, ShareConsumer
-from commands.kafka.librdkafka import warn
+from commands.connecting.librdkafka import warn
 from commands.records.printer import Print
 from commands.records.read_loop import ReadLoop
 from protocol.errors import DecodeError, ErrorCode

@@ -14,12 +14,12 @@ from typing import Any, Final, NamedTuple, TypeVar
 from admin.columns import FetchedRecords, Records
 from client.client import Client
 from client.errors import ClientError, RefusedError
-from client.escaping import escape
 from client.fetched import Fetched, batches_of
 from client.offsets import EARLIEST, LATEST
 from client.reader import FetchConfig, Reader
 from client.settings import Settings
-from commands.kafka.librdkafka import library, warn
+from commands.connecting.librdkafka import library, warn
+from common.escaping import escape
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition
 

@@ -8,10 +8,10 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any, Final
 
-from admin.quantities import pluralize
 from admin.records import ProducerRecord
 from client.errors import RefusedError
-from commands.kafka.librdkafka import as_client_errors, is_refusal, library, text_of, warn
+from commands.connecting.librdkafka import as_client_errors, is_refusal, library, text_of, warn
+from common.quantities import pluralize
 from protocol.errors import ErrorCode
 
 SLICE_S: Final = 0.2

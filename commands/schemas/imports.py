@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from client.errors import ClientError
-from client.escaping import escape
 from client.schemas.registry import DEPTH_MAX, PROTOBUF, Definition, Reference, Registry, context_prefix
 from commands.schemas.files import read_schema
 from commands.schemas.subjects import prefix_errors, register
+from common.escaping import escape
 
 if TYPE_CHECKING:
     from schemas import Schema

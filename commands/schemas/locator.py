@@ -12,7 +12,7 @@ from client.addresses import Address, parse_addresses
 from client.errors import ClientError
 from client.settings import REGISTRY_URL, Settings
 from commands.clusters.arguments import bootstrap_of, client_of
-from commands.kafka.connection import client_properties
+from commands.connecting.connection import client_properties
 from config.services import REGISTRY
 
 if TYPE_CHECKING:

@@ -13,13 +13,13 @@ from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from typing import Any, Final, NamedTuple
 
-from admin.quantities import pluralize
 from commands.sql import scalar_types
 from commands.sql.fields import FieldCounter, FieldPath, is_few
 from commands.sql.shapes import DOUBLE, FIELDS_MAX, TEXT, Shape, merge_into
 from commands.sql.store import FIELDS
 from commands.sql.syntax import quote
 from commands.sql.usage import Usage
+from common.quantities import pluralize
 
 
 class Origin(Enum):

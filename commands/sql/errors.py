@@ -8,8 +8,8 @@ from typing import Final
 
 import duckdb
 
-from admin.name_matching import NONE, did_you_mean
 from client.errors import ClientError
+from client.name_matching import NONE, did_you_mean
 from commands.sql.syntax import quote
 
 _EXCERPT: Final = re.compile(r"\n+LINE \d+: (?:\.\.\.)?(.*?)(?:\.\.\.)?\n *\^+\s*$")

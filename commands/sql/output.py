@@ -11,12 +11,12 @@ from typing import Any, Final, TextIO
 import duckdb
 
 from client.errors import ClientError
-from client.escaping import escape
-from client.interrupts import cleanup_on_interrupt
 from commands.records.formulas import FormulaGuard
 from commands.sql.syntax import quote
 from commands.terminal.progress import is_watched
 from commands.terminal.rows import Column, OutputMode, show
+from common.escaping import escape
+from common.interrupts import cleanup_on_interrupt
 
 TABLE_ROWS_MAX: Final = 10_000
 FORMATS: Final = {".parquet": "parquet", ".csv": "csv", ".json": "json", ".jsonl": "json", ".ndjson": "json"}

@@ -15,13 +15,9 @@ from typing import Final
 
 import duckdb
 
-from admin.name_matching import did_you_mean
-from admin.quantities import parse_size
 from client.client import Client
 from client.errors import ClientError
-from client.escaping import escape
-from client.exits import OK
-from client.interrupts import cleanup_on_interrupt
+from client.name_matching import did_you_mean
 from client.schemas.serde import Serde
 from client.topics import topic_names
 from commands.clusters.arguments import client_of
@@ -39,6 +35,10 @@ from commands.sql.topics import TopicTable
 from commands.sql.usage import find_usage
 from commands.terminal.progress import progress
 from commands.terminal.rows import output_mode
+from common.escaping import escape
+from common.exits import OK
+from common.interrupts import cleanup_on_interrupt
+from common.quantities import parse_size
 from protocol.internal_topics import is_hidden_from
 
 _SETTINGS: Final = (

@@ -8,13 +8,13 @@ from typing import Final, NamedTuple
 import msgspec
 
 from admin.columns import Data
-from admin.quantities import pluralize
 from commands.sql import scalar_types, shapes
 from commands.sql.columns import ColumnPlanner, Origin, TypeOptions
 from commands.sql.fields import FieldCounter
 from commands.sql.store import RowStore, Workspace
 from commands.sql.syntax import quote
 from commands.sql.usage import Usage
+from common.quantities import pluralize
 
 META: Final = ("_partition", "_offset", "_time", "_key", "_value", "_headers")
 _OBJECT: Final = msgspec.json.Decoder(dict)

@@ -10,7 +10,6 @@ from typing import Any
 import msgspec
 
 from admin.columns import Data, FetchedRecords
-from admin.quantities import pluralize
 from client.errors import ClientError
 from client.schemas.errors import SerializationError
 from client.schemas.serde import Decoded, Serde
@@ -21,6 +20,7 @@ from commands.sql.resolution import Resolution
 from commands.sql.syntax import quote
 from commands.sql.table import META, Context, Table
 from commands.sql.versions import SchemaVersions
+from common.quantities import pluralize
 
 
 class TopicTable(Table):

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 
-from client.interrupts import cleanup_on_interrupt
+from common.interrupts import cleanup_on_interrupt
 
 
 @contextmanager

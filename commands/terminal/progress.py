@@ -6,7 +6,7 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from client.interrupts import cleanup_on_interrupt
+from common.interrupts import cleanup_on_interrupt
 
 
 def is_watched() -> bool:

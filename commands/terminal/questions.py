@@ -6,8 +6,8 @@ import sys
 from collections.abc import Sequence
 
 from client.errors import ClientError
-from client.escaping import escape
-from client.listing import some_of
+from common.escaping import escape
+from common.listing import some_of
 
 
 class NotConfirmedError(ClientError):

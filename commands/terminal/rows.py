@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from enum import Enum
 from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
-from client.escaping import escape
+from common.escaping import escape
 
 if TYPE_CHECKING:
     from commands.terminal.tables import Printer
@@ -57,7 +57,7 @@ class Column(NamedTuple):
     """The header, if it differs from the key."""
     is_number: bool = False
     text: Callable[[object], str] = cell_text
-    """Formats a value for a table, while JSON keeps the raw value (`admin/quantities.py`)."""
+    """Formats a value for a table, while JSON keeps the raw value (`common/quantities.py`)."""
     of_row: Callable[[Row], str] | None = None
     """Formats a cell that depends on other values of its row."""
 

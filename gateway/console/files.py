@@ -10,8 +10,8 @@ from starlette.exceptions import HTTPException
 from starlette.requests import Request
 from starlette.responses import Response, StreamingResponse
 
-from admin.quantities import pluralize
 from client.errors import ClientError
+from common.quantities import pluralize
 from gateway.console.records import download
 from gateway.console.records.json_paths import parse_columns
 from gateway.console.records.reading import leaderless_notes

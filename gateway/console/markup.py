@@ -8,7 +8,7 @@ from typing import Final
 from markupsafe import Markup
 from markupsafe import escape as as_html
 
-from client.escaping import escape
+from common.escaping import escape
 
 COLOURED_MAX: Final = 100_000
 """Longer JSON stays plain, because a browser would take seconds for its elements."""

@@ -9,8 +9,8 @@ from functools import cached_property
 from starlette.requests import Request
 
 from admin.diagnosis.snapshot import Topic
-from admin.name_matching import UnknownNameError, unknown_name_error
 from client.client import Client
+from client.name_matching import UnknownNameError, unknown_name_error
 from client.offsets import leaders
 from client.schemas.serde import Serde
 from gateway.console.cluster_view import ClusterView

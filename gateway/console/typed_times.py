@@ -6,8 +6,8 @@ from argparse import ArgumentTypeError
 from datetime import UTC, datetime, tzinfo
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from admin.quantities import parse_timestamp
 from client.errors import ClientError
+from common.quantities import parse_timestamp
 
 
 def parse_time(text: str, zone: str = "") -> int:

@@ -21,11 +21,11 @@ import msgspec
 
 from client.addresses import Address
 from client.client import Client
-from client.credentials.exchange import BearerClient, PlainClient, ScramClient, ScramLogin
-from client.credentials.outgoing import OVER_SASL
-from client.credentials.sasl_login import NewClient
 from client.errors import ClientError, LoginRefusedError, UnreachableError
 from client.settings import Settings
+from credentials.exchange import BearerClient, PlainClient, ScramClient, ScramLogin
+from credentials.outgoing import OVER_SASL
+from credentials.sasl_login import NewClient
 from gateway.http.clients import ClientPool
 from protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
 from protocol.sasl import scram

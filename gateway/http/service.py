@@ -11,8 +11,8 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from client.addresses import Address
 from client.errors import ClientError
-from client.escaping import escape_lines
 from client.settings import Settings
+from common.escaping import escape_lines
 
 logger = logging.getLogger(__name__)
 

@@ -14,7 +14,7 @@ from tests.support.waiting import wait_until
 
 
 def health_check(**variables):
-    done = subprocess.run([sys.executable, ROOT / "docker/ready.py"], env=variables, capture_output=True, text=True)
+    done = subprocess.run([sys.executable, ROOT / "ops/docker/ready.py"], env=variables, capture_output=True, text=True)
     return done.stdout.strip()
 
 

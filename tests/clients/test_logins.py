@@ -18,9 +18,9 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
 )
 
 from broker.environment.environment import SystemClock
-from client.credentials.bearer_source import BearerSource
-from client.credentials.outgoing import read_file
-from client.credentials.sasl_properties import SaslProperties
+from credentials.bearer_source import BearerSource
+from credentials.outgoing import read_file
+from credentials.sasl_properties import SaslProperties
 from tests.support.java_tools import attempt, command, run
 from tests.support.kafka_commands import command as command_of_ours
 from tests.support.kafka_commands import output

@@ -12,7 +12,7 @@ import pytest
 from aiokafka import AIOKafkaConsumer
 from confluent_kafka import Consumer, Producer
 
-from client.credentials.outgoing import Outgoing
+from credentials.outgoing import Outgoing
 from tests.support.certificates import Authority, chain_of
 from tests.support.java_tools import attempt, run
 from tests.support.kafka_commands import output

@@ -192,7 +192,7 @@ def test_interrupted_runs_other_tools_and_watch(tmp_path):
         def cancel(*_, **__):
             rows_of(bootstrap, "cluster reassign --cancel")
 
-        executor = "commands.clusters.cluster.executor"
+        executor = "admin.balance.executor"
         with mock.patch(f"{executor}.wait", cancel), mock.patch(f"{executor}.PROPAGATION_S", 0):
             assert "was cancelled or replaced" in refusal(bootstrap, "rebalance --throttle 10KB")
         wait_until(lambda: not throttles(bootstrap) and replica_counts(bootstrap)[1] == 6)

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from client.credentials.outgoing import Outgoing
-from client.credentials.sasl_login import NoLogin
 from client.settings import Settings
+from credentials.outgoing import Outgoing
+from credentials.sasl_login import NoLogin
 from tests.support.secured_cluster import AUTHORIZER
 
 PLAIN_USER, PLAIN_PASSWORD = "plain", "a plain password"

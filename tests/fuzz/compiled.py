@@ -25,6 +25,7 @@ from pathlib import Path
 from typing import Any, Final
 from unittest.mock import patch
 
+from ops.build_native import TARGET, build_native
 from protocol.apis import request_header_version
 from protocol.compiler import holds_records
 from protocol.coordinator.group import OffsetCommitKey, OffsetCommitValue
@@ -44,7 +45,6 @@ from protocol.schema import decode_prefix, encode, encoder_of
 from protocol.tables import build_table
 from tests.support.messages import message_versions, random_message, structs_in
 from tests.support.wire import frame
-from tools.build_native import TARGET, build_native
 
 ROOT: Final = Path(__file__).parents[2]
 MODULE: Final = "protocol.records._native"

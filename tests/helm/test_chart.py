@@ -6,13 +6,13 @@ import shutil
 import socket
 import subprocess
 import sys
-import tomllib
 from http.client import HTTPConnection
 
 import pytest
 import yaml
 
 from commands.cluster_file.declarations import read_declarations
+from common.version import __version__
 from config.properties import load_node_config
 from tests.support.needs import needs_tool
 from tests.support.node import ROOT
@@ -207,8 +207,7 @@ def test_bad_values_are_refused(values, reason):
 
 
 def test_the_chart_has_the_version_of_the_package():
-    version = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
-    assert yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"] == version
+    assert yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"] == __version__
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ import venv
 from pathlib import Path
 from unittest import mock
 
-from tools.build_native import TARGET, build_native
+from ops.build_native import TARGET, build_native
 
 ROOT = Path(__file__).resolve().parents[2]
 WITHOUT_LINUX = "cc -U__linux__"

@@ -146,7 +146,7 @@ def test_the_wheel_can_be_built_from_the_build_context() -> None:
     sent = [line[1:] for line in (ROOT / ".dockerignore").read_text().splitlines() if line.startswith("!")]
     for source in re.findall(r'^"(\w+)" = "barnabas/_app/\w+"$', pyproject, re.MULTILINE):
         assert source in sent
-    for name in ("barnabas", "pyproject.toml", "README.md", "LICENSE", "hatch_build.py", "tools/build_native.py"):
+    for name in ("barnabas", "pyproject.toml", "README.md", "LICENSE", "hatch_build.py", "ops/build_native.py"):
         assert any(fnmatch.fnmatch(name, pattern) for pattern in sent), name
 
 
@@ -167,7 +167,7 @@ def test_the_image_runs_without_privileges() -> None:
 
 
 def test_every_command_of_kafka_is_there_under_its_name() -> None:
-    script = (ROOT / "docker/files/opt/barnabas/docker/link-commands.sh").read_text()
+    script = (ROOT / "ops/docker/files/opt/barnabas/docker/link-commands.sh").read_text()
     [linked] = re.findall("^commands='([^']*)'$", script, re.MULTILINE)
     assert set(TOOL_NAMES) <= set(linked.split())
 
@@ -175,7 +175,7 @@ def test_every_command_of_kafka_is_there_under_its_name() -> None:
 def entrypoint(*arguments: str, **environ: str) -> str:
     """Returns the value that the entry point gives its one variable before it runs the command."""
     program = f'barnabas() {{ echo "$* ${{KAFKA_ADVERTISED_LISTENERS-unset}}"; }}\nset -- {" ".join(arguments)}\n'
-    program += (ROOT / "docker/entrypoint.sh").read_text().replace("exec barnabas", "barnabas")
+    program += (ROOT / "ops/docker/entrypoint.sh").read_text().replace("exec barnabas", "barnabas")
     done = subprocess.run(["sh", "-c", program], env=environ, capture_output=True, text=True, check=True, timeout=60)
     return done.stdout.strip()
 
@@ -217,7 +217,7 @@ def answering(status: int, path: str = "/readyz") -> Iterator[int]:
 
 
 def health(port: int, **environ: str) -> int:
-    program = [sys.executable, str(ROOT / "docker/ready.py")]
+    program = [sys.executable, str(ROOT / "ops/docker/ready.py")]
     environ = {"KAFKA_METRICS_PORT": str(port), **environ}
     return subprocess.run(program, env=environ, capture_output=True, timeout=60).returncode
 
@@ -232,7 +232,7 @@ def test_the_health_check_follows_readyz() -> None:
 
 @pytest.mark.parametrize(("status", "is_ready"), [(200, True), (401, True), (503, False)])
 def test_the_health_check_of_a_registry_asks_the_registry(status: int, is_ready: bool) -> None:
-    why_no_service = runpy.run_path(str(ROOT / "docker/ready.py"))["why_no_service"]
+    why_no_service = runpy.run_path(str(ROOT / "ops/docker/ready.py"))["why_no_service"]
     words = ["python", "/bin/barnabas", "registry"]
     with answering(status, "/subjects?limit=1") as port:
         assert (why_no_service([*words, "--port", str(port)], {}) is None) == is_ready

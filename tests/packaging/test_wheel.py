@@ -95,7 +95,7 @@ def test_the_users_packages_are_not_shadowed(environment: Path) -> None:
 def test_a_wheel_leaves_the_checkout_as_it_is(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Also without a compiler: the checkout's library may serve another installation, and must not enter the wheel."""
     checkout = tmp_path / "checkout"
-    names = [*PACKAGES, "tools", "hatch_build.py", "pyproject.toml", "README.md", "LICENSE"]
+    names = [*PACKAGES, "ops", "hatch_build.py", "pyproject.toml", "README.md", "LICENSE"]
     for name in names:
         source, target = ROOT / name, checkout / name
         checkout.mkdir(exist_ok=True)

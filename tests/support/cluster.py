@@ -13,8 +13,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, redirect_stderr, redirect_stdout
 from pathlib import Path
 
-from client.exits import OK
 from commands.main import main
+from common.exits import OK
 from protocol.ids import uuid_to_string
 from tests.support.apache_kafka import CLUSTER_ID
 from tests.support.files_check import assert_sound

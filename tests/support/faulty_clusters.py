@@ -8,7 +8,7 @@ from types import SimpleNamespace
 from unittest import mock
 
 from client.addresses import Address
-from client.availability import FETCH_WAIT_MS
+from client.availability.rules import FETCH_WAIT_MS
 from client.client import ClusterMetadata, Node
 from client.cluster import Broker, Quorum, Replica
 from client.errors import UnreachableError
@@ -118,18 +118,18 @@ class FaultyCluster:
         client.retry = lambda attempt: attempt()
         replaced = {
             "admin.balance.observe.everything": self._everything,
-            "admin.availability.all_topics": self._topics,
-            "admin.availability.needed_in_sync": lambda _, topics: dict.fromkeys(topics, MIN_ISR),
-            "admin.availability.time": SimpleNamespace(sleep=lambda _: None, monotonic=lambda: 1.0),
-            "admin.availability.describe_quorum": self._quorum,
-            "commands.clusters.cluster.votes.describe_quorum": self._quorum,
+            "client.availability.admin_source.all_topics": self._topics,
+            "client.availability.admin_source.needed_in_sync": lambda _, topics: dict.fromkeys(topics, MIN_ISR),
+            "client.availability.admin_source.time": SimpleNamespace(sleep=lambda _: None, monotonic=lambda: 1.0),
+            "client.availability.admin_source.describe_quorum": self._quorum,
+            "commands.clusters.operations.votes.describe_quorum": self._quorum,
         }
-        for module in ("admin.availability", "admin.balance.observe"):
+        for module in ("client.availability.admin_source", "admin.balance.observe"):
             replaced[f"{module}.brokers"] = self._brokers
             replaced[f"{module}.describe_log_dirs"] = self._log_dirs
             replaced[f"{module}.reassignments"] = lambda _: {}
         for module in ("can_stop", "decommission", "rebalance"):
-            replaced[f"commands.clusters.cluster.{module}.client_of"] = lambda _: client
+            replaced[f"commands.clusters.operations.{module}.client_of"] = lambda _: client
         with ExitStack() as stack:
             for name, function in replaced.items():
                 stack.enter_context(mock.patch(name, function))

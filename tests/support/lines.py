@@ -11,9 +11,9 @@ from contextlib import redirect_stderr, redirect_stdout
 from typing import Any, Final, NamedTuple
 from unittest import mock
 
-from client.exits import FAILED, OK
 from commands.clusters import COMMANDS
 from commands.clusters.main import main
+from common.exits import FAILED, OK
 from tests.support.kafka_commands import Done
 
 _READING: Final = ("list", "get", "describe", "info", "health", "dirs")

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from admin.name_matching import match_names
+from client.name_matching import match_names
 from commands.records.selection import Selection
 from protocol.internal_topics import INTERNAL_TOPICS
 

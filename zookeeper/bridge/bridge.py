@@ -15,10 +15,10 @@ from client.client import Client
 from client.configs import BROKER, TOPIC, Resource, alter_configs
 from client.elections import elect_leaders
 from client.errors import ClientError, RefusedError, UnreachableError, UnsupportedApiError
-from client.listing import some_of
 from client.quotas import alter_quotas
 from client.reassignments import reassign
 from client.topics import NewTopic, add_partitions, create_topic, delete_topic_with_id
+from common.listing import some_of
 from config.broker_changes import find_broker_key
 from protocol.errors import ErrorCode
 from protocol.sasl.scram import MECHANISMS

@@ -10,8 +10,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from client.interrupts import cleanup_on_interrupt
-from client.listing import some_of
+from common.interrupts import cleanup_on_interrupt
+from common.listing import some_of
 from config.definition import ConfigError
 from config.listeners import ANY_ADDRESS, HostPort
 from config.node_config import NodeConfig

@@ -17,7 +17,7 @@ from kazoo.handlers.threading import KazooTimeoutError
 from kazoo.retry import KazooRetry
 from kazoo.security import ACL, Id, Permissions, make_digest_acl_credential
 
-from client.credentials.zookeeper import NewSocket, ZooKeeperHandler
+from credentials.zookeeper import NewSocket, ZooKeeperHandler
 
 AT_ONCE: Final = 1000
 """The most requests in flight."""

@@ -7,10 +7,10 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from client.credentials.errors import CredentialsError
-from client.credentials.jaas import PLAIN, parse_file, text_of_file
-from client.credentials.zookeeper import tls_to_zookeeper
-from client.packages import install_command
+from common.packages import install_command
+from credentials.errors import CredentialsError
+from credentials.jaas import PLAIN, parse_file, text_of_file
+from credentials.zookeeper import tls_to_zookeeper
 from zookeeper.migration.errors import MigrationError
 from zookeeper.migration.kazoo_client import Login
 

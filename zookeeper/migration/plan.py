@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from broker.metadata.image import ResourceType
-from client.listing import some_of
+from common.listing import some_of
 from config.listeners import SECURITY_PROTOCOLS, Voter
 from protocol.ids import OffsetAndEpoch
 from zookeeper.migration.bundle import metadata_file, properties_file, snapshot_of

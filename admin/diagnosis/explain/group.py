@@ -15,7 +15,6 @@ from admin.diagnosis.finding import some
 from admin.diagnosis.group_history import Rebalance
 from admin.diagnosis.node_pages import NodePages
 from admin.diagnosis.unstable_groups import OFFSETS_TOPIC, RESTLESS, recent_rebalances
-from admin.quantities import duration_text, pluralize
 from client.advice import command
 from client.any_group import find_group
 from client.client import Client
@@ -23,6 +22,7 @@ from client.errors import ClientError, RefusedError
 from client.groups import CLASSIC, SHARE, STREAMS, Group, committed
 from client.lag import PartitionLag, describe_full_lag
 from client.offsets import LATEST, READ_COMMITTED, leaders, offsets_from
+from common.quantities import duration_text, pluralize
 from protocol.coordinator.partitioning import partition_for
 from protocol.ids import TopicPartition
 

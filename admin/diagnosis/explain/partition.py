@@ -10,13 +10,13 @@ from admin.diagnosis.findings.clients import abort_command, is_hanging
 from admin.diagnosis.node_pages import NodePages
 from admin.diagnosis.open_transactions import add_coordinator_state, confirm, find_open_transactions
 from admin.diagnosis.snapshot import OpenTransaction
-from admin.quantities import count_text, duration_text, pluralize
 from client.advice import command
 from client.client import Client
 from client.configs import TOPIC, Resource, describe_configs
 from client.errors import ClientError
 from client.offsets import ANY_REPLICA, EARLIEST, LATEST, READ_COMMITTED, offsets_from
 from client.topics import describe_topics
+from common.quantities import count_text, duration_text, pluralize
 from protocol.ids import TopicPartition
 
 

@@ -14,7 +14,6 @@ import msgspec
 
 from admin.diagnosis.finding import some
 from admin.diagnosis.node_pages import NodePages
-from admin.quantities import duration_text, pluralize
 from client.advice import command
 from client.client import Client
 from client.configs import BROKER, GROUP, Resource, describe_configs
@@ -22,6 +21,7 @@ from client.errors import RefusedError
 from client.groups import Group
 from client.lag import describe_full_lag
 from client.offsets import leaders
+from common.quantities import duration_text, pluralize
 
 PARTITIONS_NAMED: Final = 5
 RUNS_NAMED: Final = 10

@@ -8,9 +8,9 @@ from typing import Final
 import msgspec
 
 from admin.diagnosis.finding import some
-from admin.quantities import pluralize
 from client.advice import command
 from client.groups import NOT_READY, Group, Topology
+from common.quantities import pluralize
 
 TASKS_NAMED: Final = 10
 

@@ -7,11 +7,11 @@ from collections.abc import Iterator
 import msgspec
 
 from admin.diagnosis.finding import some
-from admin.quantities import duration_text
 from client.client import Client
 from client.errors import ClientError, RefusedError
 from client.offsets import leaders
 from client.transactions import describe_transaction, open_at
+from common.quantities import duration_text
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 

@@ -9,7 +9,7 @@ from admin.backup_status import OK, STARTING, BackupStatus, backup_status
 from admin.diagnosis.finding import Finding, Severity
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.snapshot import Snapshot
-from admin.quantities import duration_text
+from common.quantities import duration_text
 
 INTERVAL: Final = "barnabas.backup.interval.ms"
 LATE_S: Final = 60.0

@@ -11,7 +11,7 @@ from admin.balance.planner import plan_rebalance
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.snapshot import Snapshot
-from admin.quantities import count_text, size_text
+from common.quantities import count_text, size_text
 from protocol.ids import TopicPartition
 
 ABOVE_MEAN: Final = 1.25

@@ -30,13 +30,12 @@ from broker.replication.follower.state_machine import (
 )
 from broker.replication.leader.fetch_sessions import INITIAL_EPOCH
 from broker.replication.replica import Replica
-from protocol.errors import ApiError, ErrorCode, StorageError
+from common.peer_errors import PeerErrorLog
+from protocol.errors import ApiError, ErrorCode, StorageError, error_code
 from protocol.ids import TopicPartition
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 from protocol.schema import UnsupportedVersionError
-from raft.peer_errors import PeerErrorLog
-from raft.rpc import error_code
 from storage.failures import DiskFullError, TransientStorageError
 from storage.log import AppendInfo
 from storage.validation import UnexpectedAppendOffsetError

@@ -21,10 +21,9 @@ from broker.cluster.channel import ControllerChannel
 from broker.environment.retry import RetryBackoff
 from broker.environment.time_slicing import group_by
 from broker.replication.replica import Replica
-from protocol.errors import ApiError, ErrorCode
+from protocol.errors import ApiError, ErrorCode, error_code
 from protocol.ids import Uuid
 from protocol.messages.alter_partition import AlterPartitionRequest, AlterPartitionResponse
-from raft.rpc import error_code
 
 logger = logging.getLogger(__name__)
 

@@ -26,9 +26,9 @@ from broker.metadata.image import MetadataImage
 from broker.metadata.registrations import Endpoint
 from broker.replication.follower.fetchers import LeaderConnection
 from broker.web.metrics.page import Slices
+from common.log_throttle import LogThrottle
 from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 from protocol.schema import UnsupportedVersionError
-from raft.log_throttle import LogThrottle
 
 if TYPE_CHECKING:
     from broker.replication.replica_manager import ReplicaManager

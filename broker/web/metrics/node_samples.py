@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, Final
 
 from prometheus_client.process_collector import ProcessCollector
 
-from barnabas import KAFKA_VERSION, __version__
 from broker.api.handlers.list_offsets import EARLIEST
 from broker.environment.environment import Environment, Executor, disk_bytes, thread_cpu_s
 from broker.security.quotas.client_quotas import Quota
@@ -29,6 +28,7 @@ from broker.web.metrics.partition_samples import FETCHER_CLIENT_ID, cluster_samp
 from broker.web.metrics.recent import ScrapeHistory
 from broker.web.metrics.request_samples import connection_samples, request_samples
 from broker.web.metrics.tiering_samples import tiering_samples
+from common.version import KAFKA_VERSION, __version__
 from config.authorizer import CLASS, STANDARD
 from protocol.safeguards import Reason
 from storage.directory import LogDirectories

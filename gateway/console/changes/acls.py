@@ -7,9 +7,9 @@ from typing import Any, Final
 
 from admin.acl_syntax import KINDS, OPERATION_WORDS, ROLES, AclSyntaxError, entries, parse
 from admin.ineffective_acls import check_acls
-from admin.name_matching import UnknownNameError
 from client.acls import create_acls, delete_acls, describe_acls
 from client.errors import ClientError
+from client.name_matching import UnknownNameError
 from gateway.console.changes.change import wait_until
 from gateway.console.request_context import RequestContext
 from gateway.console.views.access import AclGroup, acls_in

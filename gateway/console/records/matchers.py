@@ -9,7 +9,7 @@ import re
 from typing import Any, Final, Protocol
 
 from client.errors import ClientError
-from client.packages import install_command
+from common.packages import install_command
 
 PROGRAM_MAX: Final = 5000
 """The largest RE2 program, which bounds the steps per byte."""

@@ -9,10 +9,10 @@ import time
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
-from admin.quantities import pluralize
 from client.client import Client
 from client.errors import ClientError, check
 from client.offsets import EARLIEST, LATEST, offsets_at, offsets_since, within_log
+from common.quantities import pluralize
 from gateway.console.records.cursor import STEP, Cursor, Direction, Span
 from gateway.console.records.fetching import range_reader
 from gateway.console.records.json_paths import Path

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from client.escaping import escape
+from common.escaping import escape
 from gateway.console.records.decoding import Json
 from gateway.console.records.formatting import Formatted
 from gateway.console.records.json_paths import Path, text_at

@@ -10,12 +10,12 @@ from admin.dead_letters.letters import DeadLetter, DeadLetterQueue, read_records
 from admin.dead_letters.replay import find_originals
 from admin.dead_letters.topics import check_topic, topics_of_groups
 from admin.diagnosis.node_pages import NodePages
-from admin.name_matching import unknown_name_error
 from admin.queue_state import Job, JobState, describe_queue
 from client.any_group import find_of_type
 from client.configs import GROUP, Resource
 from client.errors import ClientError, RefusedError, UnsupportedApiError
 from client.groups import SHARE
+from client.name_matching import unknown_name_error
 from client.offsets import leaders
 from config.dead_letters import TOPIC_NAME
 from gateway.console.problems import text_of

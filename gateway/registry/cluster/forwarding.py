@@ -6,11 +6,11 @@ from collections.abc import Mapping
 from functools import cache
 from typing import Any, Final, NamedTuple
 
-from client.credentials.keys import SYSTEM_STORE_KEYS
 from client.schemas.access import PREFIX, Access, access_of
 from client.schemas.errors import RegistryRefusedError, RegistryUnavailableError
 from client.schemas.http_options import HttpOptions
 from client.schemas.transport import Transport
+from credentials.keys import SYSTEM_STORE_KEYS
 from gateway.http.api import ApiError
 from gateway.registry.cluster.election_protocol import Identity
 from gateway.registry.state import errors

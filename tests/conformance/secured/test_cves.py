@@ -168,7 +168,7 @@ def test_requests_that_break_off_leave_nothing_in_others(secured_broker: Secured
 
 
 SECRET = re.compile(r"password|proof|secret|digest|signature|hmac|(stored|server|salted)_?key")
-GUARDED = ("broker/security", "client/credentials", "protocol/sasl")
+GUARDED = ("broker/security", "credentials", "protocol/sasl")
 
 
 def test_secrets_are_compared_in_constant_time() -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 from confluent_kafka import Consumer, KafkaException, Producer
 
 from client.errors import ClientError
-from commands.kafka.library_settings import is_of_java
-from commands.kafka.librdkafka import translate_properties
+from commands.connecting.library_settings import is_of_java
+from commands.connecting.librdkafka import translate_properties
 from tests.support.kafka_tools import run_java
 
 BASE = {

@@ -11,8 +11,8 @@ from typing import Final, Protocol
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType  # type: ignore[attr-defined]
 
-from client.exits import OK
 from commands.fsck import check
+from common.exits import OK
 from tests.oracle.directories.cases import Handover
 from tests.oracle.directories.open_transactions import OpenTransactions
 from tests.support.apache_kafka import ApacheKafka

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 
 from broker.security.tls_state import check_inter_broker, load_tls_state
-from client.credentials.certificates import read_pem
-from client.credentials.distinguished_name import name_of
-from client.credentials.errors import CredentialsError
-from client.credentials.outgoing import read_file
-from client.credentials.stores import Stores, read_stores
+from credentials.certificates import read_pem
+from credentials.distinguished_name import name_of
+from credentials.errors import CredentialsError
+from credentials.outgoing import read_file
+from credentials.stores import Stores, read_stores
 from tests.support.kafka_tools import run_java
 from tests.support.key_stores import PASSWORD, keytool, properties_of
 

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from client.credentials.jaas import PLAIN, SCRAM, parse_property
 from client.errors import ClientError
-from commands.kafka.connection import client_properties, node_file
+from commands.connecting.connection import client_properties, node_file
+from credentials.jaas import PLAIN, SCRAM, parse_property
 
 NODE = f"""\
 process.roles=broker,controller

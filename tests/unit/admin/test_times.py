@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from admin.times import duration_s, time_text, timestamp_ms
+from admin.times import duration_s, timestamp_ms
 from client.errors import ClientError
+from common.times import time_text
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ import itertools
 
 import pytest
 
-from client.availability import (
+from client.availability.rules import (
     FETCH_WAIT_MS,
     PATIENCE_MS,
     Allowances,

@@ -14,15 +14,15 @@ from typing import ClassVar
 
 import pytest
 
-from barnabas import __version__
 from broker.environment import logs
 from broker.environment.environment import Environment
 from broker.environment.errors import StartupError
 from broker.node.formatting import METADATA_DIRECTORY
 from broker.node.node_security import NodeSecurity
 from broker.process import serve
-from client.exits import FAILED, OK, UNUSABLE
 from commands.main import main
+from common.exits import FAILED, OK, UNUSABLE
+from common.version import __version__
 from config.listeners import Endpoint
 from config.node_config import NodeConfig
 from protocol.errors import StorageError

@@ -25,7 +25,7 @@ sys.exit(main())
 """
 AT_WORK = """
 import os, signal
-from client.interrupts import end_at_ctrl_c, cleanup_on_interrupt as cleanup
+from common.interrupts import end_at_ctrl_c, cleanup_on_interrupt as cleanup
 end_at_ctrl_c()
 with cleanup(lambda: print("never")):
     pass

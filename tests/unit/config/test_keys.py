@@ -13,7 +13,7 @@ from config.keys import (
     TOPIC_KEYS,
 )
 from config.node_config import DERIVED_ATTRIBUTES
-from tools.config_document import ROOT, attributes_module, configuration_document
+from docs.generators.config_document import ROOT, attributes_module, configuration_document
 
 ALL_KEYS: list[ConfigKey] = [
     *BROKER_KEYS.values(),

@@ -26,7 +26,7 @@ ODD_VALUES += (b"", bytes(15), bytearray(16), memoryview(bytes(8)).cast("I"), []
 
 @pytest.fixture(autouse=True)
 def _extension():
-    needs(native is not None, "the C extension (tools/build_native.py)")
+    needs(native is not None, "the C extension (ops/build_native.py)")
 
 
 def generated_parts(message, version):

@@ -6,7 +6,7 @@ import logging
 
 import pytest
 
-from raft.peer_errors import ERRORS_MAX, EXPIRE_AFTER_S, LOG_AFTER_S, PeerErrorLog
+from common.peer_errors import ERRORS_MAX, EXPIRE_AFTER_S, LOG_AFTER_S, PeerErrorLog
 
 
 class Bench:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tools.acl_document import DOCUMENT, acl_document
+from docs.generators.acl_document import DOCUMENT, acl_document
 
 
 def test_the_document_is_fresh() -> None:

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from ops.build_native import SOURCE, TARGET, build_native
 from tests.support.needs import needs
-from tools.build_native import SOURCE, TARGET, build_native
 
 ROOT = Path(__file__).parents[3]
 

@@ -11,10 +11,10 @@ import pytest
 
 from broker.node.formatting import METADATA_DIRECTORY
 from config.properties import load_node_config
+from ops import cluster
 from protocol.messages.control_records import VotersRecord
 from raft.log import BOOTSTRAP_SNAPSHOT_ID
 from raft.snapshots import read_control_records
-from tools import cluster
 
 
 def test_a_port_in_use_is_reported() -> None:

@@ -13,7 +13,7 @@ from broker.environment.environment import SystemClock, SystemRandom
 from broker.network.peer import Peer, PeerSettings, TooManyPendingRequestsError
 from broker.network.sockets import bind
 from broker.security.listener_security import ListenerSecurity
-from client.credentials.outgoing import Outgoing
+from credentials.outgoing import Outgoing
 from protocol.apis import API_VERSIONS, request_class, request_header_version, response_header_version
 from protocol.errors import ErrorCode
 from protocol.messages.api_versions import ApiVersionsResponse

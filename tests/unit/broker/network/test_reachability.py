@@ -16,9 +16,9 @@ from broker.metadata.image import MetadataImage
 from broker.network.peer import Peer, PeerSettings
 from broker.network.reachability import Reachability, cause_of
 from broker.network.sockets import bind
+from common.peer_errors import PeerErrorLog
 from protocol.apis import PRODUCE, VOTE
 from protocol.messages.heartbeat import HeartbeatRequest
-from raft.peer_errors import PeerErrorLog
 from raft.voters import Address, Endpoints, ReplicaKey, VoterNode, VoterSet
 from tests.support.controller import broker_record, image_of
 from tests.unit.broker.network.test_peer import Server

@@ -18,13 +18,13 @@ from broker.metadata.image import MetadataImage
 from broker.node import node_security
 from broker.node.node_security import NodeSecurity
 from broker.security import listener_security
-from client.credentials import outgoing
-from client.credentials.errors import CredentialsError
-from client.credentials.trial import check_handshake
 from config.definition import ConfigError
 from config.dynamic import ConfigLayers
 from config.node_config import NodeConfig
 from config.properties import load_node_config
+from credentials import outgoing
+from credentials.errors import CredentialsError
+from credentials.trial import check_handshake
 from storage.files import DiskFiles
 from tests.support.certificates import Authority, pem_file
 from tests.support.waiting import until

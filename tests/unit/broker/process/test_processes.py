@@ -26,8 +26,8 @@ from broker.process.processes import (
     SupervisorOutput,
 )
 from broker.process.stop_signals import SAME_REQUEST_S
-from client.exits import FAILED, OK, UNUSABLE
 from commands.main import main
+from common.exits import FAILED, OK, UNUSABLE
 from config.node_config import NodeConfig
 from config.properties import load_node_config
 from storage.checkpoints import decode_meta_properties

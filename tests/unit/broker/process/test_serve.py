@@ -6,7 +6,7 @@ import pytest
 
 from broker.environment.errors import StartupError
 from broker.process import serve
-from client.exits import FAILED
+from common.exits import FAILED
 from config.properties import load_node_config
 from tests.support.certificates import Authority
 from tests.support.key_stores import key_store

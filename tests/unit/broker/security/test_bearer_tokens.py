@@ -16,9 +16,9 @@ from broker.security import bearer_tokens
 from broker.security.bearer_tokens import FILE_S, SignedTokens, UnsignedTokens, validator
 from broker.security.mechanisms import AuthenticationPendingError, Identity, InvalidTokenError
 from broker.security.signing_keys import COOL_DOWN_S
-from client.credentials.errors import CredentialsError
-from client.credentials.jaas import OAUTHBEARER
-from client.credentials.sasl_properties import SaslProperties
+from credentials.errors import CredentialsError
+from credentials.jaas import OAUTHBEARER
+from credentials.sasl_properties import SaslProperties
 from tests.support.clock import ManualClock
 from tests.unit.broker.security.login_context import surroundings
 

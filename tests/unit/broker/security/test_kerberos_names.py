@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from broker.security.gssapi_server import KerberosNames, NoMatchingRuleError
-from client.credentials.errors import CredentialsError
+from credentials.errors import CredentialsError
 
 
 @pytest.mark.parametrize(

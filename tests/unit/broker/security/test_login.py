@@ -9,9 +9,9 @@ from broker.security.login import Login, LoginFailedError, Session
 from broker.security.sasl_config import SaslListenerConfig
 from broker.security.scram_arguments import credential_record
 from broker.security.tokens import TokenSecret
-from client.credentials.errors import CredentialsError
-from client.credentials.exchange import ScramClient, ScramLogin
-from client.credentials.jaas import PLAIN, SCRAM
+from credentials.errors import CredentialsError
+from credentials.exchange import ScramClient, ScramLogin
+from credentials.jaas import PLAIN, SCRAM
 from protocol.errors import ErrorCode
 from protocol.metadata.security import DelegationTokenRecord
 from protocol.sasl.plain import encode_plain

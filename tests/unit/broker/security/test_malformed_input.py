@@ -18,9 +18,9 @@ from broker.security.mechanisms import (
     ScramSecret,
     ScramServer,
 )
-from client.credentials.errors import CredentialsError
-from client.credentials.jaas import parse_file, parse_property
-from client.credentials.sasl_properties import SaslProperties
+from credentials.errors import CredentialsError
+from credentials.jaas import parse_file, parse_property
+from credentials.sasl_properties import SaslProperties
 from protocol.sasl.scram import SCRAM_SHA_256
 
 UNSIGNED = UnsignedTokens(SaslProperties({}, lambda path: b"", "EXTERNAL"), lambda: 0)

@@ -16,9 +16,9 @@ from broker.security.mechanisms import (
     ScramSecret,
     ScramServer,
 )
-from client.credentials.errors import AuthenticationError
-from client.credentials.exchange import BearerClient, PlainClient, ScramClient, ScramLogin
-from client.credentials.outgoing import SaslClient
+from credentials.errors import AuthenticationError
+from credentials.exchange import BearerClient, PlainClient, ScramClient, ScramLogin
+from credentials.outgoing import SaslClient
 from protocol.sasl import scram
 from protocol.sasl.plain import encode_plain
 from protocol.sasl.scram import SCRAM_SHA_256, SCRAM_SHA_512, ScramMechanism

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from broker.security.tls_state import TlsState, check_inter_broker, load_tls_state
-from client.credentials.errors import CredentialsError
-from client.credentials.outgoing import read_file
+from credentials.errors import CredentialsError
+from credentials.outgoing import read_file
 from tests.support.certificates import Authority, identity_of
 
 AUTHORITY = Authority()

@@ -92,7 +92,7 @@ def test_quota_names_that_match_no_client(entity, advice):
 def test_upgrade_names_the_broker_that_holds_it_back():
     new = {"metadata.version": Feature(27, 7, 30), "share.version": Feature(0, 0, 1)}
     by_broker = {1: new, 2: {"metadata.version": Feature(27, 7, 27)}}
-    with mock.patch("commands.clusters.cluster.upgrade._features_by_broker", return_value=by_broker):
+    with mock.patch("commands.clusters.operations.upgrade._features_by_broker", return_value=by_broker):
         done = run_line("cluster upgrade -y", "127.0.0.1:1")
     assert (done.code, done.out) == (0, "")
     assert "Broker 2 holds metadata.version back at level 27" in done.errors
@@ -111,15 +111,15 @@ def test_health_and_can_stop_with_missing_information():
         assert "There is no node 7" in run("can-stop 7").errors
         assert run("can-stop 1 --timeout 1s").code == 2
         assert "0 of 1 voters" in run("can-stop 1 --table").out
-        with directories("commands.clusters.cluster.health", ErrorCode.KAFKA_STORAGE_ERROR, {}):
+        with directories("commands.clusters.operations.health", ErrorCode.KAFKA_STORAGE_ERROR, {}):
             done = run("health --table")
             assert done.code == 1 and "directory /data of broker 1 is offline" in done.out
-        with mock.patch("admin.availability.describe_quorum") as describe_quorum:
+        with mock.patch("client.availability.admin_source.describe_quorum") as describe_quorum:
             describe_quorum.side_effect = RefusedError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
             assert (run("health").code, run("can-stop 1").code) == (0, 1)
             describe_quorum.side_effect = UnsupportedApiError("as with ZooKeeper")
             assert (run("health").code, run("can-stop 1").code) == (0, 0)
-            with directories("admin.availability", 0, {TopicPartition("hidden", 0): 1}):
+            with directories("client.availability.admin_source", 0, {TopicPartition("hidden", 0): 1}):
                 assert "lacks Describe" in run("can-stop 1 --table").out
             run_line("topic create orders", bootstrap)
             assert "--allow-single-replica accepts" in run("can-stop 1 --table").out

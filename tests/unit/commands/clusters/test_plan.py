@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from commands.clusters.cluster.plan import Assignment, PlanError, plan
+from admin.balance.reassignment import Assignment, PlanError, plan
 from protocol.ids import TopicPartition
 
 P = TopicPartition

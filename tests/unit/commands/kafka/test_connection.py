@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from commands.kafka.connection import client_properties
-from commands.kafka.librdkafka import translate_properties
+from commands.connecting.connection import client_properties
+from commands.connecting.librdkafka import translate_properties
 
 JAAS = "org.apache.kafka.common.security.plain.PlainLoginModule required username={} password=x;"
 LOGIN = {"bootstrap.servers": "127.0.0.1:1", "security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN"}

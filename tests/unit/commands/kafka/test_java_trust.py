@@ -10,8 +10,8 @@ import confluent_kafka
 import pytest
 import trustme
 
-from commands.kafka.java_trust import java_trust_settings
-from commands.kafka.librdkafka import translate_properties
+from commands.connecting.java_trust import java_trust_settings
+from commands.connecting.librdkafka import translate_properties
 from tests.support.needs import needs
 
 ROOT = trustme.CA()
@@ -28,7 +28,7 @@ OWN, OTHER = text(BROKER.cert_chain_pems[0]), text(ELSEWHERE.cert_chain_pems[0])
 
 def is_trusted(trusted: str, shown: trustme.LeafCert, **more: str) -> bool:
     """Whether a producer completes the handshake with a server that presents a certificate."""
-    needs(bool(java_trust_settings(confluent_kafka, [])), "the C extension: tools/build_native.py")
+    needs(bool(java_trust_settings(confluent_kafka, [])), "the C extension: ops/build_native.py")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     shown.configure_cert(context)
     with socket.create_server(("127.0.0.1", 0)) as server, ThreadPoolExecutor(1) as threads:

@@ -6,7 +6,7 @@ import pytest
 from confluent_kafka import Consumer, Producer
 
 from client.errors import ClientError
-from commands.kafka.librdkafka import translate_properties
+from commands.connecting.librdkafka import translate_properties
 
 INT_MAX = 2**31 - 1
 LONG_MAX = 2**63 - 1

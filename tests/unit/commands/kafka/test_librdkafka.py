@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from confluent_kafka import KafkaError
 
-from commands.kafka.librdkafka import is_refusal
+from commands.connecting.librdkafka import is_refusal
 
 LOGIN = "sasl_ssl://localhost:9092/bootstrap: SASL authentication error: "
 

@@ -10,8 +10,8 @@ from typing import NamedTuple
 
 import pytest
 
-from client.exits import FAILED, OK, UNUSABLE
 from commands.fsck import permissions
+from common.exits import FAILED, OK, UNUSABLE
 from storage.checkpoints import LOCK
 from storage.files import DiskFiles
 from tests.unit.commands.node.damaged_nodes import sound_node

@@ -10,11 +10,11 @@ from pathlib import Path
 import abi3info
 import pytest
 
+from ops.build_native import SOURCE, TARGET
 from protocol.records.native import native
 from tests.pythons import NAMES, version
 from tests.support.needs import needs, needs_linux
 from tests.support.node import ROOT
-from tools.build_native import SOURCE, TARGET
 
 CLEAN = {"drifting": [], "not called": []}
 
@@ -27,7 +27,7 @@ def find_newest_python():
 
 def build(python, root, library):
     code = "import sys, pathlib, build_native as b; sys.exit(not b.build_native(*map(pathlib.Path, sys.argv[1:])))"
-    subprocess.run([python, "-B", "-c", code, root, library], cwd=ROOT / "tools", check=True)
+    subprocess.run([python, "-B", "-c", code, root, library], cwd=ROOT / "ops", check=True)
     return library
 
 

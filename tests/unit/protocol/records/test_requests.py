@@ -12,7 +12,7 @@ from tests.support.wire import frame
 
 @pytest.mark.parametrize("version", [11, 12, 17])
 def test_a_fetch_without_a_list_of_topics(version: int) -> None:
-    needs(native is not None, "the C extension (tools/build_native.py)")
+    needs(native is not None, "the C extension (ops/build_native.py)")
     sound = frame(FetchRequest(session_id=3, session_epoch=4), version)[4:]
     assert native.read_fetch(sound) == (0, 0, 2**31 - 1, 0, 3, 4, [])
     epoch_ends = sound.index(b"\0\0\0\x03\0\0\0\x04") + 8

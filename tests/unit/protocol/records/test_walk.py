@@ -30,7 +30,7 @@ Walk = Callable[..., tuple[int, int, int, list[tuple[int, int, int]] | None]]
 def walk_impl(request: pytest.FixtureRequest) -> Walk:
     if request.param == "pure":
         return walk.walk_pure
-    needs(_native is not None, "the C extension (tools/build_native.py)")
+    needs(_native is not None, "the C extension (ops/build_native.py)")
     return _native.walk
 
 
@@ -119,7 +119,7 @@ def test_walk_records_lists_faults() -> None:
 def test_compiled_and_pure_walk_agree(
     data: tuple[bytes, int], base: int, lowest: int, highest: int, require_key: bool, faults_max: int
 ) -> None:
-    needs(_native is not None, "the C extension (tools/build_native.py)")
+    needs(_native is not None, "the C extension (ops/build_native.py)")
     arguments = (*data, base, lowest, highest, require_key, faults_max)
     assert _native.walk(*arguments) == walk.walk_pure(*arguments)
 
@@ -133,7 +133,7 @@ def decoded(data: bytes, count: int) -> list[RawRecord] | None:
 
 @given(payloads() | junk)
 def test_compiled_and_pure_decode_agree(data: tuple[bytes, int]) -> None:
-    needs(_native is not None, "the C extension (tools/build_native.py)")
+    needs(_native is not None, "the C extension (ops/build_native.py)")
     assert _native.decode(*data) == decoded(*data)
 
 

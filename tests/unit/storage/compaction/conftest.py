@@ -13,4 +13,4 @@ def _loops(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> N
     if request.param == "pure":
         monkeypatch.setattr("storage.compaction.key_map._native", None)
     else:
-        needs(walk.NATIVE, "the C extension (tools/build_native.py)")
+        needs(walk.NATIVE, "the C extension (ops/build_native.py)")

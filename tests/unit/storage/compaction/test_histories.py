@@ -41,7 +41,7 @@ def outcome(files: Files, job: CompactionJob) -> tuple[list[Any], dict[str, byte
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_compacted_log_matches_the_model(seed: int) -> None:
-    needs(walk.NATIVE, "the C extension (tools/build_native.py)")
+    needs(walk.NATIVE, "the C extension (ops/build_native.py)")
     begin(seed, Twins).play(draw(seed))
 
 

@@ -91,7 +91,7 @@ async def history(directory, codec, use_general_path):
 
 @pytest.mark.parametrize("codec", ["0", "3"])
 async def test_random_commits(tmp_path, monkeypatch, codec):
-    needs(native is not None, "the C extension (tools/build_native.py)")
+    needs(native is not None, "the C extension (ops/build_native.py)")
     monkeypatch.setattr(SystemClock, "wall_ms", lambda _: 1_800_000_000_000)
     offsets, append_unchanged = [], CoordinatorLog._append_unchanged
 

@@ -85,7 +85,7 @@ async def test_the_fast_path_equals_the_general_path_on_random_requests(
     seed: int,
     is_secured: bool,
 ) -> None:
-    needs(NATIVE, "the C extension (tools/build_native.py)")
+    needs(NATIVE, "the C extension (ops/build_native.py)")
     time, sent = Time(), 0
     counts: Counter[str] = Counter()
     async with twins(tmp_path, monkeypatch, time, is_secured=is_secured) as (short, general):
@@ -112,7 +112,7 @@ async def test_the_fast_path_equals_the_general_path_on_random_requests(
 async def test_a_session_of_many_idle_partitions_takes_the_fast_path(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    needs(NATIVE, "the C extension (tools/build_native.py)")
+    needs(NATIVE, "the C extension (ops/build_native.py)")
     monkeypatch.setattr("broker.api.handlers.fetch_fast_path.READ_AT_ONCE", 1)
     counts: Counter[str] = Counter()
     async with twins(tmp_path, monkeypatch, Time(), is_secured=False) as (short, general):

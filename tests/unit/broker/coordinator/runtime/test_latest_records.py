@@ -60,7 +60,7 @@ steps = st.one_of(
 @pytest.fixture(params=["compiled", "pure"])
 def _either_way(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
     if request.param == "compiled":
-        needs(loader.IS_COMPILED, "the C extension (tools/build_native.py)")
+        needs(loader.IS_COMPILED, "the C extension (ops/build_native.py)")
     else:
         monkeypatch.setattr(loader, "IS_COMPILED", False)
 

@@ -21,9 +21,9 @@ from broker.network.server.listeners import ServerLimits
 from broker.network.server.quota import ConnectionLimits
 from broker.network.tls import TlsTransport
 from broker.security.listener_security import ListenerSecurity
-from client.credentials.contexts import server_context
-from client.credentials.outgoing import Outgoing, read_file
-from client.credentials.stores import read_stores
+from credentials.contexts import server_context
+from credentials.outgoing import Outgoing, read_file
+from credentials.stores import read_stores
 from tests.support.certificates import Authority
 from tests.support.waiting import until
 from tests.unit.broker.network.server.harness import Harness, frame, serving

@@ -1,0 +1,297 @@
+"""A test node: its configuration, its startup, and the handling of the test API's requests.
+
+A reset restores the initial state with one batch of metadata records. Groups and transactions disappear with their
+internal topics. The remaining state is configurations, quotas, ACLs, users and tokens.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+from collections.abc import Callable, Iterator, Mapping
+from typing import Any, Final, NamedTuple, assert_never
+
+from msgspec.structs import replace
+
+from barnabas.node_messages import (
+    ActiveController,
+    ClearFaults,
+    Committed,
+    ConfigureGroup,
+    CreateTopic,
+    Cut,
+    Decode,
+    Encode,
+    Fault,
+    Groups,
+    Leaders,
+    Produce,
+    Read,
+    Request,
+    Reset,
+    Share,
+    Shares,
+    Start,
+    Stop,
+    Topics,
+)
+from barnabas.test_node.faults import Faults
+from barnabas.test_node.links import LinkLoop
+from barnabas.test_node.requests import InternalRequests
+from broker.controller.controller import Controller
+from broker.controller.event_queue import Steps
+from broker.controller.view import ControllerResult
+from broker.environment import logs
+from broker.environment.environment import real_environment
+from broker.metadata.image import ClusterImage, MetadataImage, ResourceType, TopicsImage
+from broker.metadata.image_records import VersionedRecord, image_records
+from broker.metadata.loader import MetadataLoader
+from broker.node.node import Node
+from broker.process.cluster_file import ClusterFile
+from broker.process.format_command import format_new_directories
+from broker.web.gateway import GatewayLauncher
+from broker.web.metrics.share_samples import stored_states
+from config.node_config import NodeConfig
+from config.properties import load_node_config
+from config.services import REGISTRY
+from protocol.ids import Uuid
+from protocol.metadata.configs import ClientQuotaRecord, ConfigRecord
+from protocol.metadata.security import (
+    AccessControlEntryRecord,
+    DelegationTokenRecord,
+    RemoveAccessControlEntryRecord,
+    RemoveDelegationTokenRecord,
+    RemoveUserScramCredentialRecord,
+    UserScramCredentialRecord,
+)
+from protocol.metadata.topics import RemoveTopicRecord
+from protocol.schema import Message
+from protocol.wire import Buffer
+from storage.files import DiskFile, DiskFiles, File
+
+logger = logging.getLogger(__name__)
+
+_DONE: Final = (2, 4)
+"""The delivery states acknowledged and archived."""
+
+REASON: Final = "a test begins"
+
+
+class UnsyncedFile(DiskFile):
+    __slots__ = ()
+
+    def sync(self) -> None:
+        pass
+
+
+class UnsyncedFiles(DiskFiles):
+    """Files without fsync, for test nodes.
+
+    Syncing dominates the cost of creating and deleting topics. The data still survives a process crash, because it
+    is in the page cache.
+    """
+
+    def open(self, path: str, *, create: bool = False, exclusive: bool = False) -> File:
+        flags = os.O_RDWR | os.O_CLOEXEC | (os.O_CREAT if create else 0) | (os.O_CREAT | os.O_EXCL if exclusive else 0)
+        return UnsyncedFile(path, os.open(path, flags, 0o644))
+
+    def sync_dir(self, path: str) -> None:
+        pass
+
+    def write_bytes(self, path: str, data: Buffer, *, sync: bool = False) -> None:
+        super().write_bytes(path, data)
+
+    def sync_file(self, path: str) -> None:
+        pass
+
+
+class _Node(Node):
+    """Routes every client request through fault injection."""
+
+    faults: Faults
+
+    def _make_broker(self, incarnation: Uuid) -> None:
+        super()._make_broker(incarnation)
+        broker = self.broker
+        self.faults = Faults(broker.dispatcher, broker.services, self._config.inter_broker_listener_name)
+        broker.server.start_request = self.faults.start
+
+
+class TestedNode:
+    def __init__(self, start: Start, loop: LinkLoop) -> None:
+        """Formats the directories of a new node. Raises ConfigError or StartupError."""
+        loaded = load_node_config(overrides=[f"{key}={value}" for key, value in start.settings.items()])
+        config: NodeConfig = loaded.config
+        logs.configure(logs.parse_levels(config.barnabas_log_level))
+        for warning in loaded.warnings:
+            logger.warning("%s", warning)
+        self._config = config
+        self._loop = loop
+        self._peers = start.peers
+        self._environment = real_environment(config.barnabas_executor_threads)._replace(files=UnsyncedFiles())
+        format_new_directories(config, self._environment, start.cluster_id)
+        self.node = _Node(config, self._environment)
+        self._gateway = GatewayLauncher(config, self._environment)
+        self._cluster_file: ClusterFile | None = None
+        if config.barnabas_apply_file:
+            self._cluster_file = ClusterFile(config, self._environment, self.node, reads_environment=False)
+
+    async def start(self) -> list[str]:
+        """Returns the node's addresses once it serves clients."""
+        await self._gateway.bind()
+        if self._cluster_file is not None:
+            await self._cluster_file.prepare()
+        await self.node.start()
+        ports = {endpoint.listener_name: endpoint.port for endpoint in self.node.endpoints}
+        own = self._config.inter_broker_listener_name
+        # This listener has no faults and no authentication.
+        self._gateway.open([endpoint for endpoint in self.node.endpoints if endpoint.listener_name == own])
+        quorum = self.node.quorum
+        self._requests = InternalRequests("127.0.0.1", ports[own], self._environment, quorum.cache)
+        assert quorum.controller is not None
+        self._resetting = ClusterResetter(quorum.controller, quorum.loader)
+        if self._cluster_file is not None:
+            registry_url = self._gateway.urls.get(REGISTRY.name)
+            await self._cluster_file.start(registry_url, keeps_process=True, expects_brokers=bool(self._peers))
+        return [
+            f"{endpoint.host or '127.0.0.1'}:{endpoint.port}"
+            for endpoint in self.node.endpoints
+            if endpoint.listener_name != own and not self._config.is_controller_listener(endpoint.listener_name)
+        ]
+
+    async def handle(self, request: Request) -> Any:
+        """Raises ApiError, UnknownNameError, ConversionError, StartupError, or OSError."""
+        match request:
+            case Reset():
+                self.node.faults.clear()
+                await self._gateway.forget()
+                await self._resetting.reset()
+                return None if self._cluster_file is None else await self._cluster_file.apply_again()
+            case CreateTopic():
+                return await self._requests.create_topic(request)
+            case Topics():
+                return self._requests.topics()
+            case Leaders():
+                return await self._requests.leaders(request)
+            case Produce():
+                return await self._requests.produce(request)
+            case Read():
+                return await self._requests.read(request)
+            case Decode() | Encode():
+                from barnabas.test_node.schemas import convert  # Most tests have no schemas.
+
+                return await self._environment.executor.lane("schemas").run(convert, request)
+            case Committed():
+                return await self._requests.committed(request)
+            case Shares():
+                return shares(self.node, request.group)
+            case ConfigureGroup():
+                return await self._requests.configure_group(request)
+            case Groups():
+                return await self._requests.groups()
+            case ActiveController():
+                return self.node.quorum.raft.leader_and_epoch.leader_id
+            case Fault():
+                return self.node.faults.add(request)
+            case ClearFaults():
+                return self.node.faults.clear()
+            case Cut():
+                self._loop.cut(port for node_id in request.nodes for port in self._peers[node_id])
+                return self.node.faults.cut_off_clients(request.clients)
+            case Start() | Stop():
+                raise AssertionError("the process does this by itself")
+            case _:
+                assert_never(request)
+
+
+def shares(node: Node, group: str) -> list[Share]:
+    """The progress of a share group, from the state that this node's share coordinator has stored.
+
+    Kafka's protocol cannot say which records after the start offset are complete.
+    """
+    found = []
+    for group_id, topic, partition, state in stored_states(node):
+        if group_id == group:
+            share = Share(topic, partition, state.start_offset, [])
+            for batch in (each for each in state.combined_batches() if each.delivery_state in _DONE):
+                if batch.first_offset == share.start_offset:
+                    share.start_offset = batch.last_offset + 1
+                else:
+                    share.done.append((batch.first_offset, batch.last_offset))
+            found.append(share)
+    return found
+
+
+class ClusterResetter:
+    """Restores the metadata that existed when this object was created, which has no topics."""
+
+    def __init__(self, controller: Controller, loader: MetadataLoader) -> None:
+        self._controller = controller
+        self._loader = loader
+        self._first = loader.image
+        self._published = asyncio.Event()
+        loader.add_rest_listener(self._published.set)
+
+    async def reset(self) -> None:
+        """Returns once this node has published the change. Its controller must be active."""
+        appended: asyncio.Future[int] = asyncio.get_running_loop().create_future()
+        self._controller.do(self._append(appended))
+        offset = await appended
+        while self._loader.published_offset < offset or not self._loader.is_at_rest:
+            self._published.clear()
+            await self._published.wait()
+
+    def _append(self, appended: asyncio.Future[int]) -> Steps[None]:
+        records = list(reset_records(self._first, self._controller.image))
+        try:
+            appended.set_result(
+                (yield from self._controller.append(ControllerResult(records, None), REASON)) if records else -1
+            )
+        except Exception as error:
+            appended.set_exception(error)
+
+
+def reset_records(first: MetadataImage, now: MetadataImage) -> Iterator[VersionedRecord]:
+    """Yields the records that change `now` back to `first`."""
+    for topic_id in now.topics.by_id:
+        yield RemoveTopicRecord(topic_id=topic_id), 0
+    wanted, present = _settings(first), _settings(now)
+    for subject, setting in present.items():
+        if subject not in wanted:
+            yield setting.removal, 0
+    for subject, setting in wanted.items():
+        if present.get(subject) != setting:
+            yield setting.record, 0
+
+
+class _Setting(NamedTuple):
+    record: Message
+    removal: Message
+
+
+def _settings(image: MetadataImage) -> Mapping[str, _Setting]:
+    """Returns all user settings by key. Topic configurations are deleted with their topics."""
+    settings = (
+        _Setting(record, _REMOVALS[type(record)](record))
+        for record, _ in image_records(replace(image, topics=TopicsImage(), cluster=ClusterImage()))
+        if type(record) in _REMOVALS
+        and not (
+            isinstance(record, ConfigRecord)
+            and record.resource_type == ResourceType.TOPIC
+            and record.resource_name in image.topics.by_name
+        )
+    )
+    return {repr(setting.removal): setting for setting in settings}
+
+
+_REMOVALS: Final[Mapping[type[Message], Callable[[Any], Message]]] = {
+    ConfigRecord: lambda record: replace(record, value=None),
+    ClientQuotaRecord: lambda record: replace(record, value=0.0, remove=True),
+    AccessControlEntryRecord: lambda record: RemoveAccessControlEntryRecord(id=record.id),
+    UserScramCredentialRecord: lambda record: RemoveUserScramCredentialRecord(
+        name=record.name, mechanism=record.mechanism
+    ),
+    DelegationTokenRecord: lambda record: RemoveDelegationTokenRecord(token_id=record.token_id),
+}
+"""The record that removes a setting, which also identifies it."""

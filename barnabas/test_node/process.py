@@ -1,0 +1,153 @@
+"""The process of a test node.
+
+Its standard input is one end of a socket pair. That channel carries the configuration, and then a connection for each
+request of the test API. No configuration key, variable or port enables this code.
+
+The node deletes its files and exits when the channel closes. It also does so when the test process exits, because a
+child of that process may still hold the channel open.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import os
+import shutil
+import signal
+import socket
+from contextlib import closing, suppress
+from typing import Any, Final, NoReturn
+
+import msgspec
+
+from barnabas.node_messages import LENGTH_BYTES, TOKEN, Failure, Request, Response, Start, Stop, framed
+from barnabas.test_node.errors import ConversionError, UnknownNameError
+from barnabas.test_node.links import LinkLoop
+from barnabas.test_node.node import TestedNode
+from broker.environment.errors import StartupError
+from config.definition import ConfigError
+from protocol.errors import ApiError, StorageError
+
+CHANNEL: Final = 0
+PARENT_CHECK_INTERVAL_S: Final = 1.0
+REMOVALS_MAX: Final = 100
+"""The attempts to delete the files, since the node's threads may still be creating some."""
+_REQUESTS: Final = msgspec.msgpack.Decoder(Request)
+_STOPPED: Final = Response(msgspec.Raw(msgspec.msgpack.encode(None)))
+
+logger = logging.getLogger(__name__)
+
+
+def run() -> int:
+    """Serves until the tests are finished. Returns the exit code."""
+    channel = socket.socket(fileno=CHANNEL)
+    start = _first_request(channel)
+    if start is None:
+        return 0
+    for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
+        signal.signal(number, lambda *_: _leave(start.directory))
+    with asyncio.Runner(loop_factory=LinkLoop) as runner:
+        runner.run(_Process(channel, start).run())
+    return 0
+
+
+def _first_request(channel: socket.socket) -> Start | None:
+    """Returns None if the test process has exited."""
+    length = channel.recv(LENGTH_BYTES, socket.MSG_WAITALL)
+    data = channel.recv(int.from_bytes(length, "big"), socket.MSG_WAITALL) if length else b""
+    if not data:
+        return None
+    request = _REQUESTS.decode(data)
+    assert isinstance(request, Start)
+    return request
+
+
+class _Process:
+    def __init__(self, channel: socket.socket, start: Start) -> None:
+        self._channel = channel
+        self._start = start
+        self._requests: set[asyncio.Task[None]] = set()
+        self._is_stopping = False
+
+    async def run(self) -> None:
+        loop = asyncio.get_running_loop()
+        assert isinstance(loop, LinkLoop)
+        for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
+            loop.add_signal_handler(number, _leave, self._start.directory)
+        self._check_parent()
+        loop.add_reader(self._channel, self._take_connection)
+        try:
+            self._tested = TestedNode(self._start, loop)
+            result: Response | Failure = _encode_response(await self._tested.start())
+        except (ConfigError, StartupError, StorageError, OSError) as error:
+            result = Failure(f"the broker cannot start: {error}")
+        self._channel.sendall(framed(result))
+        if isinstance(result, Response):
+            await self._tested.node.failed.wait()
+            if not self._is_stopping:
+                os._exit(1)  # The node has logged the reason.
+        await loop.create_future()
+
+    def _take_connection(self) -> None:
+        """Receives a connection for one request, or notices that the channel has closed."""
+        try:
+            data, descriptors, _, _ = socket.recv_fds(self._channel, 1, 1)
+        except OSError:
+            data, descriptors = b"", []
+        if not data:
+            _leave(self._start.directory)
+        for descriptor in descriptors:
+            request = asyncio.ensure_future(self._serve(socket.socket(fileno=descriptor)))
+            self._requests.add(request)
+            request.add_done_callback(self._requests.discard)
+
+    async def _serve(self, connection: socket.socket) -> None:
+        reader, writer = await asyncio.open_unix_connection(sock=connection)
+        outcome = None
+        with suppress(EOFError, OSError):  # A test may end in the middle of its request.
+            with closing(writer):
+                writer.write(TOKEN)
+                length = int.from_bytes(await reader.readexactly(LENGTH_BYTES), "big")
+                outcome = await self._outcome(await reader.readexactly(length))
+                writer.write(framed(outcome))
+            await writer.wait_closed()
+        if outcome is _STOPPED:
+            os._exit(0)
+
+    async def _outcome(self, data: bytes) -> Response | Failure:
+        """Returns a response even to an invalid request, because the node must keep serving other tests."""
+        try:
+            request = _REQUESTS.decode(data)
+            if isinstance(request, Stop):
+                self._is_stopping = True
+                asyncio.get_running_loop().remove_reader(self._channel)  # EOF on the channel would delete the data.
+                await self._tested.node.stop()
+                return _STOPPED
+            return _encode_response(await self._tested.handle(request))
+        except ApiError as error:
+            return Failure(f"{error.code.name}: {error.message or error.code.message}")
+        except (UnknownNameError, ConversionError, StartupError, OSError) as error:
+            return Failure(str(error))
+        except Exception as error:
+            logger.exception("a request of the test API failed")
+            return Failure(f"the node cannot do this: {error!r}")
+
+    def _check_parent(self) -> None:
+        if os.getppid() != self._start.parent:
+            _leave(self._start.directory)
+        asyncio.get_running_loop().call_later(PARENT_CHECK_INTERVAL_S, self._check_parent)
+
+
+def _encode_response(result: Any) -> Response:
+    return Response(msgspec.Raw(msgspec.msgpack.encode(result)))
+
+
+def _leave(directory: str) -> NoReturn:
+    """Removes the node's files, and its cluster's folder if this was the last node, and ends the process."""
+    for _ in range(REMOVALS_MAX):
+        shutil.rmtree(directory, ignore_errors=True)
+        if not os.path.exists(directory):
+            break
+    with suppress(OSError):
+        os.rmdir(os.path.dirname(directory))
+    os._exit(0)

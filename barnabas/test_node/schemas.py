@@ -1,0 +1,33 @@
+"""Encodes and decodes keys and values with schemas. The test process cannot import the `schemas` package itself.
+
+Both functions block on the node's registry, so they run on a thread. They cache no schemas, because ids are reused
+after a reset.
+"""
+
+from __future__ import annotations
+
+from barnabas.node_messages import Decode, Encode
+from barnabas.test_node.errors import ConversionError
+from client.errors import ClientError
+from client.schemas.languages import language_of
+from client.schemas.registry import AVRO, Definition, Registry
+from client.schemas.serde import Serde, Target
+
+
+def convert(request: Decode | Encode) -> bytes:
+    """Returns JSON for Decode, and the bytes of a key or a value for Encode."""
+    with Registry(request.registry_url) as registry:
+        try:
+            if isinstance(request, Decode):
+                return Serde(registry).read(request.data).json
+            return Serde(registry).encode(request.json, _target(registry, request))
+        except ClientError as error:
+            raise ConversionError(f"this cannot be {type(request).__name__.lower()}d: {error}") from None
+
+
+def _target(registry: Registry, request: Encode) -> Target:
+    if request.schema is None:
+        version = registry.version(request.subject)
+        return Target(version.id, version.subject, request.message)
+    schema_id = registry.register(request.subject, Definition(request.schema, language_of(request.schema) or AVRO))
+    return Target(schema_id, request.subject, request.message)

@@ -1,0 +1,119 @@
+"""Runs the check of `client/availability/stop_check.py` on any cluster, through Kafka's admin API."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection, Coroutine, Mapping, Sequence, Set
+from typing import Final, TypeVar
+
+from client.availability import stop_check
+from client.availability.rules import POLL_S, Liveness, PartitionState
+from client.availability.stop_check import ClusterState, RegisteredBroker
+from client.client import Client
+from client.cluster import Quorum, brokers, describe_quorum
+from client.configs import TOPIC, Resource, describe_configs
+from client.errors import UnreachableError, UnsupportedApiError
+from client.log_dirs import Directory, describe_log_dirs
+from client.reassignments import reassignments
+from client.topics import all_topics
+from common.process_layout import is_in_same_service
+from protocol.ids import TopicPartition
+
+T = TypeVar("T")
+
+MIN_ISR: Final = "min.insync.replicas"
+QUORUM_TIMEOUT_S: Final = 10.0
+"""Long enough for an election."""
+OBSERVATION_MAX_S: Final = 30.0
+BROKER_TIMEOUT_S: Final = 5.0
+
+
+class QuorumUnreachableError(UnreachableError):
+    """The quorum has no leader, or none that responds."""
+
+
+def needed_in_sync(client: Client, topics: Collection[str]) -> dict[str, int]:
+    """Returns the ISR size that each topic needs to accept records with acks=all."""
+    found = describe_configs(client, [Resource(TOPIC, topic) for topic in topics], keys=[MIN_ISR])
+    return {resource.name: int(entries[0].value or 1) for resource, entries in found.items() if entries}
+
+
+def observe_liveness(client: Client, expected: Collection[int] = ()) -> Liveness | None:
+    """See `stop_check.observe_liveness`. Raises QuorumUnreachableError."""
+    return _run(stop_check.observe_liveness(_AdminSource(client), expected))
+
+
+def observe_for_stop(client: Client, nodes: Set[int]) -> ClusterState:
+    """Raises QuorumUnreachableError, or another ClientError, such as for a missing ACL."""
+    return _run(stop_check.collect(_AdminSource(client), nodes, is_in_same_service))
+
+
+def _run(work: Coroutine[object, None, T]) -> T:
+    """The methods of `_AdminSource` block and never suspend, so the coroutine needs no event loop."""
+    try:
+        work.send(None)
+    except StopIteration as end:
+        result: T = end.value
+        return result
+    raise AssertionError("a blocking source has suspended")
+
+
+class _AdminSource:
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self._deadline_s: float | None = None
+
+    async def describe_quorum(self) -> Quorum | None:
+        client = self._client
+        try:
+            with client.timeout(QUORUM_TIMEOUT_S):
+                return describe_quorum(client, of_controllers=client.of_controllers)[0]
+        except UnsupportedApiError:
+            return None
+        except UnreachableError as error:
+            raise QuorumUnreachableError(str(error)) from error
+
+    async def pause(self) -> None:
+        self._deadline_s = self._deadline_s or time.monotonic() + OBSERVATION_MAX_S
+        if time.monotonic() > self._deadline_s:
+            raise QuorumUnreachableError("The leader of the quorum keeps changing")
+        time.sleep(POLL_S)
+
+    async def brokers(self) -> Mapping[int, RegisteredBroker]:
+        return {each.broker_id: RegisteredBroker(each.host, not each.is_fenced) for each in brokers(self._client)}
+
+    async def directories(self, brokers: Set[int]) -> Mapping[int, Sequence[Directory]]:
+        client = self._client
+        client.retry(client.fresh_view)
+        found = {}
+        for broker in sorted(brokers):
+            with client.timeout(BROKER_TIMEOUT_S):
+                directories, failures = describe_log_dirs(client, [broker])
+            if not failures:
+                found[broker] = directories
+            elif not isinstance(failures[broker], UnreachableError):
+                raise failures[broker]
+        return found
+
+    async def partitions(self) -> Sequence[PartitionState]:
+        client = self._client
+        try:
+            moving = reassignments(client)
+        except UnsupportedApiError:
+            moving = {}
+
+        def attempt() -> list[PartitionState]:  # It is repeated if a topic is deleted between its requests.
+            topics = all_topics(client)
+            min_isr = needed_in_sync(client, [topic.name for topic in topics])
+            found = []
+            for topic in topics:
+                for each in topic.partitions:
+                    isr = [] if each.leader is None else each.isr
+                    state = PartitionState(topic.name, each.number, each.replicas, isr, min_isr[topic.name])
+                    move = moving.get(TopicPartition(topic.name, each.number))
+                    if move is not None and set(move.replicas) == set(each.replicas):
+                        state = state._replace(adding=move.adding, removing=move.removing)
+                    found.append(state)
+            return found
+
+        return client.retry(attempt)

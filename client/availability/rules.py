@@ -1,0 +1,203 @@
+"""Decides whether nodes can stop without making a partition or the quorum unavailable. It is pure.
+
+`client/availability/stop_check.py` collects the inputs. Apache Kafka has no counterpart.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence, Set
+from typing import Final, NamedTuple
+
+from client.cluster import observers_of
+from common.listing import some_of
+from protocol.messages.describe_quorum import DescribeQuorumResponse
+
+FETCH_WAIT_MS: Final = 500
+"""The quorum's leader holds a fetch this long, and may record it at the end, even if its sender has died."""
+PATIENCE_MS: Final = 4000
+"""A node that sends no fetch for this long counts as down."""
+POLL_S: Final = 0.2
+
+QUORUM: Final = "quorum"
+OFFLINE: Final = "offline"
+UNDER_MIN_ISR: Final = "under-min-isr"
+SINGLE_REPLICA: Final = "single-replica"
+UNKNOWN: Final = "unknown"
+"""The kind of an obstacle that stands for missing information."""
+
+ALLOW_SINGLE_REPLICA: Final = "allow-single-replica"
+ALLOW_MIN_ISR_EQUALS_REPLICAS: Final = "allow-min-isr-equals-replicas"
+
+
+class Allowances(NamedTuple):
+    """The downtime that is accepted, because no waiting can avoid it."""
+
+    single_replica: bool = False
+    min_isr_equals_replicas: bool = False
+    """Such a partition rejects writes with acks=all while any replica is stopped, but can still be read."""
+
+
+class PartitionState(NamedTuple):
+    topic: str
+    partition: int
+    replicas: Sequence[int]
+    """During a reassignment, both the old and the new ones."""
+    isr: Sequence[int]
+    """Empty if the partition has no leader. Eligible leader replicas are not included: they acknowledge nothing."""
+    min_isr: int
+    adding: Sequence[int] = ()
+    removing: Sequence[int] = ()
+    unwritable: Mapping[int, str] = {}
+    """The replicas whose log directory takes no records, with the reason."""
+
+
+class Liveness(NamedTuple):
+    """The nodes that follow the metadata log. Brokers do so too, as observers."""
+
+    voters: frozenset[int]
+    current_voters: frozenset[int]
+    """The voters that are running and have caught up."""
+    observers: frozenset[int]
+    running: frozenset[int]
+    is_verified: bool = True
+    """False if the quorum reports no fetch times, so that all nodes are merely assumed to run."""
+
+    def why_missing(self, voter: int) -> str:
+        """Returns why a voter is not among the current ones."""
+        return f"controller {voter} {'lags or has lost its vote' if voter in self.running else 'is down'}"
+
+
+class Obstacle(NamedTuple):
+    kind: str
+    reason: str
+    topic: str | None = None
+    partition: int | None = None
+    option: str | None = None
+    """The option that accepts it, if there is one."""
+
+
+class LivenessMonitor:
+    """Finds the running nodes in successive DescribeQuorum responses.
+
+    A node that has just died stays in the ISR and among the voters for seconds. So it counts as running only if it
+    fetches metadata after the first response. All times are from the leader's clock.
+    """
+
+    def __init__(self) -> None:
+        self._epoch: int | None = None
+        self._since_ms = 0
+
+    def observe(self, quorum: DescribeQuorumResponse.PartitionData, expected: Collection[int] = ()) -> Liveness | None:
+        """Returns None if another response is needed to decide about a voter or one of the `expected` nodes."""
+        voters = frozenset(each.replica_id for each in quorum.current_voters)
+        observers = frozenset(each.replica_id for each in quorum.observers)
+        leader = next((each for each in quorum.current_voters if each.replica_id == quorum.leader_id), None)
+        replicas = (*quorum.current_voters, *quorum.observers)
+        # A leader that has just removed itself is no voter.
+        now_ms = leader.last_fetch_timestamp if leader else max(each.last_fetch_timestamp for each in replicas)
+        if now_ms < 0:  # Before Kafka 3.3 there are no timestamps.
+            return Liveness(voters, voters, observers, voters | observers | frozenset(expected), is_verified=False)
+        if quorum.leader_epoch != self._epoch or now_ms < self._since_ms - FETCH_WAIT_MS:
+            self._epoch, self._since_ms = quorum.leader_epoch, now_ms + FETCH_WAIT_MS
+        since_ms = self._since_ms
+        running = {quorum.leader_id, *(each.replica_id for each in replicas if each.last_fetch_timestamp > since_ms)}
+        current = {each.replica_id for each in quorum.current_voters if each.last_caught_up_timestamp > since_ms}
+        current |= voters & {quorum.leader_id}
+        # A node that has long been silent is not waited for. The leader may list an observer's old directories too.
+        fetched_ms = {each.replica_id: each.last_fetch_timestamp for each in observers_of(quorum)}
+        fetched_ms |= {each.replica_id: each.last_fetch_timestamp for each in quorum.current_voters}
+        awaited = (voters - current) | (set(expected) - running)
+        if now_ms < since_ms + PATIENCE_MS and any(
+            not 0 <= fetched_ms.get(node, -1) < now_ms - PATIENCE_MS for node in awaited
+        ):
+            return None
+        return Liveness(voters, frozenset(current), observers, frozenset(running))
+
+
+def find_obstacles(
+    stopping: Set[int],
+    partitions: Iterable[PartitionState],
+    down: Mapping[int, str],
+    liveness: Liveness | None,
+    allowances: Allowances,
+) -> list[Obstacle]:
+    """Returns everything that would be unavailable without the `stopping` nodes, even if it is unavailable already.
+
+    `down` are brokers that do not run, with the reason, although the metadata may still list them as in sync.
+    `liveness` is None for a cluster without a KRaft quorum.
+    """
+    found = [] if liveness is None else list(_check_quorum(stopping, liveness))
+    for each in partitions:
+        if not (allowances.single_replica and len(each.replicas) - len(each.removing) == 1):
+            obstacle = _check_partition(each, stopping, {**each.unwritable, **down})
+            if obstacle is not None and not (
+                allowances.min_isr_equals_replicas and obstacle.option == ALLOW_MIN_ISR_EQUALS_REPLICAS
+            ):
+                found.append(obstacle)
+    return found
+
+
+def _check_quorum(stopping: Set[int], liveness: Liveness) -> Iterator[Obstacle]:
+    voters = liveness.voters
+    left, needed = liveness.current_voters - stopping, len(voters) // 2 + 1
+    if len(left) < needed:
+        reason = f"the quorum would have {len(left)} of {len(voters)} voters, and needs {needed}"
+        missing = map(liveness.why_missing, sorted(voters - liveness.current_voters - stopping))
+        yield Obstacle(QUORUM, "; ".join([reason, *missing]))
+    elif not liveness.is_verified and not voters.isdisjoint(stopping):
+        yield Obstacle(UNKNOWN, "the quorum does not report which voters are running; Kafka 3.3 and later do")
+
+
+def _check_partition(state: PartitionState, stopping: Set[int], down: Mapping[int, str]) -> Obstacle | None:
+    def obstacle(kind: str, reason: str, option: str | None = None) -> Obstacle:
+        return Obstacle(kind, reason, state.topic, state.partition, option)
+
+    in_sync = set(state.isr) - down.keys()
+    left = in_sync - stopping
+    needed = min(state.min_isr, len(state.replicas))  # as the leader computes it
+    if len(state.replicas) == 1 and not left:
+        verb, where = "would be" if in_sync else "is", _name_broker(state.replicas[0], down)
+        return obstacle(SINGLE_REPLICA, f"{verb} offline: its only replica is on {where}", ALLOW_SINGLE_REPLICA)
+    if len(left) < needed:
+        lagging = [_name_broker(each, down) for each in sorted(set(state.replicas) - in_sync - stopping)]
+        cause = f"not in sync: {', '.join(lagging)}" if lagging else f"it has only {len(state.replicas)} replicas"
+        if not left:
+            return obstacle(OFFLINE, f"{'would be' if in_sync else 'is'} offline; {cause}")
+        verb = "has" if left == in_sync else "would have"
+        is_unavoidable = needed == len(state.replicas) and not (lagging or state.adding or state.removing)
+        return obstacle(
+            UNDER_MIN_ISR,
+            f"{verb} {len(left)} of the {needed} in-sync replicas that it needs; {cause}",
+            ALLOW_MIN_ISR_EQUALS_REPLICAS if is_unavoidable else None,
+        )
+    if state.removing and down.keys().isdisjoint(state.adding):
+        # The reassignment may complete at any moment, and take the old replicas out of the ISR.
+        left = (left | set(state.adding)) - set(state.removing) - stopping
+        needed = min(state.min_isr, len(state.replicas) - len(state.removing))
+        if len(left) < needed:
+            return obstacle(
+                UNDER_MIN_ISR if left else OFFLINE,
+                f"would have {len(left)} of the {needed} in-sync replicas that it needs after its reassignment",
+            )
+    return None
+
+
+def _name_broker(broker: int, down: Mapping[int, str]) -> str:
+    return f"broker {broker} ({down[broker]})" if broker in down else f"broker {broker}"
+
+
+def describe_obstacles(obstacles: Iterable[Obstacle]) -> list[str]:
+    """Returns a line for each reason, with the partitions that it applies to."""
+    partitions: dict[str, list[str]] = {}
+    for each in obstacles:
+        names = partitions.setdefault(each.reason, [])
+        if each.topic is not None:
+            names.append(f"{each.topic}-{each.partition}")
+    return [f"{some_of(names)}: {reason}" if names else reason for reason, names in partitions.items()]
+
+
+def describe_verdict(stopping: Set[int], obstacles: Sequence[Obstacle]) -> str:
+    nodes = f"node{'s' if len(stopping) > 1 else ''} {', '.join(map(str, sorted(stopping)))}"
+    if not obstacles:
+        return f"{nodes} can stop"
+    return "\n  ".join([f"{nodes} cannot stop:", *describe_obstacles(obstacles)])

@@ -1,0 +1,147 @@
+"""Collects the state of a cluster for the rules in `client/availability/rules.py`. Every command and route that says
+whether a node can stop goes through `collect`.
+
+A `ClusterSource` only fetches: the commands use Kafka's admin API (`client/availability/admin_source.py`), and
+`/can-stop` uses the node's metadata and connections (`broker/web/can_stop.py`). A node or a replica counts only with
+current evidence.
+Apache Kafka has no counterpart.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping, Sequence, Set
+from typing import NamedTuple, Protocol
+
+from client.availability.rules import (
+    UNKNOWN,
+    Allowances,
+    Liveness,
+    LivenessMonitor,
+    Obstacle,
+    PartitionState,
+    find_obstacles,
+)
+from client.log_dirs import Directory
+from protocol.ids import TopicPartition
+from protocol.messages.describe_quorum import DescribeQuorumResponse
+
+IsCompanion = Callable[[int, int, Collection[str]], bool]
+"""Whether a node stops together with another one on its host, which has these log directories."""
+
+
+class RegisteredBroker(NamedTuple):
+    host: str | None
+    is_serving: bool
+
+
+class QuorumSource(Protocol):
+    async def describe_quorum(self) -> DescribeQuorumResponse.PartitionData | None:
+        """Returns None for a cluster with ZooKeeper. Raises the source's own error once its time is up."""
+        ...
+
+    async def pause(self) -> None: ...
+
+
+class ClusterSource(QuorumSource, Protocol):
+    async def brokers(self) -> Mapping[int, RegisteredBroker]: ...
+
+    async def directories(self, brokers: Set[int]) -> Mapping[int, Sequence[Directory]]:
+        """Returns the log directories of the brokers that respond. Replicas may be left out if none of a broker's
+        directories is full or offline."""
+        ...
+
+    async def partitions(self) -> Sequence[PartitionState]:
+        """Returns all partitions, from metadata that is no older than the last description of the quorum."""
+        ...
+
+
+class ClusterState(NamedTuple):
+    stopping: frozenset[int]
+    """The named nodes, and the ones that stop with them."""
+    liveness: Liveness | None
+    brokers: Mapping[int, RegisteredBroker]
+    directories: Mapping[int, Sequence[Directory]]
+    partitions: Sequence[PartitionState]
+
+    def known_nodes(self) -> set[int]:
+        known = set(self.brokers).union(*(each.replicas for each in self.partitions))
+        return known if self.liveness is None else known | self.liveness.voters | self.liveness.observers
+
+    def obstacles(self, allowances: Allowances) -> list[Obstacle]:
+        down = {node: self._why_down(node) for node in self.known_nodes() - self.directories.keys()}
+        found = find_obstacles(self.stopping, self._with_disks(), down, self.liveness, allowances)
+        if hidden := self.hidden_topics():
+            reason = (
+                f"{len(hidden)} of the topics cannot be checked: this user lacks Describe, or they were just deleted"
+            )
+            found.append(Obstacle(UNKNOWN, reason))
+        return found
+
+    def hidden_topics(self) -> set[str]:
+        """Metadata responses leave out the topics that a user may not describe."""
+        stored = {name.topic for own in self.directories.values() for each in own for name in each.sizes}
+        return stored - {each.topic for each in self.partitions}
+
+    def _why_down(self, node: int) -> str:
+        if node not in self.brokers:
+            return "down or unregistered"
+        if self.liveness is None or node not in self.liveness.running:
+            return "down"
+        return "does not respond" if self.brokers[node].is_serving else "starting or stopping"
+
+    def _with_disks(self) -> Sequence[PartitionState]:
+        """Marks the replicas that cannot take another record, although the ISR may still list them."""
+        unhealthy = {
+            node: own for node, own in self.directories.items() if any(one.is_full or one.error for one in own)
+        }
+        if not unhealthy:
+            return self.partitions
+        found = []
+        for each in self.partitions:
+            name = TopicPartition(each.topic, each.partition)
+            reasons = {node: _why_unwritable(name, unhealthy[node]) for node in each.replicas if node in unhealthy}
+            found.append(each._replace(unwritable={node: reason for node, reason in reasons.items() if reason}))
+        return found
+
+
+async def observe_liveness(source: QuorumSource, expected: Collection[int] = ()) -> Liveness | None:
+    """Returns the nodes that are running now, or None for a cluster with ZooKeeper. Takes about a second, or five if a
+    voter or an `expected` node is down."""
+    monitor = LivenessMonitor()
+    while (quorum := await source.describe_quorum()) is not None:
+        if (liveness := monitor.observe(quorum, expected)) is not None:
+            return liveness
+        await source.pause()
+    return None
+
+
+async def collect(source: ClusterSource, nodes: Set[int], is_companion: IsCompanion) -> ClusterState:
+    """Observes the cluster, for a check of whether the `nodes` can stop."""
+    liveness = await observe_liveness(source, _serving(await source.brokers()) - nodes)
+    brokers = await source.brokers()
+    # The liveness of the stopping nodes was not awaited.
+    running = _serving(brokers) if liveness is None else _serving(brokers) & (liveness.running | nodes)
+    directories = await source.directories(running)
+    companions = {
+        other
+        for other, own in directories.items()
+        for node in nodes
+        if _may_share_host(node, other, brokers) and is_companion(node, other, [each.path for each in own])
+    }
+    return ClusterState(frozenset(nodes | companions), liveness, brokers, directories, await source.partitions())
+
+
+def _serving(brokers: Mapping[int, RegisteredBroker]) -> set[int]:
+    return {node for node, each in brokers.items() if each.is_serving}
+
+
+def _may_share_host(node: int, other: int, brokers: Mapping[int, RegisteredBroker]) -> bool:
+    return len({brokers[each].host for each in (node, other) if each in brokers} - {None}) <= 1
+
+
+def _why_unwritable(name: TopicPartition, directories: Sequence[Directory]) -> str | None:
+    """An offline directory lists no replicas, and a full one may have had no space to create one."""
+    holding = [each for each in directories if name in each.sizes and not each.error]
+    if any(not each.is_full for each in holding):
+        return None
+    return "disk full" if holding or not any(each.error for each in directories) else "log directory offline"

@@ -1,0 +1,99 @@
+"""`barnabas cluster add-controller`: makes a controller a voter, replacing the voter of its lost disk."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+
+from admin.node_file import Controller
+from client.client import Client
+from client.errors import ClientError, RefusedError, UnreachableError
+from client.voters import add_voter, remove_voter
+from commands.clusters.arguments import output_format
+from commands.clusters.operations.votes import COLUMNS, VoterStatus, client_of_quorum, row, votes_of
+from commands.connecting.connection import node_file
+from commands.terminal.questions import confirm
+from commands.terminal.rows import show, warn
+from common.exits import OK
+from common.listing import some_of
+from protocol.errors import ErrorCode
+
+
+def run(options: argparse.Namespace) -> int:
+    with client_of_quorum(options) as client:
+        votes = votes_of(client)
+        own = _local_controller(options)
+        is_seated = own is not None and votes.voters.get(own.id) == own.seat
+        is_meant = options.controller is not None or not votes.back
+        if own is not None and is_seated and is_meant:
+            print(f"Controller {own.id} has its vote already.", file=sys.stderr)
+            if votes.silent:
+                warn(f"controller {some_of(sorted(votes.silent))} does not run")
+            return OK
+        new = found(votes, options.controller) if own is None or is_seated else own
+        rows = [row(new, "given")]
+        old = votes.voters.get(new.id)
+        if old is not None:
+            votes.check_majority(without=new.id)
+            rows.insert(0, row(votes.controller(old), "taken away"))
+        show(rows, COLUMNS, output_format(options))
+        if options.dry_run:
+            return OK
+        sys.stdout.flush()
+        lost = "" if old is None else ", and remove that of its lost directory"
+        confirm(f"Give controller {new.id} a vote{lost}?", options.yes)
+        client.retry(lambda: _add_voter(client, new))
+    return OK
+
+
+def _local_controller(options: argparse.Namespace) -> Controller | None:
+    """Returns the controller of the given server.properties, if it is on this host. Other nodes' files only
+    authenticate."""
+    node = None if options.command_config is None else node_file(options.command_config)
+    if node is None:
+        return None
+    try:
+        own = node.controller()
+    except ClientError:
+        return None
+    return own if options.controller in (None, own.id) else None
+
+
+def found(votes: VoterStatus, wanted: int | None) -> Controller:
+    """Returns the controller that has returned with a new directory. Raises ClientError unless there is exactly one."""
+    back = [each for each in votes.back if wanted in (None, each.id)]
+    if len(back) == 1:
+        return votes.controller(back[0])
+    if back:
+        raise ClientError(f"Controllers {some_of(each.id for each in back)} have lost their disks: name one of them")
+    if wanted is not None and wanted not in votes.voters:
+        raise ClientError(
+            f"Controller {wanted} has no vote, so the cluster does not know its address: run this on its host, with "
+            "its own file as --command-config"
+        )
+    away = sorted(votes.silent if wanted is None else votes.silent & {wanted})
+    if away:
+        raise ClientError(
+            f"Controller {some_of(away)} does not run. If its disk is lost, format the new one (`barnabas format -t "
+            "CLUSTER_ID -c FILE --no-initial-controllers`), start it, and run this again"
+        )
+    raise ClientError("No controller has lost its vote with its disk")
+
+
+def _add_voter(client: Client, new: Controller) -> None:
+    """Performs the remaining steps. Raises UnreachableError if a retry may succeed."""
+    votes = votes_of(client)
+    old = votes.voters.get(new.id)
+    if old == new.seat:
+        return
+    if new.seat not in votes.caught_up:
+        raise UnreachableError(f"Controller {new.id} has not caught up with the quorum: is it running?")
+    try:
+        if old is not None:
+            votes.check_majority(without=new.id)
+            remove_voter(client, *old)
+        add_voter(client, *new)
+    except RefusedError as error:
+        if error.code == ErrorCode.REQUEST_TIMED_OUT:  # For example, another voter change is in progress.
+            raise UnreachableError(str(error)) from error
+        raise

@@ -1,0 +1,45 @@
+"""`barnabas cluster dirs`."""
+
+from __future__ import annotations
+
+import argparse
+
+from client.errors import name_of
+from client.log_dirs import describe_log_dirs
+from commands.clusters.arguments import client_of, output_format
+from commands.clusters.attempts import Attempts
+from commands.clusters.operations.nodes import known_brokers
+from commands.terminal.rows import Column, show
+from common.quantities import size_text
+
+_COLUMNS = (
+    Column("broker", is_number=True),
+    Column("directory"),
+    Column("partitions", is_number=True),
+    Column("bytes", "size", is_number=True, text=size_text),
+    Column("usable_bytes", "free", is_number=True, text=size_text),
+    Column("total_bytes", "disk", is_number=True, text=size_text),
+    Column("error"),
+)
+
+
+def run(options: argparse.Namespace) -> int:
+    attempts = Attempts()
+    with client_of(options) as client:
+        directories, failures = describe_log_dirs(client, known_brokers(client, options.brokers))
+    for broker, error in failures.items():
+        attempts.fail(f"broker {broker}", error)
+    rows = [
+        {
+            "broker": each.broker,
+            "directory": each.path,
+            "partitions": len(each.sizes),
+            "bytes": sum(each.sizes.values()),
+            "usable_bytes": each.usable_bytes,
+            "total_bytes": each.total_bytes,
+            "error": name_of(each.error) if each.error else None,
+        }
+        for each in directories
+    ]
+    show(rows, _COLUMNS, output_format(options))
+    return attempts.code

@@ -1,0 +1,89 @@
+"""`barnabas cluster elect`."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Collection, Sequence
+
+from client.client import Client
+from client.elections import PREFERRED, UNCLEAN, elect_leaders
+from client.errors import UnreachableError
+from client.name_matching import match_names
+from client.offsets import leaders
+from client.topics import Partition, all_topics
+from commands.clusters.arguments import client_of, output_format, usage_error
+from commands.clusters.attempts import Attempts
+from commands.clusters.partitions import partitions_in
+from commands.terminal.questions import confirm, describe_names
+from commands.terminal.rows import Column, note, show
+from protocol.ids import TopicPartition
+
+_COLUMNS = (
+    Column("topic"),
+    Column("partition", is_number=True),
+    Column("before", "led by", is_number=True),
+    Column("leader", "is led by", is_number=True),
+)
+
+
+def run(options: argparse.Namespace) -> int:
+    if options.unclean and not options.names:
+        usage_error(options, "--unclean loses records: name the partitions, as TOPIC or TOPIC:0,1")
+    attempts = Attempts()
+    with client_of(options) as client:
+        others = _leaderless(client, options) if options.unclean else _led_by_others(client, options.names)
+        kind = UNCLEAN if options.unclean else PREFERRED
+        elected, refused = elect_leaders(client, others, kind) if others else ([], {})
+        now = client.retry(lambda: _new_leaders(client, elected)) if options.unclean else {}
+    for partition, error in refused.items():
+        who = "no broker can lead" if options.unclean else f"broker {others[partition].replicas[0]} cannot lead"
+        attempts.fail(f"{partition}: {who}", error)
+    rows = [
+        {
+            "topic": each.topic,
+            "partition": each.partition,
+            "before": others[each].leader,
+            "leader": now.get(each, others[each].replicas[0]),
+        }
+        for each in sorted(elected)
+    ]
+    show(rows, _COLUMNS, output_format(options))
+    if not rows and not refused:
+        leader = "a leader" if options.unclean else "its preferred leader"
+        note(f"No election was needed: each partition has {leader}.", output_format(options))
+    return attempts.code
+
+
+def _led_by_others(client: Client, names: Sequence[str]) -> dict[TopicPartition, Partition]:
+    """Returns the partitions whose leader is not the preferred replica."""
+    topics = {topic.name: topic for topic in all_topics(client)}
+    return {
+        TopicPartition(name, each.number): each
+        for name in match_names(names, topics, "topic")
+        for each in topics[name].partitions
+        if each.leader != each.replicas[0]
+    }
+
+
+def _leaderless(client: Client, options: argparse.Namespace) -> dict[TopicPartition, Partition]:
+    """Returns the leaderless partitions, once the user accepts the loss of records."""
+    wanted = partitions_in(client, options.names)
+    found = {
+        partition: each
+        for topic in all_topics(client)
+        for each in topic.partitions
+        if each.leader is None and (partition := TopicPartition(topic.name, each.number)) in wanted
+    }
+    if found:
+        which = describe_names([str(each) for each in found], "partition")
+        confirm(f"Let replicas lead {which} that may lack records? Records that they lack are lost.", options.yes)
+    return found
+
+
+def _new_leaders(client: Client, partitions: Collection[TopicPartition]) -> dict[TopicPartition, int]:
+    """Returns the leaders of the partitions. Raises UnreachableError while the broker's metadata is stale."""
+    there = leaders(client, {each.topic for each in partitions})
+    found = {each: leader for each in partitions if (leader := there.get(each)) is not None}
+    if len(found) < len(partitions):
+        raise UnreachableError("The new leaders are not known yet")
+    return found

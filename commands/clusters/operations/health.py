@@ -1,0 +1,135 @@
+"""`barnabas cluster health`: one line, and an exit code for scripts."""
+
+from __future__ import annotations
+
+import argparse
+from collections import defaultdict
+from collections.abc import Collection
+from contextlib import suppress
+from typing import Any
+
+from client.availability.admin_source import MIN_ISR, needed_in_sync, observe_liveness
+from client.client import Client
+from client.cluster import brokers
+from client.errors import RefusedError, UnreachableError
+from client.log_dirs import describe_log_dirs
+from client.offsets import unusable_logs
+from client.topics import Topic, all_topics
+from commands.clusters.arguments import client_of, output_format
+from commands.terminal.rows import OutputMode, Row, show
+from common.escaping import escape
+from common.exits import FAILED, OK
+from common.quantities import pluralize
+from protocol.ids import TopicPartition
+
+
+def run(options: argparse.Namespace) -> int:
+    with client_of(options) as client:
+        row = health(client)
+    form = output_format(options)
+    if form is OutputMode.TABLE:
+        print(sentence(row))
+    else:
+        show([row], (), form)
+    return OK if row["is_healthy"] else FAILED
+
+
+def health(client: Client) -> Row:
+    topics = all_topics(client)
+    lacking = [topic for topic in topics if any(len(each.isr) < len(each.replicas) for each in topic.partitions)]
+    needed = needed_in_sync(client, [topic.name for topic in lacking])
+    partitions = [each for topic in topics for each in topic.partitions]
+    fenced = sorted(each.broker_id for each in brokers(client) if each.is_fenced)
+    counts = {
+        "without_leader": sum(each.leader is None for each in partitions),
+        "under_min_isr": sum(len(each.isr) < needed[topic.name] for topic in lacking for each in topic.partitions),
+        "under_replicated": sum(len(each.isr) < len(each.replicas) for each in partitions),
+        "unusable": _count_unusable(client, topics),
+    }
+    nodes = client.retry(client.view).nodes
+    directories, _ = describe_log_dirs(client, nodes, ())
+    disk_full = sorted({each.broker for each in directories if each.is_full})
+    offline = [{"broker": each.broker, "directory": each.path} for each in directories if each.error]
+    quorum = _quorum(client)
+    is_quorum_healthy = quorum["has_quorum"] is not False and not (quorum["voters_down"] or quorum["voters_lagging"])
+    return {
+        "is_healthy": is_quorum_healthy and not (fenced or disk_full or offline or any(counts.values())),
+        "brokers": len(nodes),
+        "fenced": fenced,
+        "disk_full": disk_full,
+        "topics": len(topics),
+        "partitions": len(partitions),
+        **counts,
+        "offline_directories": offline,
+        **quorum,
+    }
+
+
+def _count_unusable(client: Client, topics: Collection[Topic]) -> int:
+    """Counts the partitions whose leaders cannot open their logs, which the metadata does not show."""
+    led: defaultdict[int, list[TopicPartition]] = defaultdict(list)
+    for topic in topics:
+        for each in topic.partitions:
+            if each.leader is not None:
+                led[each.leader].append(TopicPartition(topic.name, each.number))
+    count = 0
+    for leader, partitions in led.items():
+        with suppress(UnreachableError):  # The controller is the authority on whether a broker is alive.
+            count += len(unusable_logs(client, leader, partitions))
+    return count
+
+
+def _quorum(client: Client) -> Row:
+    """`has_quorum` is None if the cluster has no such API, or denies it to this user."""
+    try:
+        liveness = observe_liveness(client)
+    except UnreachableError:
+        return {"has_quorum": False, "voters_down": [], "voters_lagging": []}
+    except RefusedError:
+        liveness = None
+    if liveness is None:
+        return {"has_quorum": None, "voters_down": [], "voters_lagging": []}
+    missing = liveness.voters - liveness.current_voters
+    return {
+        "has_quorum": len(liveness.current_voters) > len(liveness.voters) // 2,
+        "voters_down": sorted(missing - liveness.running),
+        "voters_lagging": sorted(missing & liveness.running),
+    }
+
+
+def sentence(row: Row) -> str:
+    there = ", ".join(pluralize(_count(row, f"{thing}s"), thing) for thing in ("broker", "topic", "partition"))
+    if row["is_healthy"]:
+        return f"healthy: {there}, every replica in sync"
+    problems = ["the quorum has no majority"] if row["has_quorum"] is False else []
+    problems += [f"controller {node} is down" for node in _list(row, "voters_down")]
+    problems += [f"controller {node} lags or has lost its vote" for node in _list(row, "voters_lagging")]
+    problems += [f"broker {broker} is fenced" for broker in _list(row, "fenced")]
+    problems += [f"broker {broker} has a full disk" for broker in _list(row, "disk_full")]
+    problems += [
+        f"directory {escape(each['directory'])} of broker {each['broker']} is offline"
+        for each in _list(row, "offline_directories")
+    ]
+    problems += [
+        f"{pluralize(_count(row, key), 'partition')} {text}"
+        for key, text in (
+            ("without_leader", "without a leader"),
+            ("unusable", "whose log the leader cannot open"),
+            ("under_min_isr", f"with fewer replicas in sync than {MIN_ISR}"),
+            ("under_replicated", "with replicas out of sync"),
+        )
+        if row[key]
+    ]
+    return f"not healthy: {', '.join(problems)} ({there})"
+
+
+def _list(row: Row, key: str) -> list[Any]:
+    found = row[key]
+    assert isinstance(found, list)
+    return found
+
+
+def _count(row: Row, key: str) -> int:
+    count = row[key]
+    assert isinstance(count, int)
+    return count

@@ -1,0 +1,18 @@
+"""Validates the broker ids of a command line."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from client.client import Client
+from client.errors import ClientError
+
+
+def known_brokers(client: Client, wanted: Collection[int]) -> list[int]:
+    """Returns the given brokers, or all if none are given. Raises ClientError for an unknown one."""
+    there = sorted(client.retry(client.view).nodes)
+    for broker in wanted:
+        if broker not in there:
+            running = ", ".join(map(str, there))
+            raise ClientError(f"Broker {broker} is down or unknown: the running brokers are {running}")
+    return sorted(wanted) or there

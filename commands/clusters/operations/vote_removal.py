@@ -1,0 +1,66 @@
+"""Removes the votes of controllers that are being decommissioned."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from functools import partial
+
+from admin.balance.executor import retry
+from client.advice import command
+from client.client import Client
+from client.errors import ClientError
+from commands.clusters.operations.monitor import say
+from commands.clusters.operations.votes import joins_automatically, observe_votes, remove_vote, watch_for_rejoining
+from common.listing import some_of
+from common.quantities import pluralize
+from protocol.ids import ZERO_UUID
+
+
+class VoteRemoval:
+    def __init__(self, client: Client, nodes: Collection[int], *, keeps_votes: bool) -> None:
+        """Raises ClientError if the quorum cannot do without the nodes."""
+        self._client = client
+        status = observe_votes(client)
+        self._voter_count = len(status.voters)
+        self.known_nodes = status.voters.keys() | {each.id for each in status.observers}
+        self.running_nodes = self.known_nodes - (status.voters.keys() - status.liveness.running)
+        voting = status.voters.keys() & nodes
+        self.kept = voting if keeps_votes else set()
+        leaving = voting - self.kept
+        if any(status.voters[node].directory_id == ZERO_UUID for node in leaving):
+            raise ClientError(
+                f"Node {some_of(sorted(leaving))} votes in a quorum with a fixed set of voters (kraft.version 0). Add "
+                f"--keep-vote to move only its replicas, or run `{command('cluster', 'upgrade', 'kraft.version=1')}`"
+            )
+        # A voter that is down goes first, which never costs the majority.
+        self._order = sorted(leaving, key=lambda node: (node not in status.silent, node))
+        for node in self._order:
+            try:
+                status.check_majority(without=node)
+            except ClientError as error:
+                raise ClientError(f"{error}. Add a controller first, or --keep-vote to move only replicas") from None
+            status = status._replace(voters={each: key for each, key in status.voters.items() if each != node})
+        rejoins = {node: joins_automatically(client, node) for node in leaving & self.running_nodes}
+        self._watched = {node for node, each in rejoins.items() if each is None}
+        self.rejoining = {node for node, each in rejoins.items() if each}
+        """The running nodes whose votes can be removed only after they have stopped."""
+        self.removed = leaving - self.rejoining
+
+    def explain(self) -> None:
+        if self._order:
+            left = self._voter_count - len(self._order)
+            text = f"Without node {some_of(sorted(self._order))}, the quorum has {pluralize(left, 'voter')}."
+            if left < 3 <= self._voter_count:
+                text = f"WARN {text} It then tolerates no failure. `cluster add-controller` adds a replacement."
+            say(text)
+
+    def remove(self) -> None:
+        for node in self._order:
+            if node in self.removed:
+                retry(self._client, partial(remove_vote, self._client, node))
+        self.note_voters(watch_for_rejoining(self._client, self._watched))
+
+    def note_voters(self, voters: Collection[int]) -> None:
+        """Takes note of leaving nodes that vote after the removal."""
+        self.rejoining |= set(voters) - self.kept
+        self.removed -= self.rejoining

@@ -1,0 +1,30 @@
+"""Chooses the one key that librdkafka takes, from a store with several."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Final
+
+from client.address_overrides import resolve_override
+from client.addresses import parse_addresses
+from credentials.contexts import client_context
+from credentials.host_names import ClientContext
+from credentials.stores import KeyEntry, Stores
+
+HANDSHAKE_S: Final = 10.0
+
+
+def key_for_cluster(properties: Mapping[str, str], stores: Stores) -> KeyEntry | None:
+    """Returns the key that a handshake with a bootstrap server selects, or the first if none responds."""
+    context = client_context(properties, stores)
+    for address in map(resolve_override, parse_addresses(properties["bootstrap.servers"])):
+        with (
+            suppress(OSError),  # librdkafka reports it.
+            socket.create_connection(address, HANDSHAKE_S) as plain,
+            context.wrap_socket(plain, server_hostname=address.host) as connection,
+        ):
+            assert isinstance(connection.context, ClientContext)
+            return connection.context.key
+    return stores.key

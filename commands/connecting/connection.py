@@ -1,0 +1,85 @@
+"""Builds a client from the options that every command has."""
+
+from __future__ import annotations
+
+import os
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from client.addresses import parse_addresses
+from client.client import Client
+from client.errors import ClientError
+from client.settings import Settings, settings_of
+from common.escaping import escape
+
+if TYPE_CHECKING:
+    from admin.node_file import NodeFile
+
+
+def open_client(
+    servers: str,
+    config: str | None = None,
+    settings: Settings | None = None,
+    *,
+    of_controllers: bool = False,
+    pairs: Sequence[str] = (),
+) -> Client:
+    """Returns a client for the addresses.
+
+    `config` is the path of a properties file, and `pairs` are further KEY=VALUE properties. `settings` are the
+    defaults.
+    """
+    files = [] if config is None else [config]
+    properties = client_properties(*files, servers=servers, of_controllers=of_controllers) | key_values(pairs)
+    settings = settings_of(properties, settings or Settings())
+    return Client(parse_addresses(servers), settings, of_controllers=of_controllers, warn=_warn)
+
+
+def key_values(texts: Sequence[str]) -> dict[str, str]:
+    """Returns the keys and values of texts such as `a=b`. A value may be empty."""
+    pairs = (text.partition("=") for text in texts)
+    return {key: value for key, _, value in pairs if key}
+
+
+def client_properties(*files: str, servers: str | None = None, of_controllers: bool = False) -> dict[str, str]:
+    """Returns the properties of a client. Later files override earlier ones, and all override KAFKA_OPTS.
+
+    A node's server.properties is accepted too; `servers` then selects its listener.
+    """
+    from config.java_options import client_java_options
+
+    properties = client_java_options(os.environ)
+    for file in files:
+        node = node_file(file)
+        if node is None:
+            properties |= read_properties(file)
+        else:
+            addresses = parse_addresses(servers) if servers else ()
+            properties |= node.client_properties(addresses, of_controllers=of_controllers)
+    return properties
+
+
+def node_file(file: str) -> NodeFile | None:
+    """Returns the file as a node's configuration; None if it has client connection settings."""
+    properties = read_properties(file)
+    if "process.roles" not in properties or "security.protocol" in properties:
+        return None
+    from admin.node_file import NodeFile  # Few commands need the node's configuration keys.
+
+    return NodeFile(file)
+
+
+def read_properties(file: str) -> dict[str, str]:
+    from config.definition import ConfigError
+    from config.property_file import read_properties as entries_of
+
+    try:
+        return {each.key: each.value for each in entries_of(Path(file))}
+    except ConfigError as error:
+        raise ClientError(str(error)) from error
+
+
+def _warn(text: str) -> None:
+    print(f"WARN {escape(text)}", file=sys.stderr, flush=True)

@@ -1,0 +1,186 @@
+"""Configures librdkafka (confluent-kafka) from the properties of Kafka's Java clients.
+
+It is an optional dependency, imported on demand. Java's names are translated, and Java's defaults apply where users
+would notice: keys go to the same partitions, and the isolation level is read_uncommitted.
+"""
+
+from __future__ import annotations
+
+import logging
+import re
+import sys
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from types import ModuleType
+from typing import Any, Final
+
+from client.addresses import parse_addresses
+from client.advice import command
+from client.client import Client
+from client.errors import ClientError, RefusedError, WrongAddressError, with_remedy
+from client.settings import Settings, security_of, settings_of
+from commands.connecting.connection import client_properties, key_values
+from commands.connecting.library_settings import is_of_java, library_settings
+from commands.kafka.options import ParsedOptions
+from common.escaping import escape
+from common.packages import install_command
+from credentials.outgoing import PLAINTEXT, read_file
+
+TOLD_MAX: Final = 100
+_printed_warnings: Final[set[str]] = set()
+"""The messages that `warn` has printed, since it is called again for every attempt."""
+
+_NOT_LET_IN: Final = re.compile(
+    r"SASL authentication error: (?!Local: )|mechanism handshake failed: Broker: |certificate verify failed| alert "
+)
+"""librdkafka's texts for rejected credentials or certificates. The error codes do not suffice, because a disconnect
+during the handshake has the same ones."""
+
+
+def library() -> ModuleType:
+    try:
+        import confluent_kafka
+    except ImportError as error:
+        remedy = install_command("confluent-kafka")
+        raise ClientError(f"It needs the package confluent-kafka, which is not installed here: {remedy}") from error
+    module: ModuleType = confluent_kafka
+    return module
+
+
+@contextmanager
+def as_client_errors() -> Iterator[None]:
+    """Turns the library's exceptions into ClientError."""
+    confluent_kafka = library()
+    try:
+        yield
+    except confluent_kafka.KafkaException as error:
+        raise ClientError(escape(error.args[0].str().strip())) from error
+
+
+def given_properties(kind: str, options: ParsedOptions, files: Sequence[str], pairs: Sequence[str]) -> dict[str, str]:
+    """Returns the producer or consumer properties. The command line overrides the files."""
+    properties = client_properties(*filter(None, map(options.value, files)), servers=options.value("bootstrap-server"))
+    for name in pairs:
+        properties |= key_values(options.values(name))
+    for key in properties:
+        if not is_of_java(kind, key):
+            warn(f"The {kind}'s property {key} is not known, and has no effect")
+    return properties
+
+
+def translate_properties(kind: str, properties: Mapping[str, str]) -> dict[str, Any]:
+    """Translates Java's properties into librdkafka's. `kind` is producer or consumer.
+
+    librdkafka's messages go to standard error.
+    """
+    settings: dict[str, Any] = {"logger": _silent(), "error_cb": warn, **library_settings(kind, properties)}
+    if security_of(properties).protocol != PLAINTEXT:
+        settings |= _security_settings(properties)
+    return settings
+
+
+def _silent() -> logging.Logger:
+    """Discards librdkafka's log, which repeats its callbacks and exceptions."""
+    logger = logging.getLogger("librdkafka")
+    logger.disabled = True
+    return logger
+
+
+def _security_settings(properties: Mapping[str, str]) -> dict[str, Any]:
+    """Returns the keys, certificates and other security settings, from validated properties."""
+    from commands.connecting.client_key import key_for_cluster
+    from commands.connecting.java_trust import java_trust_settings
+    from credentials.contexts import IDENTIFICATION, checks_host
+    from credentials.stores import read_stores
+
+    settings: dict[str, Any] = {"security.protocol": properties["security.protocol"].strip().lower()}
+    settings[IDENTIFICATION] = "https" if checks_host(properties) else "none"
+    stores = read_stores(properties, read_file)
+    is_encrypted = settings["security.protocol"].endswith("ssl")
+    entry = key_for_cluster(properties, stores) if stores.other_keys and is_encrypted else stores.key
+    trusted = stores.trusted
+    if entry is not None:
+        settings |= {"ssl.key.pem": entry.key, "ssl.certificate.pem": "".join(entry.certificates)}
+        if entry.password is not None:
+            settings["ssl.key.password"] = entry.password
+    if trusted is not None:
+        settings |= {"ssl.ca.pem": "".join(trusted), **java_trust_settings(library(), trusted)}
+    if settings["security.protocol"] != "ssl":
+        settings |= _login(properties)
+    return settings
+
+
+def _login(properties: Mapping[str, str]) -> dict[str, Any]:
+    """Returns the SASL settings, from validated properties."""
+    from credentials.sasl_properties import SaslProperties
+
+    mechanism, sasl = properties.get("sasl.mechanism", "GSSAPI").strip(), SaslProperties(properties, read_file)
+    settings: dict[str, Any] = {"sasl.mechanism": mechanism}
+    if mechanism == "OAUTHBEARER":
+        from credentials.bearer_source import BearerSource
+
+        source = BearerSource(sasl, lambda: time.time_ns() // 1_000_000)
+        return {**settings, "oauth_cb": lambda _: (source.token(), source.expires_ms / 1000, "", source.extensions)}
+    module = sasl.find_module(mechanism)
+    options = {} if module is None else module.options
+    if mechanism == "GSSAPI":
+        service = properties.get("sasl.kerberos.service.name") or options.get("serviceName", "kafka")
+        return {**settings, "sasl.kerberos.service.name": service}
+    if options.get("tokenauth", "").lower() == "true":
+        raise ClientError("The client library cannot log in with a delegation token")
+    return {**settings, "sasl.username": options["username"], "sasl.password": options["password"]}
+
+
+def warn(error: object) -> None:
+    """librdkafka's error callback: prints a problem while the library keeps retrying."""
+    text = text_of(error)
+    if text.endswith("brokers are down"):
+        # librdkafka does not report, for example, that a port expects TLS.
+        text += f"; `{command('doctor')}` finds the cause"
+    if text not in _printed_warnings and len(_printed_warnings) < TOLD_MAX:
+        _printed_warnings.add(text)
+        print(f"WARN {escape(text)}", file=sys.stderr, flush=True)
+
+
+def warn_of_wrong_address(properties: Mapping[str, str], group: str | None = None) -> None:
+    """Warns at once if no broker is reachable at its advertised address. librdkafka reports a silent port only after
+    ten seconds, and without the cause. With `group`, it also warns if that group cannot get a coordinator."""
+    try:
+        settings = settings_of(properties, Settings(keeps_trying=True))
+        with Client(parse_addresses(properties["bootstrap.servers"]), settings, warn=warn) as client:
+            client.reach_a_node()
+            if group is not None:
+                client.warn_if_no_coordinator(group)
+    except WrongAddressError as error:
+        warn(with_remedy(error))
+    except ClientError:
+        pass  # librdkafka notices this too, and keeps retrying.
+
+
+def is_refusal(error: Any) -> bool:
+    """Whether the error is a permanent authentication, certificate or authorization failure.
+
+    Java's consumers stop at these, while librdkafka keeps retrying.
+    """
+    codes = library().KafkaError
+    if error.code() in (codes.TOPIC_AUTHORIZATION_FAILED, codes.GROUP_AUTHORIZATION_FAILED):
+        return True
+    return (
+        error.code() in (codes._AUTHENTICATION, codes._SSL, codes._TRANSPORT)
+        and _NOT_LET_IN.search(error.str()) is not None
+    )
+
+
+def text_of(error: Any) -> str:
+    """Returns librdkafka's error text without the trailing milliseconds, which vary."""
+    text: str = error.str() if hasattr(error, "str") else str(error)
+    return text.partition(" (after ")[0]
+
+
+def why_not_written(error: Any, message: Any) -> RefusedError:
+    """Returns why a record was not written. librdkafka discards the broker's per-record error messages."""
+    text: str = error.str()
+    if error.code() == library().KafkaError.INVALID_RECORD and message.key() is None:
+        text = f"{text}; it has no key, and a compacted topic requires one"
+    return RefusedError(error.code(), text, "write", topic=message.topic())

@@ -1,0 +1,83 @@
+"""Tracks errors between this node and its peers, and logs them at a limited rate.
+
+Callers report an error on every failed attempt, and resolve it on success. It is logged once it has lasted for some
+seconds (a restarting node is back sooner), then once a minute, and once more when it is resolved. An error that is no
+longer reported expires.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Hashable
+from typing import Final
+
+from common.log_throttle import LogThrottle
+
+LOG_AFTER_S: Final = 10.0
+LOG_INTERVAL_S: Final = 60.0
+EXPIRE_AFTER_S: Final = 15.0
+ERRORS_MAX: Final = 100
+"""Other nodes can cause errors, so there must be a limit."""
+
+
+class _PeerError:
+    __slots__ = ("cause", "is_logged", "last_s", "level", "since_s", "subject")
+
+    def __init__(self, since_s: float) -> None:
+        self.subject = self.cause = ""
+        self.since_s = self.last_s = since_s
+        self.level = logging.NOTSET
+        self.is_logged = False
+
+    def describe(self, now_s: float) -> str:
+        lasted_s = now_s - self.since_s
+        return f"{self.subject} {self.cause}" + (f" (for {lasted_s:.0f} s now)" if lasted_s >= 1 else "")
+
+
+class PeerErrorLog:
+    def __init__(self, logger: logging.Logger, now_s: Callable[[], float]) -> None:
+        """`now_s` returns the time of the monotonic clock."""
+        self._logger = logger
+        self._now_s = now_s
+        self._errors: dict[Hashable, _PeerError] = {}
+        self._log_throttle = LogThrottle(LOG_INTERVAL_S)
+
+    def report(
+        self,
+        key: Hashable,
+        subject: str,
+        cause: str,
+        *,
+        detail: str = "",
+        level: int = logging.WARNING,
+        log_after_s: float = LOG_AFTER_S,
+    ) -> None:
+        """Reports an error. `subject` and `cause` form a sentence: "controller 2 at host:9093" "cannot be reached". A
+        new cause is logged without waiting for the minute to pass; a new `detail` is not."""
+        now_s = self._now_s()
+        self._forget(now_s)
+        error = self._errors.get(key)
+        if error is None:
+            if len(self._errors) >= ERRORS_MAX:
+                return
+            error = self._errors[key] = _PeerError(now_s)
+        error.subject, error.cause, error.level, error.last_s = subject, cause, level, now_s
+        if now_s - error.since_s >= log_after_s and self._log_throttle.is_due((key, cause), now_s):
+            error.is_logged = True
+            self._logger.log(level, "%s%s", error.describe(now_s), detail)
+
+    def resolve(self, key: Hashable, outcome: str) -> None:
+        """Reports that an error is over. `outcome` follows the subject: "is reached again"."""
+        error = self._errors.pop(key, None)
+        if error is not None and error.is_logged:
+            self._logger.info("%s %s, after %.0f s", error.subject, outcome, self._now_s() - error.since_s)
+
+    def active_errors(self) -> list[str]:
+        """Returns a sentence for each current error of level WARNING or above, oldest first."""
+        now_s = self._now_s()
+        self._forget(now_s)
+        return [each.describe(now_s) for each in self._errors.values() if each.level >= logging.WARNING]
+
+    def _forget(self, now_s: float) -> None:
+        for key in [key for key, each in self._errors.items() if now_s - each.last_s > EXPIRE_AFTER_S]:
+            del self._errors[key]

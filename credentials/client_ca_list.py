@@ -1,0 +1,62 @@
+"""The list of CAs that a listener sends to clients, which use it to choose their certificate.
+
+Python does not expose OpenSSL's call for this, so it is made directly on the library that `ssl` is linked with. In
+Pythons with a static OpenSSL, such as uv's, it cannot be found; then no list is sent, and clients present their first
+certificate. Counterpart: X509TrustManager.getAcceptedIssuers.
+"""
+
+from __future__ import annotations
+
+import ssl
+import sys
+from collections.abc import Iterable
+from typing import Final
+
+from credentials.certificates import read_pem
+from credentials.der import element
+
+_NEWEST: Final = (3, 14)
+"""The last Python release whose SSLContext is known to begin with the pointer to OpenSSL's context."""
+NAMES_BYTES_MAX: Final = 30_000
+"""Java clients reject handshake messages above 32 KB."""
+_SEQUENCE: Final = 0x30
+
+
+def set_client_ca_list(context: ssl.SSLContext, trusted: Iterable[str]) -> None:
+    """Sets the CA list from the trusted certificates, if this Python allows it."""
+    names = dict.fromkeys(
+        element(_SEQUENCE, name)
+        for certificate in map(read_pem, trusted)
+        # A client whose own certificate is trusted is accepted regardless of its issuer.
+        for name in ([certificate.subject] if certificate.is_authority else [certificate.subject, certificate.issuer])
+    )
+    if sum(map(len, names)) <= NAMES_BYTES_MAX:
+        _set_names(context, names)
+
+
+def _set_names(context: ssl.SSLContext, names: Iterable[bytes]) -> None:
+    if sys.implementation.name != "cpython" or sys.version_info[:2] > _NEWEST:
+        return
+    try:
+        import _ssl
+        from ctypes import CDLL, POINTER, byref, c_char_p, c_int, c_long, c_uint64, c_void_p
+
+        library = CDLL(_ssl.__file__)
+        options, name_of = library.SSL_CTX_get_options, library.d2i_X509_NAME
+        new_list, append = library.OPENSSL_sk_new_null, library.OPENSSL_sk_push
+        set_list = library.SSL_CTX_set_client_CA_list
+    except (ImportError, AttributeError, OSError):
+        return
+    options.restype, options.argtypes = c_uint64, [c_void_p]
+    name_of.restype, name_of.argtypes = c_void_p, [c_void_p, POINTER(c_char_p), c_long]
+    new_list.restype, new_list.argtypes = c_void_p, []
+    append.restype, append.argtypes = c_int, [c_void_p, c_void_p]
+    set_list.restype, set_list.argtypes = None, [c_void_p, c_void_p]
+    # The pointer to OpenSSL's context follows the Python object header.
+    address = c_void_p.from_address(id(context) + object.__basicsize__)
+    if options(address) != context.options:
+        return  # This library did not create the context.
+    found = new_list()
+    for name in names:
+        append(found, name_of(None, byref(c_char_p(name)), len(name)))
+    set_list(address, found)  # The context now owns the list.

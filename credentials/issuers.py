@@ -1,0 +1,34 @@
+"""The TLS trust for HTTPS requests to a token issuer.
+
+As in Apache Kafka, the login module's `ssl.*` options define it. Without them, the system's CAs are trusted, plus those
+of `ssl.truststore.*`, which often sign a company's own issuer. Counterpart: JaasOptionsUtils.createSSLSocketFactory.
+"""
+
+from __future__ import annotations
+
+import logging
+import ssl
+from typing import TYPE_CHECKING
+
+from credentials.contexts import https_context
+from credentials.errors import CredentialsError
+from credentials.stores import trusted_certificates
+
+if TYPE_CHECKING:
+    from credentials.sasl_properties import SaslProperties
+
+logger = logging.getLogger(__name__)
+
+
+def issuer_context(sasl: SaslProperties) -> ssl.SSLContext:
+    """Returns the TLS context for the issuer. Reads files. Raises CredentialsError."""
+    module = sasl.find_module("OAUTHBEARER")
+    options = {} if module is None else {name: text for name, text in module.options.items() if name.startswith("ssl.")}
+    if options:
+        return https_context(options, sasl.properties, None, sasl.read)
+    try:
+        own = trusted_certificates(sasl.properties, sasl.read)
+    except CredentialsError as error:  # The issuer may not need this trust store.
+        logger.warning("%s: the issuer of tokens must have a certificate that the system trusts", error)
+        own = None
+    return https_context({}, sasl.properties, own, sasl.read)

@@ -1,0 +1,82 @@
+"""Chooses among a client's keys by the server's CertificateRequest. Pure.
+
+Java takes the key algorithms in the server's order, and for each the first key with a certificate that one of the named
+CAs has issued. Counterpart: SunX509KeyManagerImpl.chooseClientAlias; RFC 8446, 4.3.2, and RFC 5246, 7.4.4.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+from typing import Final, NamedTuple
+
+from credentials.certificates import Certificate
+from credentials.der import content_of
+
+CERTIFICATE_REQUEST: Final = 13
+_SIGNATURE_ALGORITHMS: Final = 13
+_CERTIFICATE_AUTHORITIES: Final = 47
+_RSA: Final = bytes.fromhex("2a864886f70d010101")
+_RSA_PSS: Final = bytes.fromhex("2a864886f70d01010a")
+_EC: Final = bytes.fromhex("2a8648ce3d0201")
+_ALGORITHMS: Final = {
+    **dict.fromkeys((0x0201, 0x0401, 0x0501, 0x0601, 0x0804, 0x0805, 0x0806), _RSA),
+    **dict.fromkeys((0x0809, 0x080A, 0x080B), _RSA_PSS),
+    **dict.fromkeys((0x0203, 0x0403, 0x0503, 0x0603), _EC),
+    0x0807: bytes.fromhex("2b6570"),
+    0x0808: bytes.fromhex("2b6571"),
+}
+"""The key algorithm of each signature scheme."""
+
+
+class CertificateRequest(NamedTuple):
+    key_algorithms: list[bytes]
+    authorities: set[bytes]
+    """Their distinguished names. A server that names none takes any."""
+
+
+def parse_request(message: bytes, *, is_tls_1_3: bool) -> CertificateRequest:
+    """Takes the handshake message with its header. Raises ValueError."""
+    _, rest = _split(message[4:], 1)  # The context, or the certificate types.
+    if is_tls_1_3:
+        extensions = dict(_extensions(_split(rest, 2)[0]))
+        schemes = _split(extensions.get(_SIGNATURE_ALGORITHMS, bytes(2)), 2)[0]
+        rest = extensions.get(_CERTIFICATE_AUTHORITIES, bytes(2))
+    else:
+        schemes, rest = _split(rest, 2)
+    names, authorities = _split(rest, 2)[0], set()
+    while names:
+        name, names = _split(names, 2)
+        authorities.add(content_of(name))
+    numbers = (int.from_bytes(schemes[at : at + 2], "big") for at in range(0, len(schemes), 2))
+    return CertificateRequest(
+        list(dict.fromkeys(_ALGORITHMS[each] for each in numbers if each in _ALGORITHMS)), authorities
+    )
+
+
+def select_key(chains: Sequence[Sequence[Certificate]], request: CertificateRequest, now: datetime) -> int:
+    """Returns the index of the chain to present. Unlike Java, it prefers a valid certificate. If none fits it returns
+    0, so that the server reports an unknown CA and not a missing certificate."""
+    fitting = [
+        index
+        for algorithm in request.key_algorithms
+        for index, chain in enumerate(chains)
+        if chain[0].key_algorithm == algorithm
+        and (not request.authorities or any(each.issuer in request.authorities for each in chain))
+    ]
+    return min(fitting, key=lambda index: not chains[index][0].is_good(now), default=0)
+
+
+def _extensions(data: bytes) -> Iterator[tuple[int, bytes]]:
+    while data:
+        kind = int.from_bytes(data[:2], "big")
+        content, data = _split(data[2:], 2)
+        yield kind, content
+
+
+def _split(data: bytes, length_bytes: int) -> tuple[bytes, bytes]:
+    """Returns a vector's content, and the bytes after it."""
+    end = length_bytes + int.from_bytes(data[:length_bytes], "big")
+    if end > len(data):
+        raise ValueError("it ends too early")
+    return data[length_bytes:end], data[end:]

@@ -1,0 +1,108 @@
+"""The credentials and the trust of outgoing connections.
+
+A node has one `Outgoing` for each kind of listener that it connects to, and a command has one. A node's get new
+properties when keys or certificates change; open connections are not affected.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+from typing import TYPE_CHECKING, Final, Protocol
+
+if TYPE_CHECKING:
+    import ssl
+
+    from credentials.sasl_login import Login
+    from credentials.stores import Properties, ReadFile, Stores
+
+PLAINTEXT: Final = "PLAINTEXT"
+OVER_TLS: Final = frozenset({"SSL", "SASL_SSL"})
+OVER_SASL: Final = frozenset({"SASL_PLAINTEXT", "SASL_SSL"})
+
+
+class SaslClient(Protocol):
+    """The client's side of one exchange."""
+
+    mechanism: str
+
+    def respond(self, challenge: bytes) -> bytes | None:
+        """Returns the response to a challenge. The first challenge is empty.
+
+        None means that the exchange is complete. Raises AuthenticationError if the server fails to authenticate itself.
+        """
+        ...
+
+
+Run = Callable[[Callable[[str], SaslClient], str], Awaitable[SaslClient]]
+"""Calls a function on a thread."""
+
+
+def read_file(path: str) -> bytes:
+    return Path(path).read_bytes()
+
+
+class Outgoing:
+    def __init__(
+        self,
+        protocol: str = PLAINTEXT,
+        properties: Properties | None = None,
+        read: ReadFile = read_file,
+        login: Login | None = None,
+        run: Run | None = None,
+        stores: Stores | None = None,
+        now_ms: Callable[[], int] | None = None,
+    ) -> None:
+        """`protocol` is the security protocol. `login` replaces the client login that the properties describe. `run`
+        moves blocking work off an event loop. `stores` are the properties' stores, if already read; `now_ms` selects
+        among several keys. Raises CredentialsError."""
+        self.protocol = protocol
+        self._read = read
+        self._now_ms = now_ms
+        self._run = run
+        self._login = login
+        if login is None and protocol in OVER_SASL:
+            from credentials.sasl_login import login_of_client  # Only SASL needs it.
+
+            self._login = login_of_client(properties or {}, read)
+        self._context = self.prepared(properties or {}, stores)
+
+    def prepared(self, properties: Properties, stores: Stores | None = None) -> ssl.SSLContext | None:
+        """Returns the argument for `adopt`. May read files, on any thread. Raises CredentialsError."""
+        if self.protocol not in OVER_TLS:
+            return None
+        from credentials.contexts import client_context  # Only TLS needs it.
+        from credentials.stores import read_stores
+
+        return client_context(properties, stores or read_stores(properties, self._read, self._now_ms))
+
+    def adopt(self, context: ssl.SSLContext | None) -> None:
+        """Switches to new credentials. Open connections keep the old ones."""
+        self._context = context
+
+    def with_login(self, login: Login | None) -> Outgoing:
+        """Returns the same protocol and trust with another login, or with none."""
+        other = Outgoing()
+        other.protocol, other._context, other._login = self.protocol, self._context, login
+        return other
+
+    def tls(self) -> ssl.SSLContext | None:
+        """Returns the TLS context; None for plaintext."""
+        return self._context
+
+    def sasl(self, host: str) -> SaslClient | None:
+        """Returns a new SASL exchange for the host; None without SASL.
+
+        May block. Raises AuthenticationError.
+        """
+        return None if self._login is None else self._login.client(host)
+
+    async def sasl_beside(self, host: str) -> SaslClient | None:
+        """Like `sasl`, but does not block the event loop."""
+        if self._login is None or self._login.is_ready or self._run is None:
+            return self.sasl(host)
+        return await self._run(self._login.client, host)
+
+
+OPEN: Final = Outgoing()
+"""Plaintext without authentication."""

@@ -1,0 +1,108 @@
+"""A SASL login: a mechanism and its credentials, from which each connection gets its own exchange.
+
+Counterparts: LoginManager, SaslClientAuthenticator.createSaslClient, SaslClientCallbackHandler.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Protocol
+
+from credentials.errors import AuthenticationError, CredentialsError
+from credentials.exchange import BearerClient, PlainClient, ScramClient, ScramLogin
+from credentials.jaas import MODULE_OF_MECHANISM, LoginModule
+from credentials.sasl_properties import SaslProperties
+from protocol.sasl.scram import MECHANISMS as SCRAM_MECHANISMS
+from protocol.sasl.scram import TOKEN_AUTH, as_text
+
+if TYPE_CHECKING:
+    from credentials.bearer_source import BearerSource
+    from credentials.outgoing import SaslClient
+    from credentials.stores import ReadFile
+
+NewClient = Callable[[str], "SaslClient"]
+"""Creates an exchange for a host name."""
+
+
+def _wall_ms() -> int:
+    return time.time_ns() // 1_000_000
+
+
+def login_of_client(properties: Mapping[str, str], read: ReadFile) -> SaslLogin:
+    """Returns the login that a client's properties describe. Raises CredentialsError."""
+    return SaslLogin(SaslProperties(properties, read), properties.get("sasl.mechanism", "GSSAPI").strip())
+
+
+class Login(Protocol):
+    @property
+    def is_ready(self) -> bool:
+        """Whether `client` returns without blocking on a token issuer or a KDC."""
+        ...
+
+    @property
+    def client(self) -> NewClient:
+        """Creates an exchange for a host name. Raises AuthenticationError."""
+        ...
+
+
+class NoLogin:
+    """A placeholder for a login that is not configured, and probably not needed."""
+
+    is_ready = True
+
+    def __init__(self, reason: str) -> None:
+        self._reason = reason
+
+    def client(self, host: str) -> SaslClient:
+        raise AuthenticationError(f"this node cannot log in: {self._reason}")
+
+
+class SaslLogin:
+    """See `Login`."""
+
+    def __init__(
+        self,
+        sasl: SaslProperties,
+        mechanism: str,
+        draw: Callable[[], bytes] = lambda: os.urandom(16),
+        now_ms: Callable[[], int] = _wall_ms,
+    ) -> None:
+        """`draw` returns fresh random bytes. Raises CredentialsError."""
+        self._source: BearerSource | None = None
+        self._asks_others = mechanism == "GSSAPI"
+        self.client = self._new_client(sasl, mechanism, draw, now_ms)
+
+    @property
+    def is_ready(self) -> bool:
+        return not self._asks_others and (self._source is None or self._source.is_fresh)
+
+    def _new_client(
+        self, sasl: SaslProperties, mechanism: str, draw: Callable[[], bytes], now_ms: Callable[[], int]
+    ) -> NewClient:
+        if mechanism == "PLAIN":
+            name, password = _name_and_password(sasl.module(mechanism))
+            return lambda host: PlainClient(name, password)
+        if mechanism in SCRAM_MECHANISMS:
+            module = sasl.module(mechanism)
+            is_token = module.options.get(TOKEN_AUTH, "").lower() == "true"
+            login = ScramLogin(SCRAM_MECHANISMS[mechanism], *_name_and_password(module), is_token=is_token)
+            return lambda host: ScramClient(login, as_text(draw()))
+        if mechanism == "OAUTHBEARER":
+            from credentials.bearer_source import BearerSource
+
+            self._source = source = BearerSource(sasl, now_ms)
+            return lambda host: BearerClient(source.token(), source.extensions)
+        if mechanism == "GSSAPI":
+            from credentials.gssapi_client import gssapi_clients  # An optional dependency.
+
+            return gssapi_clients(sasl)
+        raise CredentialsError(f"there is no SASL mechanism {mechanism}; known are {', '.join(MODULE_OF_MECHANISM)}")
+
+
+def _name_and_password(module: LoginModule) -> tuple[str, str]:
+    name, password = module.options.get("username"), module.options.get("password")
+    if not name or not password:
+        raise CredentialsError(f"{module.name} needs the options username and password, and neither may be empty")
+    return name, password

@@ -1,0 +1,172 @@
+"""Runs a local three-node cluster for experiments: `make cluster`.
+
+    python -m ops.cluster [--data DIR] [--nodes N] [--port PORT] [--metrics-port PORT]
+
+Each node is a broker and a controller, with its own server.properties and data under DIR/node1, DIR/node2, ... Brokers
+listen on consecutive ports from PORT, and controllers 10,000 higher. Metrics and health checks use consecutive ports
+from 9404. All these ports must be free. Nodes are formatted at their first start, and keep their data. A node that is
+new or has lost its data joins the others, provided that they are a majority of their quorum. Ctrl-C stops all nodes. A
+node that exits for another reason is not restarted: kill one, watch how the others react, and restart it with the
+printed command.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+import subprocess
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+
+from broker.environment import output
+from broker.network.sockets import bind
+from broker.process.processes import NodeProcess, ProcessGroup, say
+from config.property_text import parse_properties
+from storage.checkpoints import META_PROPERTIES, decode_meta_properties
+
+BARNABAS = Path(sys.executable).with_name("barnabas")
+CONTROLLER_PORTS_ABOVE = 10_000
+METRICS_PORT = 9404
+CONTROLLERS = "controller.quorum.bootstrap.servers"
+MAX_REPLICAS = 3
+"""The default replication factor. With Kafka's default of 1, killing a node would take its partitions offline."""
+
+PROPERTIES = """\
+process.roles=broker,controller
+node.id={node_id}
+listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}
+controller.listener.names=CONTROLLER
+controller.quorum.bootstrap.servers={controllers}
+controller.quorum.auto.join.enable=true
+default.replication.factor={replicas}
+log.dirs={directory}/data
+metrics.port={metrics_port}
+"""
+
+
+class Node:
+    def __init__(self, node_id: int, directory: Path, port: int, metrics_port: int) -> None:
+        self.id = node_id
+        self.metrics_port = metrics_port
+        self.directory = directory
+        self.port = port
+        self.process = NodeProcess(node_id, ["serve", "--no-environment", str(self.file)])
+
+    @property
+    def file(self) -> Path:
+        return self.directory / "server.properties"
+
+    @property
+    def controller(self) -> str:
+        return f"127.0.0.1:{self.port + CONTROLLER_PORTS_ABOVE}"
+
+    @property
+    def meta_properties(self) -> Path:
+        return self.directory / "data" / META_PROPERTIES
+
+    @property
+    def is_formatted(self) -> bool:
+        return self.meta_properties.exists()
+
+    @property
+    def cluster_id(self) -> str:
+        """Requires a formatted node."""
+        return decode_meta_properties(self.meta_properties.read_bytes()).cluster_id or ""
+
+    def write_properties(self, nodes: Sequence[Node]) -> None:
+        self.directory.mkdir(parents=True, exist_ok=True)
+        self.file.write_text(
+            PROPERTIES.format(
+                node_id=self.id,
+                port=self.port,
+                controller_port=self.port + CONTROLLER_PORTS_ABOVE,
+                controllers=",".join(node.controller for node in nodes),
+                replicas=min(len(nodes), MAX_REPLICAS),
+                directory=self.directory,
+                metrics_port=self.metrics_port,
+            )
+        )
+
+
+def barnabas(*arguments: str) -> str:
+    return subprocess.run([str(BARNABAS), *arguments], check=True, capture_output=True, text=True).stdout.strip()
+
+
+def nodes_before(data: Path) -> int:
+    """How many nodes the cluster had when it was last started; 0 if there is none."""
+    texts = [file.read_text() for file in data.glob("node*/server.properties")]
+    settings = [{entry.key: entry.value for entry in parse_properties(text)} for text in texts]
+    return max((len(of_node[CONTROLLERS].split(",")) for of_node in settings if CONTROLLERS in of_node), default=0)
+
+
+def check_majority(nodes: Sequence[Node], before: int) -> None:
+    """Without a majority of the voters, no leader can be elected and no node can join, so nothing would be served."""
+    kept = [node.id for node in nodes if node.is_formatted]
+    if kept and 2 * len(kept) <= before:
+        raise SystemExit(
+            f"{nodes[0].directory.parent} has the data of {before} nodes, more than half of which are needed to go on, "
+            f"and of those to be started only {', '.join(map(str, kept))} has any. Bring back what is missing, "
+            f"start all with --nodes {before}, or begin a new cluster elsewhere with --data DIR"
+        )
+
+
+def format_new(nodes: Sequence[Node]) -> None:
+    """Formats all nodes as the initial voters of a new cluster, or only the empty ones, which then join the rest."""
+    new = [node for node in nodes if not node.is_formatted]
+    if 0 < len(new) < len(nodes):
+        cluster_id = next(node.cluster_id for node in nodes if node.is_formatted)
+        for node in new:
+            say(f"node {node.id}  has no data: it joins the cluster of the others, and copies what it is to have\n")
+            barnabas("format", "-t", cluster_id, "-c", str(node.file), "--no-initial-controllers")
+    elif new:
+        cluster_id = barnabas("random-uuid")
+        voters = ",".join(f"{node.id}@{node.controller}:{barnabas('random-uuid')}" for node in nodes)
+        for node in nodes:
+            barnabas("format", "-t", cluster_id, "-c", str(node.file), "--initial-controllers", voters)
+
+
+def check_ports(nodes: Sequence[Node]) -> None:
+    """A node that is still running, from the quick start for example, would leave the cluster one short."""
+    for node in nodes:
+        for port in (node.port, node.port + CONTROLLER_PORTS_ABOVE, node.metrics_port):
+            try:
+                bind("127.0.0.1", port).close()
+            except OSError as error:
+                raise SystemExit(
+                    f"{error.strerror}. Stop what listens there, perhaps another node, or take other ports: "
+                    f"{os.path.relpath(sys.executable)} -m ops.cluster --port PORT --metrics-port PORT"
+                ) from None
+
+
+def main(arguments: Sequence[str] | None = None) -> int:
+    parser = argparse.ArgumentParser(description="Three nodes on this machine that are one cluster.")
+    parser.add_argument("--data", type=Path, default=Path("data-cluster"), help="default: %(default)s")
+    parser.add_argument("--nodes", type=int, default=3, help="default: %(default)s")
+    parser.add_argument("--port", type=int, default=9092, help="the first broker's; default: %(default)s")
+    parser.add_argument("--metrics-port", type=int, default=METRICS_PORT, help="the first node's; default: %(default)s")
+    options = parser.parse_args(arguments)
+    nodes = [
+        Node(index + 1, options.data.resolve() / f"node{index + 1}", options.port + index, options.metrics_port + index)
+        for index in range(options.nodes)
+    ]
+    check_ports(nodes)
+    check_majority(nodes, nodes_before(options.data))
+    for node in nodes:
+        node.write_properties(nodes)
+    format_new(nodes)
+    files = {node.process: node.file for node in nodes}
+
+    def on_end(process: NodeProcess) -> None:
+        again = f"{os.path.relpath(BARNABAS)} serve {os.path.relpath(files[process])}"
+        say(f"node {process.id}  has ended with {process.code}; to start it again: {again}\n")
+
+    group = ProcessGroup([node.process for node in nodes], on_end)
+    group.handle_signals()
+    output.take_over()
+    say(f"bootstrap servers: {','.join(f'127.0.0.1:{node.port}' for node in nodes)}; Ctrl-C stops all\n")
+    return group.run()
+
+
+if __name__ == "__main__":
+    sys.exit(main())
