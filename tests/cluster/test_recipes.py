@@ -136,7 +136,7 @@ def test_a_recipe_succeeds_or_refuses_with_the_reason(tmp_path, section, has_fai
 
         sys.stdout.write(f"{refusal}\n")
         if has_failure and must_refuse:
-            assert refusal is not None and re.search(rf"(broker|controller|node)s? {down}\b", refusal)
+            assert refusal is not None and re.search(rf"(broker|controller|node)s? {down}\b", refusal, re.I)
         else:
             assert refusal is None
         site.run("produce", "orders", "after")
