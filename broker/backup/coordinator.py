@@ -221,6 +221,7 @@ class Coordinator:
             await in_slices(draft.apply(uploaded), self._clock)
         for broker_id, uploaded in results.items():
             if uploaded.error:
+                await self._writer.renew_backup_id()
                 raise BackupError(f"broker {broker_id}: {uploaded.error}")
         if draft.unfinished:
             problem = next((each.problem for each in results.values() if each.problem), None)

@@ -21,6 +21,7 @@ from broker.backup.status import BackupError, BackupStatus, FencedError, RetryEr
 from broker.backup.take_over import generation_to_replace
 from broker.backup.writer import PointWriter
 from common.log_throttle import LogThrottle
+from protocol.ids import Uuid
 from storage.remote.errors import StoreError
 
 RETRY_S: Final = 0.1
@@ -54,6 +55,8 @@ class BackupService:
         """The backup has everything that was committed then."""
         self._proven: Instant | None = None
         """When the latest check that found no damage began. Neither instant moves back with a new coordinator."""
+        self._deletions: dict[Uuid, float] = {}
+        """Since when each expired remote segment waits for a cut."""
 
     @property
     def status(self) -> BackupStatus:
@@ -100,6 +103,17 @@ class BackupService:
     def point_time_ms(self) -> int:
         """Returns the time that a point would get now."""
         return self._context.point_clock.wall_ms()
+
+    def may_delete(self, segment_id: Uuid, time_ms: int) -> bool:
+        """Whether no point needs a remote segment whose deletion began at this time. Whatever the clocks say, the
+        newest point may need it until the backup has a cut from after the first call."""
+        if not self.is_expired(time_ms):
+            return False
+        asked_s = self._deletions.setdefault(segment_id, self._clock.monotonic())
+        if self._current is None or self._current.monotonic_s <= asked_s:
+            return False
+        del self._deletions[segment_id]
+        return True
 
     def is_expired(self, time_ms: int) -> bool:
         """Whether all points that can be restored are later than this time."""

@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Final
 
 from msgspec.structs import replace
@@ -152,6 +153,11 @@ class PointWriter:
             if not await may_take_over(header, context, image):
                 raise
             logger.warning("This cluster takes its backup back from the restore %s", header.generation)
+
+    async def renew_backup_id(self) -> None:
+        """Brokers upload nothing while the id in the store is missing, damaged, or another than this writer's."""
+        with suppress(StoreError):
+            await self._prepare_store()
 
     async def _prepare_store(self) -> None:
         self.backup_id, is_conditional = await self._store.run(PrepareStore(self._context.environment.random.uuid()))

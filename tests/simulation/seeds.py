@@ -34,7 +34,7 @@ FIXED: Final = (
     *BACKUPS[:40],
     *TIERED[:20],
     *COMBINED[:40],
-    *DAMAGED_BACKUPS[:10],
+    *DAMAGED_BACKUPS[:40],
 )
 """In `make sim`."""
 
@@ -59,6 +59,8 @@ REGRESSIONS: Final[dict[int, str]] = {
     3000629: "fsck took the leader epochs of a log for damaged that a clean stop had left as a crash had",
     7000051: "a replica whose first segment was deleted became the leader, and raised the log start of all replicas",
     7000073: "the only replica was renamed as stray because of a flipped bit in its topic id, and began again empty",
+    7500010: "a broker whose clock was behind deleted remote segments that the newest point needed",
+    7500021: "a damaged backup-id stopped all uploads, and so the check that would have repaired it",
 }
 """The seeds of fixed failures, with their causes."""
 
