@@ -31,6 +31,7 @@ from client.errors import (
     name_of,
 )
 from client.settings import Settings
+from common.backoff import Backoff, exponential_delay
 from credentials.errors import AuthenticationError, LoginError
 from protocol.errors import ErrorCode
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
@@ -153,7 +154,7 @@ class Client:
             return attempt()  # Nested: the outer call retries.
         began = self._clock()
         self._until = began + self._settings.api_timeout_s
-        backoff_s = self._settings.backoff_s
+        backoff = Backoff(self._settings.backoff_s, self._settings.backoff_max_s)
         has_warned = False
         misled_since: float | None = None
         """Since when a wrong advertised address has been the only obstacle."""
@@ -177,6 +178,7 @@ class Client:
                     patience_s = min(patience_s, misled_since - began + self._address_timeout_s())
                 else:
                     misled_since = None
+                backoff_s = backoff.next_delay()
                 if self._clock() + backoff_s >= began + patience_s:
                     if isinstance(cause, WrongAddressError):
                         raise cause
@@ -185,7 +187,6 @@ class Client:
                     has_warned = True
                     self.warn(f"{cause}; trying again for {patience_s:g} s")
                 self._sleep(backoff_s)
-                backoff_s = min(backoff_s * 2, self._settings.backoff_max_s)
         finally:
             self._until = None
 
@@ -387,7 +388,7 @@ class Client:
     def _open(self, address: Address) -> Connection:
         setup_s = self._settings.setup_timeout_s
         if self._until is not None or self._settings.keeps_trying:
-            setup_s = min(setup_s, FIRST_SETUP_S * 2 ** self._failures[address])
+            setup_s = exponential_delay(FIRST_SETUP_S, setup_s, self._failures[address])
         until = min(self._due(), self._clock() + setup_s)
         try:
             connection = Connection(

@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Protocol
 
+from common.backoff import exponential_delay
 from raft.voters import Node
 
 INFINITY = float("inf")
@@ -87,7 +88,7 @@ class RequestManager:
 
     def _backoff_ms(self, node: Node) -> float:
         doublings = max(0, self._refusals.get(node.id, 0) - REFUSALS_MIN)
-        return max(self._retry_backoff_ms, min(self._retry_backoff_ms * 2.0 ** min(doublings, 30), BACKOFF_MAX_MS))
+        return max(self._retry_backoff_ms, exponential_delay(self._retry_backoff_ms, BACKOFF_MAX_MS, doublings))
 
     def is_ready(self, node: Node, now_ms: float) -> bool:
         connection = self._connections.get(node.id)

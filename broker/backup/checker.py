@@ -15,6 +15,7 @@ from broker.backup.clock import Instant
 from broker.backup.context import BackupContext
 from broker.backup.maintenance import Maintenance
 from broker.backup.writer import PointWriter
+from common.backoff import Backoff
 from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from storage.backup.encoding import encode_backup_id
 from storage.backup.points import BACKUP_ID, PointHeader
@@ -50,7 +51,7 @@ class Checker:
         self._task: asyncio.Task[_Result] | None = None
         self._period_s = min(INTERVALS_PER_CHECK * context.interval_s, writer.expiry_period_s, PERIOD_S_MAX)
         self._due_s = 0.0
-        self._retry_s = context.interval_s
+        self._backoff = Backoff(context.interval_s, self._period_s)
         self._read_objects: set[str] = set()
 
     def start_if_due(self) -> None:
@@ -98,7 +99,8 @@ class Checker:
         if found.problem or not header.is_complete:
             self._retry_soon()
             return
-        self._due_s, self._retry_s = begun.monotonic_s + self._period_s, self._context.interval_s
+        self._due_s = begun.monotonic_s + self._period_s
+        self._backoff.reset()
         if not found.has_gaps:
             self.proof = Proof(header.number, begun)
 
@@ -109,7 +111,7 @@ class Checker:
 
     def _retry_soon(self) -> None:
         """The delay grows, so that a store which loses everything is not filled again and again."""
-        self._due_s, self._retry_s = self._clock.monotonic() + self._retry_s, min(2 * self._retry_s, self._period_s)
+        self._due_s = self._clock.monotonic() + self._backoff.next_delay()
 
     def _repair(self, header: PointHeader, found: Findings) -> None:
         writer = self._writer

@@ -20,6 +20,7 @@ from broker.backup.participant import Participant
 from broker.backup.status import BackupError, BackupStatus, FencedError, RetryError, State, UnsupportedError
 from broker.backup.take_over import generation_to_replace
 from broker.backup.writer import PointWriter
+from common.backoff import Backoff
 from common.log_throttle import LogThrottle
 from protocol.ids import Uuid
 from storage.remote.errors import StoreError
@@ -142,7 +143,8 @@ class BackupService:
         self._task = asyncio.create_task(self._run())
 
     async def _run(self) -> None:
-        retry_s, interval_s = RETRY_S, self._context.interval_s
+        interval_s = self._context.interval_s
+        backoff = Backoff(RETRY_S, interval_s)
         while True:
             begun_s, uploaded_bytes = self._clock.monotonic(), self.uploaded_bytes
             try:
@@ -151,10 +153,12 @@ class BackupService:
                 self._failed(error)
                 # A backlog is uploaded in several attempts, which must not back off.
                 is_progress = isinstance(error, RetryError) and self.uploaded_bytes > uploaded_bytes
-                await asyncio.sleep(interval_s if isinstance(error, UnsupportedError) else min(retry_s, interval_s))
-                retry_s = RETRY_S if is_progress else min(2 * retry_s, interval_s)
+                await asyncio.sleep(interval_s if isinstance(error, UnsupportedError) else backoff.next_delay())
+                if is_progress:
+                    backoff.reset()
             else:
-                retry_s, self._succeeded_s = RETRY_S, self._clock.monotonic()
+                backoff.reset()
+                self._succeeded_s = self._clock.monotonic()
                 # Tiered storage waits for the end of this state, so the coordinator is asked more often.
                 is_starting = self.status.state is State.STARTING
                 await asyncio.sleep(begun_s + min(interval_s, 1.0 if is_starting else interval_s) - self._succeeded_s)

@@ -20,6 +20,7 @@ from broker.environment.environment import Clock, Random
 from broker.network.generations import OwnGeneration
 from broker.network.reachability import OnAttempt
 from broker.security.origin import Origin
+from common.backoff import Backoff
 from credentials.outgoing import OPEN, Outgoing
 from protocol import apis
 from protocol.acls import ANONYMOUS
@@ -183,7 +184,7 @@ class ClusterControllerChannel:
             raise ApiError(ErrorCode.REQUEST_TIMED_OUT, f"{what} in time.") from None
 
     async def _finish(self, first: asyncio.Future[Message] | None, pending: _PendingRequest) -> Message:
-        attempt, pause_s = first, RETRY_S
+        attempt, backoff = first, Backoff(RETRY_S, RETRY_MAX_S)
         while True:
             try:
                 if attempt is None and self._local is not None and self._local.is_active:
@@ -202,8 +203,8 @@ class ClusterControllerChannel:
             except OSError as error:
                 logger.debug("the active controller did not answer: %s", error)
             attempt = None
-            has_changed = await self._wait_for_controller(pause_s)
-            pause_s = RETRY_S if has_changed else min(2 * pause_s, RETRY_MAX_S)
+            if await self._wait_for_controller(backoff.next_delay()):
+                backoff.reset()
 
     async def _wait_for_controller(self, pause_s: float) -> bool:
         """Returns True when a leader change is notified, or False after `pause_s`."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import logging
 
+from common.backoff import Backoff
 from common.peer_errors import PeerErrorLog
 
 
@@ -12,17 +13,14 @@ class RetryBackoff:
     def __init__(self, log: logging.Logger, what: str, *, first_s: float, longest_s: float) -> None:
         """`what` names the operation, such as "the registration of controller 1"."""
         self._what = what
-        self._first_s = first_s
-        self._longest_s = longest_s
+        self._backoff = Backoff(first_s, longest_s)
         self._peer_errors = PeerErrorLog(log, lambda: asyncio.get_running_loop().time())
-        self._failures = 0
 
     def failed(self, cause: object) -> float:
         """Records a failed attempt, and returns the delay before the next one."""
         self._peer_errors.report(self, self._what, f"fails: {cause}")
-        self._failures += 1
-        return min(self._first_s * 2.0 ** min(self._failures - 1, 30), self._longest_s)
+        return self._backoff.next_delay()
 
     def succeeded(self) -> None:
-        self._failures = 0
+        self._backoff.reset()
         self._peer_errors.resolve(self, "succeeds again")

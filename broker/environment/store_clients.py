@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, cast
 
 from broker.environment.child_process import start_child_process
 from broker.environment.store_channel import NodeChannel
+from common.backoff import exponential_delay
 from storage.remote.errors import StoreError, StoreProcessError
 
 if TYPE_CHECKING:
@@ -191,7 +192,7 @@ class ProcessStoreClient:
             self._idle_timer.cancel()
         if self._results:
             self._deaths += 1
-            pause_s = min(RESTART_PAUSE_S * 2.0 ** min(self._deaths - 2, 30), RESTART_PAUSE_MAX_S)
+            pause_s = exponential_delay(RESTART_PAUSE_S, RESTART_PAUSE_MAX_S, self._deaths - 2)
             self._next_start_s = asyncio.get_running_loop().time() + (pause_s if self._deaths > 1 else 0)
         self._channel.close()
         task = asyncio.create_task(self._reap(self._process, list(self._results.values())))

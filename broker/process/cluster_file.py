@@ -21,6 +21,7 @@ import msgspec
 from broker.environment.child_process import start_child_process
 from broker.environment.environment import Environment
 from broker.environment.errors import StartupError
+from common.backoff import Backoff
 from common.listing import some_of
 from config.apply_messages import ApplyReport, ApplyRequest
 from config.node_config import NodeConfig
@@ -108,10 +109,9 @@ class ClusterFile:
         await self._end_process()
 
     async def _apply_until(self, is_final: Callable[[ApplyReport], bool], pause_max_s: float) -> ApplyReport:
-        pause_s = RETRY_S
+        backoff = Backoff(RETRY_S, pause_max_s)
         while not is_final(report := await self._attempt()):
-            await asyncio.sleep(pause_s)
-            pause_s = min(pause_s * 2, pause_max_s)
+            await asyncio.sleep(backoff.next_delay())
         return report
 
     async def _attempt(self) -> ApplyReport:

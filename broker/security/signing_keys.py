@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from jwt import PyJWTError
 from jwt.algorithms import ECAlgorithm, OKPAlgorithm, RSAAlgorithm
 
+from common.backoff import Backoff
 from credentials.errors import CredentialsError
 
 if TYPE_CHECKING:
@@ -102,7 +103,7 @@ class SigningKeys:
         self._monotonic = monotonic
         self._keys: list[SigningKey] | None = None
         self._reading: asyncio.Future[None] | None = None
-        self._failures = 0
+        self._backoff = Backoff(refreshing.retry_s, refreshing.retry_max_s)
         self._next_s = 0.0
         self._next_for_unknown_s = 0.0
 
@@ -141,14 +142,13 @@ class SigningKeys:
         try:
             keys = parse_keys(await self._executor.run(self._fetch))
         except (OSError, ValueError, CredentialsError) as error:
-            self._failures += 1
-            pause_s = min(self._refreshing.retry_s * 2.0 ** min(self._failures - 1, 30), self._refreshing.retry_max_s)
-            self._next_s = self._monotonic() + pause_s
+            self._next_s = self._monotonic() + self._backoff.next_delay()
             logger.warning("the keys of bearer tokens cannot be read from %s: %s", self._location, error)
         else:
             if self._keys is None or {key.id for key in keys} != {key.id for key in self._keys}:
                 logger.info("%d key(s) of bearer tokens are known from %s", len(keys), self._location)
-            self._keys, self._failures = keys, 0
+            self._keys = keys
+            self._backoff.reset()
             self._next_s = self._monotonic() + self._refreshing.interval_s
         finally:
             self._reading = None

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
+from common.backoff import exponential_delay
 from config.dead_letters import DEAD_LETTERS_VERSION, TOPIC_NAME
 from config.dynamic import ConfigLayers
 
@@ -36,8 +37,8 @@ class ShareSettings(NamedTuple):
 
     def backoff_s(self, delivery_count: int, jitter: float) -> float:
         """Returns the wait after a failed delivery. `jitter`, from 0 to 1, only lengthens it."""
-        wait_ms = self.backoff_ms * 2.0 ** min(delivery_count - 1, 31) * (1 + JITTER_MAX * jitter)
-        return min(wait_ms, max(self.backoff_ms, self.backoff_max_ms)) / 1000
+        first_ms, longest_ms = self.backoff_ms * (1 + JITTER_MAX * jitter), max(self.backoff_ms, self.backoff_max_ms)
+        return exponential_delay(first_ms, longest_ms, delivery_count - 1) / 1000
 
 
 def share_settings(layers: ConfigLayers, overrides: Mapping[str, str], share_version: int) -> ShareSettings:

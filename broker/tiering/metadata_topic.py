@@ -20,6 +20,7 @@ from broker.replication.replica import Replica
 from broker.tiering.context import TieringContext
 from broker.tiering.metadata_reader import MetadataReader
 from client.produce import partition_for_key
+from common.backoff import Backoff
 from config.tiered_topics import plan_metadata_topic
 from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.ids import Uuid
@@ -137,14 +138,13 @@ class MetadataTopic:
         cause: object = "no response"
         try:
             async with asyncio.timeout(WRITE_TIMEOUT_S):
-                pause_s = FIRST_RETRY_S
+                backoff = Backoff(FIRST_RETRY_S, LONGEST_RETRY_S)
                 while True:
                     try:
                         return await self._write_once(events[0], batch, len(events))
                     except (ApiError, OSError, StorageError) as error:
                         cause = error
-                    await asyncio.sleep(pause_s)
-                    pause_s = min(pause_s * 2, LONGEST_RETRY_S)
+                    await asyncio.sleep(backoff.next_delay())
         except TimeoutError:
             message = f"{REMOTE_LOG_METADATA_TOPIC} cannot be written: {cause}"
             raise ApiError(ErrorCode.REQUEST_TIMED_OUT, message) from None

@@ -19,6 +19,7 @@ from broker.tiering.concurrency_limit import ConcurrencyLimit
 from broker.tiering.download_cache import DownloadCache
 from broker.tiering.segment_reader import RemoteSlice, SegmentReader
 from broker.tiering.store_settings import store_settings
+from common.backoff import Backoff
 from config.node_config import NodeConfig
 from protocol.errors import ApiError
 from storage.files import File
@@ -215,6 +216,7 @@ class RemoteStorageManager:
     async def _check_until_usable(self, delay_s: float) -> None:
         settings, is_first = self.settings, not delay_s
         job = CheckStore(f".barnabas-check-{settings.node_id}", settings.key_pairs, self._may_write)
+        backoff = Backoff(max(2 * delay_s, _FIRST_CHECK_DELAY_S), _LONGEST_CHECK_DELAY_S)
         while True:
             await asyncio.sleep(delay_s)
             was_usable = self.is_usable
@@ -230,7 +232,7 @@ class RemoteStorageManager:
                 activity = "delete" if self.is_usable else "copy or read"
                 logger.error("Tiered storage cannot %s segments: %s", activity, problem)
             self.last_error = problem
-            delay_s = min(max(2 * delay_s, _FIRST_CHECK_DELAY_S), _LONGEST_CHECK_DELAY_S)
+            delay_s = backoff.next_delay()
         if is_first or self.last_error is not None:
             logger.info("Tiered storage uses %s", settings.mask(str(settings.location)))
         self.last_error = None

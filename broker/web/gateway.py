@@ -21,6 +21,7 @@ import msgspec
 from broker.environment.environment import Environment
 from broker.environment.errors import StartupError
 from broker.network.sockets import bind_all, close_all, start_listening
+from common.backoff import Backoff
 from config.gateway import (
     ServiceBinding,
     advertised_host,
@@ -65,7 +66,7 @@ class GatewayLauncher:
         """The task that starts the process or waits for its exit."""
         self._launch_message = b""
         self._pause: asyncio.TimerHandle | None = None
-        self._pause_s = RESTART_PAUSE_S
+        self._backoff = Backoff(RESTART_PAUSE_S, RESTART_PAUSE_MAX_S)
         self.urls: dict[str, str] = {}
         """By service name."""
 
@@ -154,13 +155,13 @@ class GatewayLauncher:
 
     def _refuse_for_a_while(self, reason: str) -> None:
         """The process would probably fail again at once, so clients are refused instead of being left waiting."""
-        logger.warning("%s; it is tried again in %g s", reason, self._pause_s)
+        pause_s = self._backoff.next_delay()
+        logger.warning("%s; it is tried again in %g s", reason, pause_s)
         loop = asyncio.get_running_loop()
         for bound in self._bound:
             bound.setblocking(False)
             loop.add_reader(bound.fileno(), _refuse, bound)
-        self._pause = loop.call_later(self._pause_s, self._watch)
-        self._pause_s = min(2 * self._pause_s, RESTART_PAUSE_MAX_S)
+        self._pause = loop.call_later(pause_s, self._watch)
 
     def _unwatch(self) -> None:
         if self._pause is not None:
@@ -207,7 +208,7 @@ class GatewayLauncher:
         if code > 0:
             self._refuse_for_a_while(f"the gateway exited with code {code}; see its standard error output")
         else:
-            self._pause_s = RESTART_PAUSE_S
+            self._backoff.reset()
             self._watch()
 
 

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from client.errors import ClientError
+from common.backoff import exponential_delay
 
 _TIMES: Final = {
     "retries.wait.ms": "backoff_s",
@@ -33,7 +34,7 @@ class HttpOptions(NamedTuple):
 
     def backoff_before(self, retry: int) -> float:
         """Returns a random wait, whose limit doubles with each retry. The first retry is number 0."""
-        return random.uniform(0, min(self.backoff_s * 2 ** min(retry, 31), self.backoff_max_s))
+        return random.uniform(0, exponential_delay(self.backoff_s, self.backoff_max_s, retry))
 
 
 def http_options(properties: Mapping[str, str]) -> HttpOptions:

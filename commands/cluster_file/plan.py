@@ -17,6 +17,7 @@ from commands.cluster_file.changes import Plan
 from commands.cluster_file.declarations import Declarations
 from commands.cluster_file.subjects import SubjectPlanner
 from commands.cluster_file.topics import TopicPlanner
+from common.backoff import Backoff
 from common.listing import some_of
 
 VISIBLE_S: Final = 15.0
@@ -49,11 +50,11 @@ class Applier(NamedTuple):
         assert not plan.problems
         for step in plan.steps:
             step()
-        deadline_s, pause_s = time.monotonic() + VISIBLE_S, PAUSE_S
+        deadline_s, backoff = time.monotonic() + VISIBLE_S, Backoff(PAUSE_S, 1.0)
         while left := self._differences(plan):
             if time.monotonic() > deadline_s:
                 raise UnsettledError(f"The cluster still differs, perhaps by somebody else's change: {some_of(left)}")
-            time.sleep(pause_s := min(pause_s * 2, 1.0))
+            time.sleep(backoff.next_delay())
 
     def _differences(self, applied: Plan) -> list[str]:
         try:

@@ -24,6 +24,7 @@ from broker.coordinator.transactions.transaction_verification import (
 )
 from broker.environment.environment import Clock
 from broker.replication.replica_manager import ReplicaManager
+from common.backoff import Backoff
 from config.node_config import NodeConfig
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import TopicPartition
@@ -112,7 +113,7 @@ class TransactionVerifier:
         config = self._config()
         timeout_s = min(config.add_partitions_to_txn_retry_backoff_max_ms, config.request_timeout_ms) / 1000
         give_up_s = self._clock.monotonic() + timeout_s
-        pause_ms = FIRST_PAUSE_MS
+        backoff = Backoff(FIRST_PAUSE_MS, config.add_partitions_to_txn_retry_backoff_ms)
         while True:
             if requested is None:
                 begun = await self._begin(transaction, sequences, operation)
@@ -127,8 +128,7 @@ class TransactionVerifier:
                 or self._clock.monotonic() >= give_up_s
             ):
                 return begun.verified(errors)
-            await asyncio.sleep(min(pause_ms, config.add_partitions_to_txn_retry_backoff_ms) / 1000)
-            pause_ms *= 2
+            await asyncio.sleep(backoff.next_delay() / 1000)
             requested = None
 
 

@@ -28,6 +28,7 @@ from typing import Final, NamedTuple, Protocol
 from broker.environment.time_slicing import group_by
 from broker.replication.leader.fetch_sessions import INITIAL_EPOCH, NO_SESSION, next_epoch
 from broker.replication.partition import DISK_FULL_MAX_BYTES
+from common.backoff import exponential_delay
 from protocol.errors import ErrorCode
 from protocol.ids import OffsetAndEpoch, TopicPartition, Uuid
 from protocol.messages.fetch import FetchRequest, FetchResponse
@@ -589,7 +590,7 @@ class FetcherStateMachine:
 
 def backoff_s(failures: int, max_s: float) -> float:
     """Returns how long to pause after one more failure."""
-    return min(FIRST_BACKOFF_S * 2.0 ** min(failures, 30), max_s)
+    return exponential_delay(FIRST_BACKOFF_S, max_s, failures)
 
 
 def _uses_remote_storage(config: LogConfig) -> bool:

@@ -21,6 +21,7 @@ import msgspec
 from client.client import Client
 from client.errors import ClientError, RefusedError
 from client.membership import JoinOptions, Membership
+from common.backoff import Backoff
 from gateway.registry.cluster.election_protocol import (
     PROTOCOL,
     PROTOCOL_TYPE,
@@ -87,14 +88,14 @@ class Election:
             self._membership.leave(client)
 
     def _run(self) -> None:
-        pause_s, backoff_s = 0.0, PAUSE_S
+        pause_s, backoff = 0.0, Backoff(PAUSE_S, PAUSE_MAX_S)
         while not self._stopped.wait(pause_s):
             try:
                 self._keep() if self._is_joined else self._join()
-                pause_s, backoff_s = self._interval_s, PAUSE_S
+                pause_s = self._interval_s
+                backoff.reset()
             except ClientError as error:
-                pause_s = self._after(error) or backoff_s
-                backoff_s = min(backoff_s * 2, PAUSE_MAX_S)
+                pause_s = self._after(error) or backoff.next_delay()
         for client in self._clients:
             client.close()
 

@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 from client.errors import ClientError, RefusedError, UnreachableError
 from client.fetched import Fetched, batches_of, next_offset
 from client.offsets import EARLIEST
+from common.backoff import Backoff
 from gateway.registry.cluster.topic import PRODUCER_ID, SchemasTopic
 from gateway.registry.state.state import State
 from protocol.errors import DecodeError, ErrorCode
@@ -93,7 +94,7 @@ class Store:
                 )
 
     def _run(self) -> None:
-        pause_s = PAUSE_S
+        backoff = Backoff(PAUSE_S, PAUSE_MAX_S)
         while not self._stopped.is_set():
             try:
                 self._follow()
@@ -102,9 +103,10 @@ class Store:
                     break
                 if str(error) != str(self.problem):
                     logger.warning("the registry cannot read its topic: %s", error)
-                pause_s = PAUSE_S if self.problem is None else min(pause_s * 2, PAUSE_MAX_S)
+                if self.problem is None:
+                    backoff.reset()
                 self.problem = error
-                self._stopped.wait(pause_s)
+                self._stopped.wait(backoff.next_delay())
             except Exception as error:
                 # State and topic may differ now, so the state serves no more requests.
                 logger.exception("the reader of the registry has failed")
