@@ -25,10 +25,10 @@ SECTIONS = {
 RECIPES = {
     # The node that is down in the second run, and whether the recipe must then refuse.
     "From one node to three": (3, True),
-    "Adding a broker": (2, False),
+    "Adding a broker": (2, True),
     "Removing a node": (2, True),
-    "Replacing a node": (2, True),
-    "Rebalancing": (2, False),
+    "Replacing a node": (2, False),
+    "Rebalancing": (2, True),
     "A full disk": (2, False),
     "Records that are too large": (2, False),
     "Restarting a node": (3, True),
