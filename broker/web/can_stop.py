@@ -58,6 +58,7 @@ class StopRoutes:
             "node": config.node_id,
             "cluster_id": self._node.cluster_id,
             "hosts": sorted({each.host for each in endpoints if each.host}),
+            "is_broker": config.is_broker,
             "is_stopping": self._node.is_stopping or has_intent,
         }
         return HttpResponse(200, f"{json.dumps(found)}\n".encode(), "application/json")

@@ -250,3 +250,19 @@ def test_the_hook_announces_its_intent_and_then_asks_about_all_stopping_nodes(sc
         monkeypatch.setattr(pre_stop, name, value)
     assert pre_stop.why_wait("kafka-0", {}, allows_single_replica=True) == "no"
     assert paths[-1] == "/can-stop?nodes=0,1&allow-single-replica=true"
+
+
+@pytest.mark.parametrize(("is_broker_stopping", "asked"), [(True, "broker"), (False, "127.0.0.1")])
+def test_a_controller_asks_a_broker_if_a_broker_stops_too(script, monkeypatch, is_broker_stopping, asked):
+    pre_stop = script("pre_stop")
+    others = {
+        "controller": {"node": 1, "is_broker": False},
+        "broker": {"node": 2, "is_broker": True, "is_stopping": is_broker_stopping},
+    }
+
+    def get(host, path, *_):
+        return (503, host) if "can-stop" in path else (200, json.dumps({"node": 0, "is_broker": False}))
+
+    for name, value in {"get": get, "identities": lambda _: others, "other_hosts": lambda *_: []}.items():
+        monkeypatch.setattr(pre_stop, name, value)
+    assert pre_stop.why_wait("kafka-0", {}, allows_single_replica=True) == asked

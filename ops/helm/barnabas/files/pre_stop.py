@@ -55,9 +55,14 @@ def why_wait(pod: str, settings: dict[str, Any], *, allows_single_replica: bool)
         return None  # The node has not started, or hangs.
     own = json.loads(text)
     others = {host: each for host, each in identities(other_hosts(pod, settings)).items() if each}
-    stopping = sorted({own["node"], *(each["node"] for each in others.values() if each.get("is_stopping"))})
+    leaving = [own, *(each for each in others.values() if each.get("is_stopping"))]
+    stopping = sorted({each["node"] for each in leaving})
+    nodes = {LOCAL: own, **others}
+    # A dedicated controller has no credentials to ask a broker for its disks.
+    needs_broker = any(each.get("is_broker") for each in leaving)
+    hosts = sorted(nodes, key=lambda host: needs_broker and not nodes[host].get("is_broker"))
     # A node that is not ready cannot tell, but the others may still need its vote.
-    ready = next((host for host in (LOCAL, *others) if get(host, "/readyz")[0] == 200), None)
+    ready = next((host for host in hosts if get(host, "/readyz")[0] == 200), None)
     if ready is None:
         _log("no node is ready, so waiting would protect nothing")
         return None

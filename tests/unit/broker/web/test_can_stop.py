@@ -97,7 +97,7 @@ def test_bad_queries_limits_and_intents():
         def is_stopping():
             return json.loads(routes.identity().body)["is_stopping"]
 
-        identity = {"node": 1, "cluster_id": CLUSTER_ID, "hosts": ["10.0.0.1"], "is_stopping": False}
+        identity = {"node": 1, "cluster_id": CLUSTER_ID, "hosts": ["10.0.0.1"], "is_broker": True, "is_stopping": False}
         assert json.loads(routes.identity().body) == identity
         assert [routes.stop_intent(each).status for each in ({}, {"seconds": "601"}, {"seconds": "-1"})] == [400] * 3
         for seconds, wait_s in (("0", 0), ("5", 6)):
