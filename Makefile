@@ -87,6 +87,7 @@ test-all: test
 	$(PYTEST) -m 'extended and not long'
 
 long: setup
+	$(INSTALL) -e '.[zookeeper]'
 	$(PYTEST) -m long
 
 unit: setup
@@ -159,7 +160,7 @@ ecosystem: setup
 	$(BIN)/python -m tests.ecosystem $(ECOSYSTEM)
 
 tiering-kafka: setup
-	$(BIN)/pytest -n 0 tests/tiering/with_kafka.py
+	$(BIN)/pytest -n 0 -m long tests/tiering/test_with_kafka.py
 
 bench-backup: setup
 	$(BIN)/python -m bench.backup $(BACKUP)
@@ -169,17 +170,17 @@ bench-tiering: setup
 
 kerberos: setup
 	$(BIN)/pip install --quiet -e '.[gssapi]'
-	$(BIN)/pytest tests/kerberos/logins.py
+	$(BIN)/pytest -m long tests/kerberos
 
 zookeeper: setup
 	$(BIN)/pip install --quiet -e '.[zookeeper]'
-	$(BIN)/pytest -n 0 $(addprefix tests/zookeeper/,test_first_start.py killed.py logins.py migrations.py)
+	$(BIN)/pytest -n 0 -m '' tests/zookeeper --ignore tests/zookeeper/test_discovery.py
 
 discovery: setup
-	$(BIN)/pytest -n 0 tests/zookeeper/discovery.py
+	$(BIN)/pytest -n 0 -m long tests/zookeeper/test_discovery.py
 
 bridge: setup
-	$(BIN)/pytest -n 0 tests/bridge/bridges.py
+	$(BIN)/pytest -n 0 -m long tests/bridge
 
 docs: setup
 	$(BIN)/python -m docs.generators.config_document

@@ -1,10 +1,10 @@
-"""How long clients stand still when nodes die, hang or are cut off, beside Apache Kafka under the same script.
+"""Measures how long clients stall when nodes die, hang or are partitioned, and does the same for Apache Kafka.
 
     python -m bench.stalls [--rows TEXT ...] [--servers NAME ...] [--minutes N] [--resume] [--write] [--list]
 
-Each repeat is kept in bench/stalls.json as soon as it is measured, and bench/STALLS.md is written anew (both with
-`--write` only). A row that is measured again begins anew, unless `--resume` is given: then what is missing of its
-repeats is measured, whatever commit the others are of; so they can be gathered `--minutes` by minutes. Rows with cuts
+With `--write`, each repeat is saved in bench/stalls.json at once, and bench/STALLS.md is rewritten. Measuring a row
+again discards its earlier repeats. `--resume` keeps them, even those of other commits, and measures only the missing
+ones, so that a long run can be split with `--minutes`. Rows with network partitions
 or full disks need root, for network namespaces and mounts.
 """
 

@@ -79,10 +79,12 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """`make test` does not even import the files of the other tier."""
-    if config.option.markexpr.startswith("not extended") and collection_path.match("test_*.py"):
-        return None if tiers.has_quick_tests(collection_path.relative_to(config.rootpath).as_posix()) else True
-    return None
+    """A tier does not even import the files of the slower ones."""
+    if not collection_path.match("test_*.py") or not collection_path.is_relative_to(config.rootpath):
+        return None
+    path, marks = collection_path.relative_to(config.rootpath).as_posix(), config.option.markexpr
+    is_too_slow = marks.startswith("not extended") and not tiers.has_quick_tests(path)
+    return True if is_too_slow or (marks.endswith("not long") and tiers.is_long(path)) else None
 
 
 def pytest_collection_finish() -> None:
@@ -105,6 +107,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     The short tests come last, so that all workers finish together."""
     items.sort(key=lambda item: item.nodeid.startswith("tests/unit/"))
     for item in items:
+        if tiers.is_long(item.nodeid):
+            item.add_marker("long")
         if not tiers.is_quick(item.nodeid):
             item.add_marker("extended")
         group = _group(item)

@@ -1,7 +1,8 @@
 """Which tests `make test` runs, and which ones `make test-all` adds.
 
 `make test` needs nothing but Python and ends within five minutes on two cores, yet runs every feature end to end. All
-other tests get the mark `extended`, from these tables or from a decorator. Tests with the mark `long` are in neither.
+other tests get the mark `extended`, from these tables or from a decorator. Tests with the mark `long`, from
+`LONG` or from a decorator, are in neither.
 """
 
 from fnmatch import fnmatchcase
@@ -82,6 +83,18 @@ EXCEPT = (
     "unit/schemas/test_limits.py*",
     "unit/tools/*",
 )
+
+LONG = (
+    # They start a server of another project.
+    "bridge/*",
+    "kerberos/*",
+    "tiering/test_with_kafka.py*",
+    *(f"zookeeper/test_{name}.py*" for name in ("discovery", "killed", "logins", "migrations")),
+)
+
+
+def is_long(test_id):
+    return any(fnmatchcase(test_id.removeprefix("tests/"), each) for each in LONG)
 
 
 def is_quick(test_id):

@@ -10,7 +10,7 @@ from credentials.sasl_login import NoLogin
 from tests.support.secured_cluster import AUTHORIZER
 
 PLAIN_USER, PLAIN_PASSWORD = "plain", "a plain password"
-WITHOUT_CREDENTIALS: Final = Settings(security=Outgoing("SASL_PLAINTEXT", login=NoLogin("visitors have their own")))
+WITHOUT_CREDENTIALS: Final = Settings(security=Outgoing("SASL_PLAINTEXT", login=NoLogin("users have their own")))
 _MODULES: Final = "org.apache.kafka.common.security"
 
 

@@ -50,7 +50,7 @@ class BackupCheck(Check):
         super().__init__(world)
         rng = random.Random(world.seed + 2)
         self.store = SimulatedStore(world.loop, rng, world.counts)
-        self.store.faults = StoreFaults.drawn(rng)
+        self.store.faults = StoreFaults.choose(rng)
         self.store.faults.latency_s = min(self.store.faults.latency_s, 0.2)
         self.store.on_change.append(self._on_change)
         self._view = self.store.view(parse_url(BACKUP_URL))

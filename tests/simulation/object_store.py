@@ -59,7 +59,7 @@ class StoreFaults:
     """The longest time before a job, and again after it."""
 
     @classmethod
-    def drawn(cls, rng: random.Random) -> StoreFaults:
+    def choose(cls, rng: random.Random) -> StoreFaults:
         rates = [rng.choice((0.0, 0.01, 0.05)) for _ in range(3)]
         return cls(*rates, killed=rng.choice((0.0, 0.01)), latency_s=rng.choice((0.005, 0.05, 0.7)))
 

@@ -1,4 +1,4 @@
-"""The backup finds damage in the logs and in the store, says so, and repairs what it can."""
+"""The backup finds, reports and repairs damage in the logs and in the store."""
 
 import asyncio
 

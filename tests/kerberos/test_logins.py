@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import os
 import re
+import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
+from importlib.util import find_spec
 from pathlib import Path
 
 import pytest
@@ -14,6 +16,7 @@ import pytest
 from tests.kerberos.kdc import REALM, Kdc, running_kdc
 from tests.support.cluster import COMBINED, Cluster, running_cluster
 from tests.support.java_tools import command
+from tests.support.needs import needs_tool
 from tests.support.node import BarnabasNode
 from tests.support.waiting import wait_until
 
@@ -27,6 +30,7 @@ def jaas(keytab: Path, principal: str) -> str:
 
 @pytest.fixture(scope="module")
 def kdc(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Kdc]:
+    needs_tool(bool(shutil.which("krb5kdc") and find_spec("gssapi")), "MIT Kerberos and gssapi: see `make kerberos`")
     with running_kdc(tmp_path_factory.mktemp("kdc")) as running:
         yield running
 
