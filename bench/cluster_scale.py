@@ -194,7 +194,7 @@ def fail_over(nodes: Sequence[Node], partitions: int) -> tuple[float, float]:
     failover_s = time.monotonic() - started
     started = time.monotonic()
     victim.launch()
-    victim.await_listening()
+    victim.await_ready()
     until(lambda: leaders(others[0], in_sync=NODES) is not None, "all are in sync again")
     return_s = time.monotonic() - started
     spread(nodes, known)

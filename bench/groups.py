@@ -32,7 +32,7 @@ from typing import Final, NamedTuple
 
 from confluent_kafka.cimpl import NewTopic
 
-from bench.clusters import COMMAND_LINES, Cluster, Node
+from bench.clusters import SERVERS, Cluster, Node
 from bench.results import median_and_spread
 from bench.servers import cpu_clock_s, wait_until_answering
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
@@ -183,7 +183,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--members", type=int, default=1000)
     parser.add_argument("--rounds", type=int, default=10)
-    parser.add_argument("--only", choices=COMMAND_LINES)
+    parser.add_argument("--only", choices=SERVERS)
     parser.add_argument("--rows", nargs="+", choices=ROWS)
     parser.add_argument("--protocol", choices=GROUPS, default="consumer")
     parser.add_argument("--growth", action="store_true", help="Barnabas beside itself at a tenth of the size")
@@ -192,7 +192,7 @@ def main() -> None:
     _, files_max = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (files_max, files_max))
     gc.disable()  # A collection would count as a wait of the members.
-    names = [options.only] if options.only else list(COMMAND_LINES)
+    names = [options.only] if options.only else list(SERVERS)
     runs = [(name, options.members) for name in names]
     if options.growth:
         runs = [(names[0], options.members), (names[0], options.members // 10)]

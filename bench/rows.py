@@ -295,7 +295,7 @@ def _cluster_start(job: Job) -> Figures:
     """From spawning three nodes on formatted, empty storage to the first record that all of them have."""
     job.server.kill()
     assert isinstance(job.server, Cluster)
-    job.server.format_anew()
+    job.server.format()
     began = time.monotonic()
     job.server.spawn()
     # Clients that cannot connect back off for longer and longer.

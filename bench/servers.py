@@ -18,7 +18,6 @@ from tests.support.apache_kafka import MEASURED, ApacheKafka
 from tests.support.certificates import Authority
 from tests.support.key_stores import key_store, properties_of, trust_store
 from tests.support.node import BarnabasNode
-from tests.support.ports import free_ports
 
 # For a fair comparison: internal topics get the same number of partitions, and all else has its default.
 INTERNAL_TOPICS = {"offsets.topic.num.partitions": "3", "group.initial.rebalance.delay.ms": "0"}
@@ -42,9 +41,9 @@ class Server(Protocol):
     @property
     def pids(self) -> Sequence[int]: ...
     def spawn(self) -> None: ...
-    def start(self) -> None: ...
-    def stop(self) -> None: ...
-    def kill(self) -> None: ...
+    def start(self) -> object: ...
+    def stop(self) -> object: ...
+    def kill(self) -> object: ...
 
 
 class Stores:
@@ -68,75 +67,33 @@ class Stores:
         }
 
 
-class Barnabas:
+class Barnabas(BarnabasNode):
     name = "barnabas"
     replicas = 1
 
     def __init__(self, directory: Path, stores: Stores | None = None, properties: Mapping[str, str] = {}) -> None:
-        self._node = BarnabasNode(directory, {**INTERNAL_TOPICS, **properties})
-        self._node.port = free_ports(1)[0]
+        super().__init__(directory, {**INTERNAL_TOPICS, **properties})
         if stores is not None:
-            self._node.properties |= stores.of_server(self._node.bootstrap, "127.0.0.1:0")
-
-    @property
-    def bootstrap(self) -> str:
-        return self._node.bootstrap
-
-    @property
-    def data(self) -> Path:
-        return self._node.data
+            self.properties |= stores.of_server(self.bootstrap, "127.0.0.1:0")
 
     @property
     def pids(self) -> list[int]:
-        return [self._node.pid]
-
-    def spawn(self) -> None:
-        self._node.spawn()
-
-    def start(self) -> None:
-        self._node.start()
-
-    def stop(self) -> None:
-        self._node.stop()
-
-    def kill(self) -> None:
-        self._node.kill()
+        return [self.pid]
 
 
-class Kafka:
+class Kafka(ApacheKafka):
     name = "kafka"
     replicas = 1
 
     def __init__(self, directory: Path, stores: Stores | None = None, properties: Mapping[str, str] = {}) -> None:
-        self._kafka = ApacheKafka(directory, properties={**INTERNAL_TOPICS, **properties}, heap="1g", jvm=MEASURED)
+        super().__init__(directory, properties={**INTERNAL_TOPICS, **properties}, heap="1g", jvm=MEASURED)
         if stores is not None:
-            controller = f"127.0.0.1:{self._kafka.controller_port}"
-            self._kafka.properties |= stores.of_server(self._kafka.bootstrap, controller)
-        self._kafka.format()
-
-    @property
-    def bootstrap(self) -> str:
-        return self._kafka.bootstrap
-
-    @property
-    def data(self) -> Path:
-        return self._kafka.data
+            self.properties |= stores.of_server(self.bootstrap, f"127.0.0.1:{self.controller_port}")
+        self.format()
 
     @property
     def pids(self) -> list[int]:
-        return [self._kafka.pid]
-
-    def spawn(self) -> None:
-        self._kafka.spawn()
-
-    def start(self) -> None:
-        self._kafka.start()
-
-    def stop(self) -> None:
-        self._kafka.stop()
-
-    def kill(self) -> None:
-        self._kafka.kill()
+        return [self.pid]
 
 
 def cpu_seconds(server: Server) -> float:

@@ -85,7 +85,7 @@ def _roll(now: Situation) -> None:
     for node in now.cluster.nodes.values():
         node.stop()
         node.launch()
-        node.await_listening()
+        node.await_ready()
         now.until_in_sync()
 
 

@@ -27,7 +27,7 @@ from confluent_kafka import KafkaException
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
-from bench.clusters import COMMAND_LINES, Cluster
+from bench.clusters import SERVERS, Cluster
 from bench.results import commit
 from bench.stall_clients import UNTOLD, End, JavaClient, LibrdkafkaClient, StallClient
 from bench.stall_results import COUNTS, FIGURES, Repeat, StallResults
@@ -102,7 +102,7 @@ class Bench:
         for node in nodes.values():
             if not node.is_running:
                 node.launch()
-                node.await_listening()
+                node.await_ready()
         until(lambda: self._is_in_sync(topics), "all replicas are in sync again")
         ends = [client.end() for client in self.clients]
         counts = [self._count(topic, end) for topic, end in zip(topics, ends, strict=True)]
@@ -204,7 +204,7 @@ def gather_all(servers: Sequence[str], chosen: Sequence[Row], results: StallResu
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rows", nargs="*", default=[], help="only rows whose name contains one of these texts")
-    parser.add_argument("--servers", nargs="*", default=list(COMMAND_LINES), help="default: %(default)s")
+    parser.add_argument("--servers", nargs="*", default=list(SERVERS), help="default: %(default)s")
     parser.add_argument("--minutes", type=float, default=math.inf, help="begin no repeat later than that")
     parser.add_argument("--resume", action="store_true", help="measure only what is missing of the repeats")
     parser.add_argument("--write", action="store_true", help="keep what is measured")

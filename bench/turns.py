@@ -27,7 +27,7 @@ from typing import Any, Final, NamedTuple
 from confluent_kafka import Producer
 
 from bench.cluster_scale import active_controller, leaders
-from bench.clusters import COMMAND_LINES, Cluster, Node
+from bench.clusters import Cluster, Node
 from bench.watched_turns import FILE
 from broker.environment.time_slicing import slices
 from protocol.messages.alter_partition_reassignments import (
@@ -263,7 +263,7 @@ class Bench:
 
     def return_(self) -> None:
         self._victim.launch()
-        self._victim.await_listening()
+        self._victim.await_ready()
         until(lambda: leaders(self.node, in_sync=self.replicas) is not None, "all are in sync again")
 
     def leave(self) -> None:
@@ -393,21 +393,16 @@ def main() -> None:
     parser.add_argument("--told", type=int, default=3, help="how many turns of each node are told")
     parser.add_argument("--steps", nargs="+", choices=STEPS, default=list(STEPS), metavar="TEXT", help=", ".join(STEPS))
     options = parser.parse_args()
-    COMMAND_LINES["watched"] = lambda job, arguments, jvm: [
-        *([sys.executable, "-m", "bench.watched_turns"] if job == "serve" else [sys.executable, "-m", "broker"]),
-        job,
-        *(["--no-environment", *(f"--override={each}" for each in OVERRIDES)] if job == "serve" else []),
-        *arguments,
-    ]
     with tempfile.TemporaryDirectory(prefix="barnabas-turns-") as directory:
-        cluster = Cluster("watched", Path(directory))
-        cluster.format_anew()
+        cluster = Cluster("barnabas", Path(directory))
+        cluster.format()
         for node in cluster.nodes.values():
+            node.module, node.flags = "bench.watched_turns", [f"--override={each}" for each in OVERRIDES]
             os.environ[FILE] = str(notes(cluster, node))
             node.launch()
         try:
             for node in cluster.nodes.values():
-                node.await_listening()
+                node.await_ready()
             until(
                 lambda: (
                     len(ask(cluster.nodes[1].bootstrap, MetadataRequest(topics=[]), 9, MetadataResponse).brokers) == 3

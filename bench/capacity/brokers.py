@@ -4,22 +4,19 @@ from __future__ import annotations
 
 import os
 import ssl
-import subprocess
-import sys
-import time
-from collections.abc import Set
+from collections.abc import Mapping, Set
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from bench.servers import answers, cpu_clock_s
-from tests.support.apache_kafka import CLUSTER_ID, LOGS_ERRORS, MEASURED
+from tests.support.apache_kafka import LOGS_ERRORS, MEASURED
 from tests.support.certificates import Authority
 from tests.support.kafka_peer import QUICK, kafka_libs, logger_jar
 from tests.support.key_stores import key_store, properties_of
+from tests.support.launcher import BARNABAS, ServerProcess
 from tests.support.ports import free_ports
 
-START_TIMEOUT_S: Final = 180.0
 PROPERTIES: Final = {
     "controller.listener.names": "CONTROLLER",
     "inter.broker.listener.name": "PLAINTEXT",
@@ -47,14 +44,8 @@ def _is_compiler(thread: Path) -> bool:
     return "CompilerThre" in (thread / "comm").read_text()
 
 
-class Process:
+class Process(ServerProcess):
     """A server process, with its CPU time and its cores."""
-
-    def __init__(self, command: list[str], log_file: Path, cwd: Path | None = None) -> None:
-        self.log_file = log_file
-        with log_file.open("ab") as log:
-            self._process = subprocess.Popen(command, cwd=cwd, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-        self.pid = self._process.pid
 
     def _threads(self) -> list[Path]:
         return list(Path(f"/proc/{self.pid}/task").iterdir())
@@ -76,13 +67,32 @@ class Process:
                     nanoseconds += int((thread / "schedstat").read_text().split()[0])
         return nanoseconds / 1e9
 
-    def check_running(self) -> None:
-        if self._process.poll() is not None:
-            raise RuntimeError(f"exit code {self._process.returncode}\n{self.log_file.read_text()[-4000:]}")
 
-    def kill(self) -> None:
-        self._process.kill()
-        self._process.wait()
+class _Node(Process):
+    deadline_s = 180.0
+    poll_s = 0.05
+
+    def __init__(self, directory: Path, checkout: Path | None, properties: Mapping[str, str], port: int) -> None:
+        super().__init__(directory)
+        self._properties, self._port = properties, port
+        if checkout is None:
+            class_path = ["-cp", f"{logger_jar()}:{kafka_libs()}/*"]
+            self.storage_tool = ["java", *QUICK, *class_path, "kafka.tools.StorageTool"]
+            # The compiler threads must not exit, or their CPU time could not be told from the rest.
+            options = ["-Xms1g", "-Xmx1g", *MEASURED, *LOGS_ERRORS, "-XX:-UseDynamicNumberOfCompilerThreads"]
+            self._serve = ["java", *options, *class_path, "kafka.Kafka"]
+        else:
+            self.checkout, self.storage_tool = checkout, BARNABAS
+            self._serve = [*BARNABAS, "serve", "--no-environment"]
+
+    def settings(self) -> dict[str, str]:
+        return {**self._properties, "log.dirs": str(self.data)}
+
+    def command(self) -> list[str]:
+        return [*self._serve, str(self.properties_file)]
+
+    def is_ready(self) -> bool:
+        return answers(f"127.0.0.1:{self._port}")
 
 
 class Broker:
@@ -96,7 +106,6 @@ class Broker:
         self.port, self.tls_port, self.sasl_port, self._controller_port = free_ports(4)
         self._directory = directory
         self._checkout = checkout
-        self._ports: list[int] = []
         directory.mkdir(parents=True)
         (directory / "key.p12").write_bytes(key_store(Authority().issue()))
 
@@ -124,34 +133,15 @@ class Broker:
             "listeners": listeners,
             "advertised.listeners": listeners,
             "controller.quorum.bootstrap.servers": f"127.0.0.1:{self._controller_port}",
-            "log.dirs": str(self._directory / f"data{node_id}"),
         }
-        file = self._directory / f"node{node_id}.properties"
-        file.write_text("".join(f"{key}={value}\n" for key, value in properties.items()))
-        if self.is_jvm:
-            class_path = ["-cp", f"{logger_jar()}:{kafka_libs()}/*"]
-            tool = ["java", *QUICK, *class_path, "kafka.tools.StorageTool"]
-            # The compiler threads must not exit, or their CPU time could not be told from the rest.
-            options = ["-Xms1g", "-Xmx1g", *MEASURED, *LOGS_ERRORS, "-XX:-UseDynamicNumberOfCompilerThreads"]
-            serve = ["java", *options, *class_path, "kafka.Kafka"]
-        else:
-            tool = [sys.executable, "-m", "broker"]
-            serve = [*tool, "serve", "--no-environment"]
-        command = [*tool, "format", "-t", CLUSTER_ID, "-c", str(file), format_flag]
-        done = subprocess.run(command, cwd=self._checkout, capture_output=True, text=True, check=False)
-        if done.returncode:
-            raise RuntimeError(f"{self.name} cannot be formatted: {done.stdout}{done.stderr}")
-        self.nodes.append(Process([*serve, str(file)], self._directory / f"node{node_id}.log", self._checkout))
-        self._ports.append(ports["PLAINTEXT"])
+        node = _Node(self._directory / f"node{node_id}", self._checkout, properties, ports["PLAINTEXT"])
+        node.format(format_flag)
+        node.spawn()
+        self.nodes.append(node)
 
     def wait_until_ready(self) -> None:
-        deadline = time.monotonic() + START_TIMEOUT_S
-        for node, port in zip(self.nodes, self._ports, strict=True):
-            while not answers(f"127.0.0.1:{port}"):
-                node.check_running()
-                if time.monotonic() > deadline:
-                    raise TimeoutError(f"{self.name} does not respond after {START_TIMEOUT_S:.0f} s")
-                time.sleep(0.05)
+        for node in self.nodes:
+            node.await_ready()
 
     def close(self) -> None:
         for node in self.nodes:

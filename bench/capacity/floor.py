@@ -48,7 +48,8 @@ def _connect(load: LoadGenerator, server: Process, port: int) -> Connection:
 def running_floor(program: Path, imitated: Workload) -> Iterator[tuple[Process, LoadGenerator, Workload]]:
     """Yields a floor server, and a workload with the sizes and the pipelining of the imitated one."""
     (port,) = free_ports(1)
-    server = Process([str(program), str(port), str(program.parent)], program.with_suffix(".log"))
+    server = Process(program.parent, "floor.log")
+    server.spawn(command=[str(program), str(port), str(program.parent)])
     load = LoadGenerator()
     try:
         requests = [_request(calls) for calls in imitated.floor]

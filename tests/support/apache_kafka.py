@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import fcntl
-import socket
-import subprocess
 import tempfile
 import time
 from collections.abc import Iterator, Mapping, Sequence
@@ -14,11 +12,11 @@ from pathlib import Path
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from tests.support.kafka_peer import QUICK, VERSION, kafka_libs, logger_jar, programs
 from tests.support.kafka_tools import run_java
+from tests.support.launcher import CLUSTER_ID as CLUSTER_ID
+from tests.support.launcher import ServerProcess, is_listening
 from tests.support.ports import free_ports
 from tests.support.wire import ask
 
-START_DEADLINE_S = 120.0
-CLUSTER_ID = "MkU3OEVBNTcwNTJENDM2Qk"
 MEASURED = (
     "-server",
     "-XX:+UseG1GC",
@@ -31,8 +29,11 @@ LOGS_ERRORS = ("-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-Dorg.slf4j.si
 """Logs the errors of its threads; the errors of requests are in their responses."""
 
 
-class ApacheKafka:
+class ApacheKafka(ServerProcess):
     """A combined broker and controller; `data` may be a directory that another broker wrote."""
+
+    deadline_s = 120.0
+    poll_s = 0.02
 
     def __init__(
         self,
@@ -47,31 +48,20 @@ class ApacheKafka:
     ) -> None:
         """`properties` override the defaults for a single node; an empty value removes a default. `jvm` replaces the
         JVM options, which by default favour a fast start."""
-        self.directory = directory
-        self.data = data or directory / "data"
+        super().__init__(directory, "kafka.log")
+        self.data = data or self.data
         self.heap = heap
         self.jvm = jvm
         self.version = version
         self.node_id = node_id
         self.port, self.controller_port = free_ports(2)
         self.properties = dict(properties or {})
-        self.process: subprocess.Popen[bytes] | None = None
 
     @property
     def bootstrap(self) -> str:
         return f"127.0.0.1:{self.port}"
 
-    @property
-    def log_file(self) -> Path:
-        """The file with its error log."""
-        return self.directory / "kafka.log"
-
-    @property
-    def pid(self) -> int:
-        assert self.process is not None
-        return self.process.pid
-
-    def write_properties(self) -> Path:
+    def settings(self) -> dict[str, str]:
         settings = {
             "process.roles": "broker,controller",
             "node.id": str(self.node_id),
@@ -90,10 +80,7 @@ class ApacheKafka:
             "offsets.topic.num.partitions": "3",
             **self.properties,
         }
-        self.directory.mkdir(parents=True, exist_ok=True)
-        path = self.directory / "server.properties"
-        path.write_text("".join(f"{key}={value}\n" for key, value in settings.items() if value))
-        return path
+        return {key: value for key, value in settings.items() if value}
 
     def fix_voters(self) -> None:
         """As before Kafka 3.9, and where the metadata.version is older."""
@@ -111,23 +98,17 @@ class ApacheKafka:
         }
 
     def format(self, *flags: str) -> None:
-        line = ["format", "-t", CLUSTER_ID, "-c", str(self.write_properties()), *(flags or ("--standalone",))]
-        if self.version == VERSION:
-            run_java("kafka.tools.StorageTool", line)
-        else:
-            subprocess.run([*self._java("64m"), "kafka.tools.StorageTool", *line], check=True, capture_output=True)
+        super().format(*(flags or ("--standalone",)))
 
-    def spawn(self) -> None:
-        """Starts the process without waiting until it is ready."""
-        properties = self.write_properties()
-        with self.log_file.open("ab") as log:
-            self.process = subprocess.Popen(
-                [*self._java(self.heap), "kafka.Kafka", str(properties)],
-                stdout=log,
-                stderr=subprocess.STDOUT,
-                stdin=subprocess.DEVNULL,
-                start_new_session=True,
-            )
+    def run_storage_tool(self, arguments: list[str]) -> None:
+        if self.version == VERSION:
+            run_java("kafka.tools.StorageTool", arguments)
+        else:
+            self.storage_tool = [*self._java("64m"), "kafka.tools.StorageTool"]
+            super().run_storage_tool(arguments)
+
+    def command(self) -> list[str]:
+        return [*self._java(self.heap), "kafka.Kafka", str(self.write_properties())]
 
     def _java(self, heap: str) -> list[str]:
         path = f"{logger_jar()}:{kafka_libs(self.version)}/*"
@@ -136,47 +117,17 @@ class ApacheKafka:
         jvm = [*QUICK, *_parsed_classes(self.version)] if self.jvm is None else self.jvm
         return ["java", f"-Xms{heap}", f"-Xmx{heap}", *jvm, *LOGS_ERRORS, "-cp", path]
 
-    def start(self) -> ApacheKafka:
-        self.spawn()
-        return self.await_ready()
-
-    def await_ready(self) -> ApacheKafka:
-        assert self.process is not None
-        deadline = time.monotonic() + START_DEADLINE_S
-        while time.monotonic() < deadline:
-            if self.process.poll() is not None:
-                raise RuntimeError(f"Apache Kafka ended with {self.process.returncode}\n{self.log_text()[-4000:]}")
-            try:
-                socket.create_connection(("127.0.0.1", self.port), timeout=1).close()
-                return self
-            except OSError:
-                time.sleep(0.02)
-        self.kill()
-        raise RuntimeError(f"Apache Kafka is not ready\n{self.log_text()[-4000:]}")
+    def is_ready(self) -> bool:
+        return is_listening("127.0.0.1", self.port)
 
     def await_broker(self) -> ApacheKafka:
         """Waits until the broker appears in metadata. Earlier clients see a cluster without brokers, and librdkafka may
         not ask again for minutes."""
-        deadline = time.monotonic() + START_DEADLINE_S
+        deadline = time.monotonic() + self.deadline_s
         while not ask(self.bootstrap, MetadataRequest(topics=[]), 9, MetadataResponse).brokers:
             assert time.monotonic() < deadline, "Apache Kafka has not registered"
             time.sleep(0.05)
         return self
-
-    def log_text(self) -> str:
-        return (self.directory / "kafka.log").read_text(errors="replace")
-
-    def stop(self) -> None:
-        if self.process is not None:
-            self.process.terminate()
-            self.process.wait(120)
-            self.process = None
-
-    def kill(self) -> None:
-        if self.process is not None:
-            self.process.kill()
-            self.process.wait()
-            self.process = None
 
 
 def _parsed_classes(version: str) -> list[str]:

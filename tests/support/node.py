@@ -5,23 +5,18 @@ A restart keeps the port of the first start: clients that ride over the restart 
 
 from __future__ import annotations
 
-import os
 import re
-import signal
-import subprocess
-import sys
-import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
 from tests.support.files_check import assert_sound
+from tests.support.launcher import BARNABAS, ServerProcess
+from tests.support.launcher import ROOT as ROOT
+from tests.support.launcher import NodeFailedError as NodeFailedError
 from tests.support.ports import free_ports
-from tests.support.processes import end_of
 
-ROOT = Path(__file__).resolve().parents[2]
-START_DEADLINE_S = 60.0
-STOP_DEADLINE_S = 60.0
+STOP_DEADLINE_S = ServerProcess.deadline_s
 
 # One partition of each internal topic is enough for a test, and a group need not wait for its first members.
 TEST_PROPERTIES = {
@@ -32,39 +27,23 @@ TEST_PROPERTIES = {
 }
 
 
-class NodeFailedError(Exception):
-    """The process ended, or did not get ready; the text carries the end of its log."""
-
-
-class BarnabasNode:
-    """One node, addressed as 127.0.0.1:PORT; `directory` holds its data, its properties and its log."""
+class BarnabasNode(ServerProcess):
+    """One node, addressed as 127.0.0.1:PORT."""
 
     def __init__(self, directory: Path, properties: Mapping[str, str] | None = None) -> None:
-        self.directory = directory
-        self.data = directory / "data"
-        self.log_file = directory / "node.log"
+        super().__init__(directory)
         self.properties = {**TEST_PROPERTIES, **(properties or {})}
         self.port = free_ports(1)[0]
-        self.checkout = ROOT
-        """The checkout whose code it runs."""
-        self.process: subprocess.Popen[bytes] | None = None
-        self._log_offset = 0
-        """Where the log of the last start begins."""
 
     @property
     def bootstrap(self) -> str:
         return f"127.0.0.1:{self.port}"
 
-    @property
-    def pid(self) -> int:
-        assert self.process is not None
-        return self.process.pid
-
     def command(self) -> list[str]:
         overrides = {"listeners": f"PLAINTEXT://127.0.0.1:{self.port},CONTROLLER://127.0.0.1:0", **self.properties}
         arguments = [f"--override={key}={value}" for key, value in overrides.items()]
         data = [] if "log.dirs" in self.properties else ["--data", str(self.data)]
-        return [sys.executable, "-m", "broker", "serve", *data, *arguments]
+        return [*BARNABAS, "serve", *data, *arguments]
 
     @property
     def metrics_port(self) -> int:
@@ -72,68 +51,11 @@ class BarnabasNode:
         ports = re.findall(r"metrics are served on http://127\.0\.0\.1:(\d+)/", self.log_text())
         return int(ports[-1])
 
-    def start(self, extra_environment: Mapping[str, str] | None = None) -> BarnabasNode:
-        self.spawn(extra_environment)
-        return self.await_ready()
-
-    def spawn(self, extra_environment: Mapping[str, str] | None = None) -> None:
-        """Starts the process without waiting until it is ready."""
-        self.directory.mkdir(parents=True, exist_ok=True)
-        self._log_offset = self.log_file.stat().st_size if self.log_file.exists() else 0
-        with self.log_file.open("ab") as log:
-            self.process = subprocess.Popen(
-                self.command(),
-                cwd=self.checkout,
-                stdout=log,
-                stderr=subprocess.STDOUT,
-                stdin=subprocess.DEVNULL,
-                env={**os.environ, **(extra_environment or {})},
-                start_new_session=True,
-            )
-
-    def await_ready(self) -> BarnabasNode:
-        """Waits for the process that was spawned last."""
-        deadline = time.monotonic() + START_DEADLINE_S
-        while time.monotonic() < deadline:
-            text = self._log_from(self._log_offset)
-            ready = re.search(r"Kafka Server started.*?127\.0\.0\.1:(\d+)", text)
-            if ready:
-                self.port = int(ready.group(1))
-                return self
-            if self.process is not None and self.process.poll() is not None:
-                raise NodeFailedError(f"exit code {self.process.returncode}\n{text[-4000:]}")
-            time.sleep(0.01)
-        self.kill()
-        raise NodeFailedError(f"not ready after {START_DEADLINE_S} s\n{self._log_from(self._log_offset)[-4000:]}")
-
-    def _log_from(self, offset: int) -> str:
-        with self.log_file.open("rb") as log:
-            log.seek(offset)
-            return log.read().decode(errors="replace")
-
-    def log_text(self) -> str:
-        return self._log_from(0) if self.log_file.exists() else ""
-
-    def stop(self) -> int:
-        """A graceful stop (SIGTERM); returns the exit code."""
-        return self._end(signal.SIGTERM)
-
-    def kill(self) -> int:
-        """kill -9."""
-        return self._end(signal.SIGKILL)
-
-    def _end(self, signal_number: int) -> int:
-        process = self.process
-        if process is None:
-            return 0
-        if process.poll() is None:
-            process.send_signal(signal_number)
-        try:
-            code = end_of(process, STOP_DEADLINE_S)
-        except subprocess.TimeoutExpired:
-            raise NodeFailedError(f"did not stop\n{self.log_text()[-4000:]}") from None
-        self.process = None
-        return code
+    def is_ready(self) -> bool:
+        """Also reads the port from the log, because the properties may have chosen another."""
+        if ready := re.search(r"Kafka Server started.*?127\.0\.0\.1:(\d+)", self.log_since_start()):
+            self.port = int(ready.group(1))
+        return ready is not None
 
     def check_files(self) -> None:
         """As `barnabas fsck` does, while the node does not run."""
@@ -153,7 +75,7 @@ class NodeWithFile(BarnabasNode):
         self.properties_file = properties_file
 
     def command(self) -> list[str]:
-        return [sys.executable, "-m", "broker", "serve", str(self.properties_file)]
+        return [*BARNABAS, "serve", str(self.properties_file)]
 
 
 @contextmanager

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import re
 import shutil
-import sys
-import time
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -21,17 +19,22 @@ from protocol.ids import Uuid
 from storage.checkpoints import MetaProperties
 from storage.files import DiskFiles
 from storage.identity import read_meta_properties
+from tests.support.launcher import BARNABAS, ServerProcess
 from tests.support.librdkafka import admin, produce, read_all
 from tests.support.node import BarnabasNode
 from tests.support.waiting import wait_until
 
-START_DEADLINE_S = 240.0
 TOPIC = "orders"
 RECORDS = [str(number).encode() for number in range(30)]
 DELAY = "barnabas.zookeeper.founding.delay.ms"
 
 
 class OldBroker(BarnabasNode):
+    # It may have to wait for other nodes.
+    deadline_s = 240.0
+    poll_s = 0.2
+    is_ready = ServerProcess.is_ready
+
     def __init__(self, directory: Path, connect: str, broker_id: int | None) -> None:
         super().__init__(directory)
         self.properties |= {
@@ -42,23 +45,14 @@ class OldBroker(BarnabasNode):
         }
 
     def command(self) -> list[str]:
-        file = self.directory / "server.properties"
-        file.write_text(as_properties(self.properties))
-        return [sys.executable, "-m", "broker", "serve", str(file)]
+        self.properties_file.write_text(as_properties(self.properties))
+        return [*BARNABAS, "serve", str(self.properties_file)]
 
     @property
     def identity(self) -> MetaProperties:
         found = read_meta_properties(DiskFiles(), str(self.data))
         assert found is not None
         return found
-
-    def await_ready(self) -> OldBroker:
-        """It may have to wait for other nodes, so this looks less often and for longer."""
-        deadline = time.monotonic() + START_DEADLINE_S
-        while "Kafka Server started" not in (text := self._log_from(self._log_offset)):
-            assert self.process is not None and self.process.poll() is None and time.monotonic() < deadline, text
-            time.sleep(0.2)
-        return self
 
     def lose_disk(self) -> None:
         self.kill()

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import os
 import signal
-import socket
-import subprocess
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -19,14 +17,12 @@ from confluent_kafka.cimpl import NewTopic
 
 from tests.conformance.client import Connection
 from tests.conformance.records import batch
-from tests.support.apache_kafka import CLUSTER_ID, START_DEADLINE_S
+from tests.support.apache_kafka import ApacheKafka
 from tests.support.cluster import BROKER, CONTROLLER, Cluster, ClusterNode, running_cluster
 from tests.support.compacted_logs import QUICK_CLEANER, SMALL_SEGMENTS, await_cleaned, records_of, segments_of
-from tests.support.kafka_peer import java_command
-from tests.support.kafka_tools import run_java
+from tests.support.launcher import ServerProcess
 from tests.support.librdkafka import cluster_of
 from tests.support.lines import run_line
-from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
 
 KAFKA_ID = 11
@@ -40,69 +36,28 @@ PRODUCE_VERSION = 12
 METADATA_VERSION = 9
 
 
-class KafkaNode:
+class KafkaNode(ApacheKafka):
     """A node of Apache Kafka with one role, and one listener for it."""
 
     def __init__(self, directory: Path, role: str, controllers: str, extra: Mapping[str, str] | None = None) -> None:
-        self.directory = directory
+        super().__init__(directory, properties=extra, heap="384m")
         self.role = role
-        [self.port] = free_ports(1)
-        self.controllers = controllers or self.address
-        self.extra = dict(extra or {})
-        self.process: subprocess.Popen[bytes] | None = None
+        self.controllers = controllers or self.bootstrap
 
-    @property
-    def address(self) -> str:
-        return f"127.0.0.1:{self.port}"
+    format = ServerProcess.format  # without --standalone
 
-    @property
-    def data(self) -> Path:
-        return self.directory / "data"
-
-    @property
-    def properties_file(self) -> Path:
-        return self.directory / "server.properties"
-
-    def format(self, *flags: str) -> None:
+    def settings(self) -> dict[str, str]:
         name = "PLAINTEXT" if self.role == BROKER else "CONTROLLER"
-        settings = {
+        return {
             "process.roles": self.role,
             "node.id": str(KAFKA_ID),
-            "listeners": f"{name}://{self.address}",
+            "listeners": f"{name}://{self.bootstrap}",
             "controller.listener.names": "CONTROLLER",
             "listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT",
             "controller.quorum.bootstrap.servers": self.controllers,
             "log.dirs": str(self.data),
-            **self.extra,
+            **self.properties,
         }
-        self.directory.mkdir(parents=True)
-        self.properties_file.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
-        line = ["format", "-t", CLUSTER_ID, "-c", str(self.properties_file), *flags]
-        run_java("kafka.tools.StorageTool", line)
-
-    def start(self) -> None:
-        with (self.directory / "kafka.log").open("ab") as log:
-            self.process = subprocess.Popen(
-                java_command("kafka.Kafka", [str(self.properties_file)], heap="384m"),
-                stdout=log,
-                stderr=subprocess.STDOUT,
-                stdin=subprocess.DEVNULL,
-            )
-        wait_until(self._listens, "Apache Kafka listens", START_DEADLINE_S)
-
-    def _listens(self) -> bool:
-        assert self.process is not None and self.process.poll() is None, "Apache Kafka has ended"
-        try:
-            socket.create_connection(("127.0.0.1", self.port)).close()
-        except ConnectionRefusedError:
-            return False
-        return True
-
-    def kill(self) -> None:
-        if self.process is not None:
-            self.process.kill()
-            self.process.wait()
-            self.process = None
 
 
 @contextmanager
@@ -171,13 +126,13 @@ def test_a_broker_of_kafka_under_our_controller(tmp_path: Path) -> None:
         ours = cluster.nodes[2]
         kafka = KafkaNode(tmp_path / "kafka", BROKER, cluster.bootstrap_controllers, PROPERTIES)
         with running(kafka):
-            admin, theirs = admin_of(ours.bootstrap), admin_of(kafka.address)
+            admin, theirs = admin_of(ours.bootstrap), admin_of(kafka.bootstrap)
             wait_until(lambda: alive(admin) == {2, KAFKA_ID}, "Kafka's broker is alive")
             create(theirs, "we-lead", [2, KAFKA_ID])
             create(admin, "kafka-leads", [KAFKA_ID])
             wait_until(lambda: in_sync(theirs, "kafka-leads")[0] == KAFKA_ID, "Kafka leads")
             for topic in ("we-lead", "kafka-leads"):
-                produce(kafka.address, topic, 0)
+                produce(kafka.bootstrap, topic, 0)
             kafka.kill()
             wait_until(lambda: in_sync(admin, "we-lead") == (2, {2}), "the dead broker is not in sync")
             produce(ours.bootstrap, "we-lead", RECORDS)
@@ -186,8 +141,8 @@ def test_a_broker_of_kafka_under_our_controller(tmp_path: Path) -> None:
             produce(ours.bootstrap, "we-lead", 2 * RECORDS)
             ours.stop()
             wait_until(lambda: in_sync(theirs, "we-lead") == (KAFKA_ID, {KAFKA_ID}), "Kafka's broker has taken over")
-            assert consume(kafka.address, "we-lead", 3 * RECORDS) == list(range(3 * RECORDS))
-            assert consume(kafka.address, "kafka-leads", RECORDS) == list(range(RECORDS))
+            assert consume(kafka.bootstrap, "we-lead", 3 * RECORDS) == list(range(3 * RECORDS))
+            assert consume(kafka.bootstrap, "kafka-leads", RECORDS) == list(range(RECORDS))
 
 
 def test_our_broker_under_a_controller_of_kafka(tmp_path: Path) -> None:
@@ -195,7 +150,7 @@ def test_our_broker_under_a_controller_of_kafka(tmp_path: Path) -> None:
     # Apache Kafka lets a broker that stopped cleanly register again when its session is over.
     kafka = KafkaNode(tmp_path / "kafka", CONTROLLER, "", {"broker.session.timeout.ms": "3000"})
     with running(kafka, "--standalone"):
-        properties = {**PROPERTIES, "controller.quorum.bootstrap.servers": kafka.address}
+        properties = {**PROPERTIES, "controller.quorum.bootstrap.servers": kafka.bootstrap}
         cluster = Cluster(tmp_path / "ours", [BROKER, BROKER], properties)
         with running_cluster(cluster):
             first, second = cluster.brokers
@@ -265,7 +220,7 @@ def test_we_follow_a_broker_of_kafka_and_it_follows_us(tmp_path: Path) -> None:
         ours = cluster.nodes[2]
         kafka = KafkaNode(tmp_path / "kafka", BROKER, cluster.bootstrap_controllers, properties)
         with running(kafka):
-            admin, theirs = admin_of(ours.bootstrap), admin_of(kafka.address)
+            admin, theirs = admin_of(ours.bootstrap), admin_of(kafka.bootstrap)
             wait_until(lambda: alive(admin) == {2, KAFKA_ID}, "Kafka's broker is alive")
             create(admin, "t", [KAFKA_ID, 2])
             table = Table(admin, [KAFKA_ID, 2])
@@ -276,16 +231,16 @@ def test_we_follow_a_broker_of_kafka_and_it_follows_us(tmp_path: Path) -> None:
                 wait_until(lambda: [in_sync(asked, topic) for topic in ("t", table.TOPIC)] == expected, what)
 
             await_in_sync(theirs, KAFKA_ID, 2, KAFKA_ID)
-            produce(kafka.address, "t", 0)
-            table.update(kafka.address)
+            produce(kafka.bootstrap, "t", 0)
+            table.update(kafka.bootstrap)
             ours.kill()
             await_in_sync(theirs, KAFKA_ID, KAFKA_ID)
-            produce(kafka.address, "t", RECORDS)
-            table.update(kafka.address)
+            produce(kafka.bootstrap, "t", RECORDS)
+            table.update(kafka.bootstrap)
             await_cleaned(kafka.data, table.TOPIC)
             ours.start()
             await_in_sync(theirs, KAFKA_ID, 2, KAFKA_ID)
-            produce(kafka.address, "t", 2 * RECORDS)
+            produce(kafka.bootstrap, "t", 2 * RECORDS)
             await_cleaned(ours.data, table.TOPIC)
             assert table.is_held_by(ours.data)
             kafka.kill()

@@ -5,8 +5,6 @@ protocol work all the while, so leaders of one program write their share state t
 from __future__ import annotations
 
 import random
-import subprocess
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
@@ -23,9 +21,9 @@ from tests.ecosystem.reader import Reader
 from tests.support.apache_kafka import ApacheKafka
 from tests.support.kafka_cluster import KafkaCluster, running_kafka_cluster
 from tests.support.kafka_peer import VERSION
+from tests.support.launcher import BARNABAS
 from tests.support.librdkafka import cluster_of, read_all
 from tests.support.long_runs import say
-from tests.support.node import ROOT
 from tests.support.waiting import wait_until
 from tests.support.workload import RecordedLoad, assert_nothing_lost_or_duplicated, read_values
 
@@ -45,15 +43,7 @@ STREAMS = {"group.protocol": "streams", "producer.transaction.timeout.ms": "1200
 
 def start_barnabas(node: ApacheKafka) -> None:
     """Replaces Apache Kafka. `node` keeps working, because it only manages a process."""
-    with (node.directory / "kafka.log").open("ab") as log:
-        node.process = subprocess.Popen(
-            [sys.executable, "-m", "broker", "serve", str(node.directory / "server.properties"), "--no-environment"],
-            cwd=ROOT,
-            stdout=log,
-            stderr=subprocess.STDOUT,
-            stdin=subprocess.DEVNULL,
-            start_new_session=True,
-        )
+    node.spawn(command=[*BARNABAS, "serve", str(node.properties_file), "--no-environment"])
     node.await_ready()
 
 

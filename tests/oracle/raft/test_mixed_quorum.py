@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
-import signal
-import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
@@ -32,9 +29,8 @@ from raft.records import DataBatch
 from raft.snapshots import LoadedSnapshot, MembershipAt, SnapshotWriter, file_name
 from raft.voters import Address, Endpoints, Node, ReplicaKey, VoterNode, VoterSet
 from storage.files import DiskFiles
-from tests.support.apache_kafka import CLUSTER_ID
-from tests.support.kafka_peer import java_command
-from tests.support.kafka_tools import run_java
+from tests.support.apache_kafka import CLUSTER_ID, ApacheKafka
+from tests.support.launcher import ServerProcess
 from tests.support.ports import free_ports
 from tests.support.raft_memory import Disk, MemorySnapshotWriter
 from tests.support.raft_network import RaftServer, RaftTransport
@@ -76,70 +72,40 @@ class Quorum:
         )
 
 
-class KafkaController:
+class KafkaController(ApacheKafka):
     """A node of Apache Kafka with the controller role alone."""
 
     def __init__(self, quorum: Quorum, node_id: int) -> None:
+        super().__init__(quorum.path / f"kafka{node_id}", heap="256m")
         self.quorum = quorum
         self.id = node_id
-        self.directory = quorum.path / f"kafka{node_id}"
-        self.process: subprocess.Popen[bytes] | None = None
+        self.port = quorum.ports[node_id]
 
-    @property
-    def data(self) -> Path:
-        return self.directory / "data"
-
-    def format(self, *, standalone: bool = False) -> None:
-        self.directory.mkdir()
-        port = self.quorum.ports[self.id]
+    def settings(self) -> dict[str, str]:
         voters = ",".join(f"{node_id}@127.0.0.1:{port}" for node_id, port in self.quorum.ports.items())
         servers = ",".join(f"127.0.0.1:{port}" for port in self.quorum.ports.values())
-        settings = {
+        return {
             "process.roles": "controller",
             "node.id": str(self.id),
-            "listeners": f"CONTROLLER://127.0.0.1:{port}",
+            "listeners": f"CONTROLLER://{self.bootstrap}",
             "controller.listener.names": "CONTROLLER",
             "listener.security.protocol.map": "CONTROLLER:PLAINTEXT",
             "log.dirs": str(self.data),
             "metadata.max.idle.interval.ms": "100",
-            **({"metadata.log.max.snapshot.interval.ms": "500"} if standalone else {}),
+            **self.properties,
             # Kafka's timeouts are so long that we become a candidate first.
             "controller.quorum.election.timeout.ms": "30000",
             "controller.quorum.bootstrap.servers" if self.quorum.dynamic else "controller.quorum.voters": (
                 servers if self.quorum.dynamic else voters
             ),
         }
-        properties = self.directory / "server.properties"
-        properties.write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
+
+    def format(self, *, standalone: bool = False) -> None:
         flags = ["--initial-controllers", self.quorum.initial_controllers] if self.quorum.dynamic else []
         if standalone:
             flags = ["--standalone"]
-        run_java("kafka.tools.StorageTool", ["format", "-t", CLUSTER_ID, "-c", str(properties), *flags])
-
-    def start(self) -> None:
-        with (self.directory / "kafka.log").open("ab") as log:
-            self.process = subprocess.Popen(
-                java_command("kafka.Kafka", [str(self.directory / "server.properties")]),
-                stdout=log,
-                stderr=subprocess.STDOUT,
-                stdin=subprocess.DEVNULL,
-            )
-
-    async def listening(self) -> None:
-        async with asyncio.timeout(DEADLINE_S):
-            while True:
-                try:
-                    _, writer = await asyncio.open_connection("127.0.0.1", self.quorum.ports[self.id])
-                    writer.close()
-                    return
-                except OSError:
-                    await asyncio.sleep(0.02)
-
-    def kill(self) -> None:
-        if self.process is not None:
-            os.kill(self.process.pid, signal.SIGKILL)
-            self.process.wait()
-            self.process = None
+            self.properties["metadata.log.max.snapshot.interval.ms"] = "500"
+        ServerProcess.format(self, *flags)  # Static voters take no flag.
 
 
 class Listener:
@@ -256,11 +222,10 @@ async def test_quorum_of_kafka_and_us(tmp_path: Path, dynamic: bool) -> None:
     await asyncio.gather(*(asyncio.to_thread(controller.format) for controller in quorum.controllers.values()))
     ours = OurVoter(quorum)
     try:
-        first.start()
-        await first.listening()
+        await asyncio.to_thread(first.start)
         await ours.start()
         await we_lead(ours)
-        second.start()
+        second.spawn()
         await followers_catch_up(ours)
         await ours.until(lambda: leadership_is_kafkas(ours))
         await kafka_leads(ours)
@@ -269,7 +234,7 @@ async def test_quorum_of_kafka_and_us(tmp_path: Path, dynamic: bool) -> None:
         quorum.controllers[leader_id].kill()
         old_epoch = ours.driver.leader_and_epoch.epoch
         await ours.until(lambda: someone_leads(ours, old_epoch))
-        quorum.controllers[leader_id].start()
+        quorum.controllers[leader_id].spawn()
         await commits_go_on(ours)
         await all_have_what_is_committed(ours)
     finally:
@@ -286,8 +251,7 @@ async def test_we_join_a_quorum_of_kafka(tmp_path: Path) -> None:
     await asyncio.to_thread(kafka.format, standalone=True)
     ours = OurVoter(quorum, joins=True)
     try:
-        kafka.start()
-        await kafka.listening()
+        await asyncio.to_thread(kafka.start)
         async with asyncio.timeout(DEADLINE_S):
             while len(list((kafka.data / DIRECTORY_NAME).glob("*.checkpoint"))) < 2:
                 await asyncio.sleep(0.05)
