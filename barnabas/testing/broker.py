@@ -68,6 +68,10 @@ class Broker(Helpers):
     def reset(self) -> None:
         """Removes all topics, groups, transactions and faults, and applies the file of `apply` again. Starts the broker
         if it is not running."""
+        if self._cluster is None:
+            self._was_ended = False
+            self.start()
+            return
         process = self._member.process
         if self._was_ended or not process.is_running:
             # Its files may hold changed settings that a reset would mistake for the initial ones.
@@ -80,7 +84,7 @@ class Broker(Helpers):
 
     @property
     def bootstrap_servers(self) -> str:
-        """The broker's address, as `127.0.0.1:PORT`. It stays the same across restarts."""
+        """The broker's address, as `127.0.0.1:PORT`. It stays the same until `stop`."""
         return self._member.endpoints[0]
 
     @property

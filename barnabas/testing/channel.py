@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import select
 import socket
-import time
 from contextlib import suppress
 from typing import Final
 
 import msgspec
 
 from barnabas.node_messages import LENGTH_BYTES, TOKEN, Failure, Request, Response, framed
+from barnabas.testing import clock
 
 __tracebackhide__ = True  # pytest shows the test's line instead of these frames.
 
@@ -30,7 +30,7 @@ def ask(request: Request, channel: socket.socket, deadline_s: float) -> Response
             socket.send_fds(channel, [TOKEN], [theirs.fileno()])
             # Wait until the node confirms the descriptor: macOS can lose one that is closed in transit.
             _wait_for_data(deadline_s, ours, channel)
-        ours.settimeout(max(deadline_s - time.monotonic(), 0.001))
+        ours.settimeout(max(deadline_s - clock.monotonic(), 0.001))
         _read(ours, len(TOKEN), deadline_s)
         ours.sendall(message)
         return receive(ours, deadline_s)
@@ -75,5 +75,5 @@ def _wait_for_data(deadline_s: float, *sockets: socket.socket) -> None:
     poll = select.poll()
     for each in sockets:
         poll.register(each, select.POLLIN)
-    if not poll.poll(max(deadline_s - time.monotonic(), 0) * 1000):
+    if not poll.poll(max(deadline_s - clock.monotonic(), 0) * 1000):
         raise TimeoutError

@@ -10,6 +10,7 @@ from types import TracebackType
 from typing import Final, Self
 
 from barnabas.node_messages import ActiveController, Cut
+from barnabas.testing import clock
 from barnabas.testing.arguments import check_arguments, node_settings
 from barnabas.testing.errors import BrokerError
 from barnabas.testing.helpers import Helpers
@@ -82,8 +83,8 @@ class Cluster(Helpers):
 
     def controller(self) -> int:
         """Waits for an active controller, and returns its id."""
-        deadline_s = time.monotonic() + CONTROLLER_TIMEOUT_S
-        while time.monotonic() < deadline_s:
+        deadline_s = clock.monotonic() + CONTROLLER_TIMEOUT_S
+        while clock.monotonic() < deadline_s:
             for member in self._members:
                 leader: int | None = member.process.ask(ActiveController(), int | None)
                 if leader == member.id:

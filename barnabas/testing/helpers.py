@@ -12,6 +12,7 @@ import time
 import zlib
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Generator, Iterable, Mapping
+from difflib import get_close_matches
 from typing import Any, Final, NoReturn, TypeVar
 
 from barnabas.node_messages import (
@@ -31,6 +32,7 @@ from barnabas.node_messages import (
     Shares,
     Topics,
 )
+from barnabas.testing import clock
 from barnabas.testing.arguments import check_arguments, header_pairs, setting_texts, to_bytes
 from barnabas.testing.errors import BrokerError
 from barnabas.testing.members import Member
@@ -201,7 +203,7 @@ class Helpers(ABC):
         return lag
 
     def wait_until_consumed(self, topic: str, group: str, *, timeout: float = 10.0) -> None:
-        """Waits until a group has committed all records of a topic. Raises TimeoutError."""
+        """Waits until the topic and the group exist, and the group has committed all records. Raises TimeoutError."""
         _run_blocking(self._until_consumed(topic, group, timeout), "wait_until_consumed_async")
 
     async def wait_until_consumed_async(self, topic: str, group: str, *, timeout: float = 10.0) -> None:
@@ -247,11 +249,8 @@ class Helpers(ABC):
 
     def summary(self) -> str:
         """Returns a short summary of the topics with their records and the groups with their lag."""
-        lines = [
-            f"topic {topic}: {len(self.records(topic))} record(s)"
-            for topic in self._first.process.ask(Topics(), list[str])
-        ]
-        for group in sorted({group for member in self._members for group in member.process.ask(Groups(), list[str])}):
+        lines = [f"topic {topic}: {len(self.records(topic))} record(s)" for topic in self._topics()]
+        for group in self._groups():
             lag = ", ".join(f"{topic}-{partition} {count}" for (topic, partition), count in self.lag(group).items())
             lines.append(f"group {group}: {f'lag {lag}' if lag else 'nothing committed'}")
         return "\n".join(lines)
@@ -314,6 +313,13 @@ class Helpers(ABC):
 
         return _retry(read, f"the leaders of topic {topic} keep changing")
 
+    def _topics(self) -> list[str]:
+        topics: list[str] = self._first.process.ask(Topics(), list[str])
+        return topics
+
+    def _groups(self) -> list[str]:
+        return sorted({group for member in self._members for group in member.process.ask(Groups(), list[str])})
+
     def _shares(self, group: str) -> dict[tuple[str, int], Share]:
         found = (share for member in self._members for share in member.process.ask(Shares(group), list[Share]))
         return dict(sorted({(share.topic, share.partition): share for share in found}.items()))
@@ -331,27 +337,42 @@ class Helpers(ABC):
     def _until_records(
         self, topic: str, count: int, timeout: float, uncommitted: bool
     ) -> Generator[None, None, list[Record]]:
-        deadline_s = time.monotonic() + timeout
+        deadline_s = clock.monotonic() + timeout
         while len(records := self.records(topic, uncommitted=uncommitted)) < count:
-            if time.monotonic() >= deadline_s:
-                raise TimeoutError(f"topic {topic} has {len(records)} of {count} record(s) after {timeout:g} s")
+            if clock.monotonic() >= deadline_s:
+                problem = self._missing_topic(topic) or f"topic {topic} has {len(records)} of {count} record(s)"
+                raise TimeoutError(f"{problem} after {timeout:g} s")
             yield
         return records
 
     @check_arguments
     def _until_consumed(self, topic: str, group: str, timeout: float) -> Generator[None, None, None]:
-        deadline_s = time.monotonic() + timeout
-        while rest := sum(self.lag(group, topic).values()):
-            if time.monotonic() >= deadline_s:
-                raise TimeoutError(f"group {group} has {rest} record(s) of {topic} left after {timeout:g} s")
+        deadline_s = clock.monotonic() + timeout
+        while problem := self._missing_topic(topic) or self._unconsumed(topic, group):
+            if clock.monotonic() >= deadline_s:
+                raise TimeoutError(f"{problem} after {timeout:g} s")
             yield
+
+    def _missing_topic(self, topic: str) -> str | None:
+        return None if self._leaders(topic) else _describe_missing("topic", topic, self._topics())
+
+    def _unconsumed(self, topic: str, group: str) -> str | None:
+        rest = sum(self.lag(group, topic).values())
+        if group not in (groups := self._groups()):
+            return _describe_missing("group", group, groups)
+        return f"group {group} has {rest} record(s) of {topic} left" if rest else None
+
+
+def _describe_missing(kind: str, name: str, known: list[str]) -> str:
+    nearest = "".join(f" (did you mean {each}?)" for each in get_close_matches(name, known, 1))
+    return f"there is no {kind} {name}{nearest}"
 
 
 def _retry(attempt: Callable[[], T | None], problem: str) -> T:
     """Retries `attempt` while it returns None, as it does during a leader change, and returns its result."""
-    deadline_s = time.monotonic() + LEADER_TIMEOUT_S
+    deadline_s = clock.monotonic() + LEADER_TIMEOUT_S
     while (found := attempt()) is None:
-        if time.monotonic() >= deadline_s:
+        if clock.monotonic() >= deadline_s:
             raise BrokerError(f"{problem}, for {LEADER_TIMEOUT_S:g} s now")
         time.sleep(PAUSE_S)
     return found
@@ -381,4 +402,4 @@ async def _run_async(steps: Generator[None, None, T]) -> T:
         except StopIteration as end:
             result: T = end.value
             return result
-        await asyncio.sleep(PAUSE_S)
+        await clock.sleep(PAUSE_S)

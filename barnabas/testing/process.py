@@ -20,7 +20,6 @@ import site
 import socket
 import subprocess
 import sys
-import time
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
@@ -31,14 +30,14 @@ import msgspec
 
 import barnabas
 from barnabas.node_messages import Failure, Request, Response, Start, Stop, framed
-from barnabas.testing import channel
+from barnabas.testing import channel, clock
 from barnabas.testing.errors import BrokerError
 
 __tracebackhide__ = True  # pytest shows the test's line instead of these frames.
 
 ENTRY: Final = Path(barnabas.__file__).with_name("__main__.py")
 COMMAND: Final = "serve-tests"
-"""The internal command that starts the compaction process."""
+"""The internal command that starts a test node."""
 START_TIMEOUT_S: Final = 60.0
 ANSWER_TIMEOUT_S: Final = 30.0
 STOP_TIMEOUT_S: Final = 5.0
@@ -120,7 +119,7 @@ class NodeProcess:
         if self._channel is None:
             raise BrokerError(f"node {self.id} is not running")
         try:
-            answer = exchange(self._channel, time.monotonic() + timeout_s)
+            answer = exchange(self._channel, clock.monotonic() + timeout_s)
         except TimeoutError:
             # It hangs, and the next test needs a working node.
             self.kill()
@@ -161,7 +160,7 @@ class NodeProcess:
         """Kills the process, and keeps its data."""
         if self._channel is not None and self.is_running:
             os.kill(self.pid, signal.SIGKILL)
-            channel.wait_for_end(self._channel, time.monotonic() + STOP_TIMEOUT_S)
+            channel.wait_for_end(self._channel, clock.monotonic() + STOP_TIMEOUT_S)
         self._end()
 
     def stop(self) -> None:

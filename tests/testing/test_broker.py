@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import multiprocessing
 import os
 import pickle
@@ -287,3 +288,37 @@ def test_a_broker_does_not_outlive_tests_that_are_killed(tmp_path: Path) -> None
     tests.wait()
     wait_until(lambda: not any(map(is_alive, pids)), "the brokers are gone")
     wait_until(lambda: not list(tmp_path.iterdir()), "their files are gone")
+
+
+@pytest.mark.parametrize(
+    ("topic", "group", "message"),
+    [
+        ("ordres", "billing", r"no topic ordres \(did you mean orders\?\)"),
+        ("empty", "biling", r"no group biling \(did you mean billing\?\)"),
+    ],
+)
+def test_a_wait_for_a_missing_topic_or_group_fails_with_the_nearest_name(broker, topic, group, message):
+    broker.create_topic("empty")
+    broker.produce("orders", "one")
+    consumer = Consumer({"bootstrap.servers": broker.bootstrap_servers, "group.id": "billing"})
+    consumer.commit(offsets=[TopicPartition("orders", 0, 1)], asynchronous=False)
+    consumer.close()
+    broker.wait_until_consumed("orders", "billing")
+    with pytest.raises(TimeoutError, match=message):
+        broker.wait_until_consumed(topic, group, timeout=0)
+
+
+def test_waits_time_out_under_a_frozen_clock(broker, monkeypatch):
+    monkeypatch.setattr(time, "monotonic", lambda: 1.0)
+    with pytest.raises(TimeoutError, match="no topic orders"):
+        broker.wait_for_records("orders", timeout=0.05)
+    with pytest.raises(TimeoutError, match="no topic orders"):
+        asyncio.run(broker.wait_for_records_async("orders", timeout=0.05))
+
+
+def test_a_reset_starts_a_broker_that_a_test_has_stopped():
+    with Broker() as broker:
+        broker.produce("orders", "one")
+        broker.stop()
+        broker.reset()
+        assert broker.produce("orders", "two").offset == 0
