@@ -85,18 +85,21 @@ def _kafka_ready(options: argparse.Namespace) -> int:
 
 
 def _zk_ready(options: argparse.Namespace) -> int:
-    """Waits for ZooKeeper. If there is none, the error names the command to use instead."""
+    """Waits for any of the ZooKeeper servers. If there is none, the error names the command to use instead."""
     until = time.monotonic() + options.timeout
-    (address, *_) = parse_addresses(options.connect_string.partition("/")[0])
+    addresses = parse_addresses(options.connect_string.partition("/")[0])
     while True:
-        try:
-            socket.create_connection(address, max(until - time.monotonic(), PAUSE_S)).close()
-            return 0
-        except OSError as error:
-            cause = error.strerror or str(error)
+        causes = []
+        for address in addresses:
+            try:
+                # A server that hangs must leave time for the others.
+                socket.create_connection(address, max((until - time.monotonic()) / len(addresses), PAUSE_S)).close()
+                return 0
+            except OSError as error:
+                causes.append(f"{address}: {error.strerror or error}")
         if time.monotonic() + PAUSE_S >= until:
             print(
-                f"No ZooKeeper at {address}: {cause}. Barnabas needs none: leave `cub zk-ready` out, and wait for the "
+                f"No ZooKeeper at {'; '.join(causes)}. Barnabas needs none: leave `cub zk-ready` out, and wait for the "
                 "brokers with `cub kafka-ready -b HOST:9092 1 60`",
                 file=sys.stderr,
             )

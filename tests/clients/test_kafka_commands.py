@@ -37,6 +37,8 @@ def test_health_checks_report_whether_the_node_is_up(node: BarnabasNode) -> None
     assert nobody.code == 1
     assert "127.0.0.1:1: Connection refused" in nobody.errors
     assert command("cub kafka-ready -b 127.0.0.1:1 1 1").code == 1
+    assert command(f"cub zk-ready 127.0.0.1:1,{node.bootstrap}/kafka 20").code == 0, "any server is enough"
+    assert command("cub zk-ready 127.0.0.1:1,127.0.0.1:2 1").code == 1
 
 
 # Modules that would make a health check slow.
