@@ -24,11 +24,12 @@ FROM ${PYTHON_IMAGE}
 RUN apt-get update \
     && apt-get install -y --no-install-recommends curl net-tools netcat-openbsd procps \
     && rm -rf /var/lib/apt/lists/* /var/cache/apt/*
-# Group 0 may write wherever the node does, for clusters that give every container a user of its own.
+# Group 0 may write wherever the node does, for clusters that give every container a user of its own. Anyone may
+# write to the data directories, because a tmpfs there belongs to root and takes their mode.
 RUN useradd --uid 1000 --user-group --no-create-home --home-dir /var/lib/barnabas --shell /bin/bash barnabas \
-    && install -d -o barnabas -g 0 -m 775 /var/lib/barnabas /var/lib/barnabas/data /var/lib/kafka /var/lib/kafka/data \
-        /bitnami /bitnami/kafka /bitnami/kafka/data /bitnami/kafka/config /kafka /tmp/kafka-logs /tmp/kraft-combined-logs \
-        /mnt/shared /mnt/shared/config
+    && install -d -o barnabas -g 0 -m 775 /var/lib/barnabas /bitnami/kafka/config /mnt/shared /mnt/shared/config \
+    && install -d -o barnabas -g 0 -m 777 /var/lib/barnabas/data /var/lib/kafka /var/lib/kafka/data /bitnami /bitnami/kafka \
+        /bitnami/kafka/data /kafka /tmp/kafka-logs /tmp/kraft-combined-logs
 COPY --from=build /opt/barnabas /opt/barnabas
 COPY ops/docker/entrypoint.sh ops/docker/ready.py /opt/barnabas/docker/
 COPY ops/docker/files /

@@ -200,6 +200,16 @@ def test_a_volume_of_another_user_is_reported_with_the_remedy() -> None:
     assert "/bitnami belongs to user 0" in said
 
 
+@pytest.mark.parametrize("folder", ["/var/lib/barnabas/data", "/tmp/kraft-combined-logs"])
+def test_the_node_starts_on_a_tmpfs(folder: str) -> None:
+    image_script(f"""
+        volume {folder} 0:0 "$(stat -c %a .{folder})"  # as Docker mounts it
+        begin log /etc/kafka/docker/run
+        stop
+        test -e .{folder}/meta.properties
+    """)
+
+
 def test_any_user_of_group_0_can_run_the_node() -> None:
     image_script("""
         user=5000:0
