@@ -27,6 +27,7 @@ _DUAL_STACK = "::"
 _HOST_NAME = re.compile(r"(?=.{1,253}\Z)[A-Za-z0-9_]([A-Za-z0-9_-]{0,62})(\.[A-Za-z0-9_][A-Za-z0-9_-]{0,62})*\.?")
 _ANY_V4 = "0.0.0.0"
 _LOOPBACK = "127.0.0.1"
+_LOOPBACK_V6 = "::1"
 
 
 def bind_all(host: str | None, port: int) -> list[socket.socket]:
@@ -58,6 +59,16 @@ def bind_all(host: str | None, port: int) -> list[socket.socket]:
             *(host, address, port),
         )
     return bound
+
+
+def bind_ipv6_loopback(port: int) -> list[socket.socket]:
+    """Returns a socket on ::1, for clients that resolve `localhost` to it; or none, without IPv6 or a free port."""
+    try:
+        return [_bind(socket.AF_INET6, (_LOOPBACK_V6, port))]
+    except OSError as error:
+        if error.errno == errno.EADDRINUSE:
+            _logger.warning("another program has port %d of ::1: clients of localhost may get there", port)
+        return []
 
 
 def bind(host: str | None, port: int) -> socket.socket:

@@ -22,6 +22,7 @@ from broker.network.server.listeners import Server, ServerLimits
 from broker.network.server.quota import WAITING_MAX, ConnectionLimits, ListenerLimits
 from broker.network.sockets import (
     bind_all,
+    bind_ipv6_loopback,
     close_all,
     connections_max,
     is_for_own_host_only,
@@ -34,6 +35,7 @@ from config.descriptor_limit import raise_descriptor_limit
 from config.dynamic import ConfigLayers
 from config.listeners import Endpoint
 from config.node_config import NodeConfig
+from config.single_node import is_single_node
 from credentials.errors import CredentialsError
 
 logger = logging.getLogger("broker.node.node")
@@ -129,6 +131,8 @@ class NodeListeners:
     def _bind(self, endpoint: Endpoint, backlog: int | None = None) -> None:
         """With a `backlog` the kernel takes connections from now on."""
         sockets = bind_all(endpoint.host, endpoint.port)
+        if _serves_localhost(endpoint, self._config):
+            sockets += bind_ipv6_loopback(sockets[0].getsockname()[1])
         for bound in sockets:
             _set_options(bound, self._config)
         if backlog is not None:
@@ -219,6 +223,12 @@ def _listener_limits(config: NodeConfig, room: int) -> Iterator[tuple[str, Liste
             for name in ("max.connections", "max.connection.creation.rate")
         )
         yield endpoint.listener_name, ListenerLimits(min(connections, room), rate)
+
+
+def _serves_localhost(endpoint: Endpoint, config: NodeConfig) -> bool:
+    """Whether a listener also takes ::1. Not with ACLs: those for the host 127.0.0.1 would no longer match."""
+    is_for_clients = endpoint.host == "127.0.0.1" and endpoint not in config.controller_listeners
+    return is_for_clients and is_single_node(config) and not config.authorizer_class_name
 
 
 def _set_options(bound: socket.socket, config: NodeConfig) -> None:

@@ -231,3 +231,14 @@ def test_the_listener_of_brokers_is_protected_where_clients_have_another() -> No
     static = [each for each in STATIC if not each.startswith("listeners=")]
     config = load_node_config(overrides=[*static, f"listeners={LISTENERS},EXTRA://127.0.0.1:0"]).config
     assert connection_limits(config, {}).protected_listener == "PLAINTEXT"
+
+
+async def test_a_single_node_serves_clients_on_both_loopback_addresses() -> None:
+    try:
+        bind("::1", 0).close()
+    except OSError:
+        pytest.skip("no IPv6 here")
+    async with opened() as bench:
+        assert await answers(Client(*await asyncio.open_connection("::1", bench.ports["PLAINTEXT"])))
+        with pytest.raises(ConnectionRefusedError):
+            await asyncio.open_connection("::1", bench.ports["CONTROLLER"])
