@@ -2,12 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 import msgspec
-
-MESSAGE_BYTES_MAX: Final = 16384
-"""Of a request, which is received with one call."""
 
 
 class ApplyRequest(msgspec.Struct, frozen=True):

@@ -1,6 +1,6 @@
 """The process that a node starts at the first connection to its console, registry or REST proxy.
 
-`broker/web/gateway.py` passes it the listening sockets and one line that describes the services. Each service is
+`broker/web/gateway.py` passes it the listening sockets and a message that describes the services. Each service is
 created at its first request. The process exits after a while without requests, or when its standard input closes
 because the node is gone, even if it was killed. It also exits when a certificate is renewed, so that the next process
 uses the new one.
@@ -9,7 +9,6 @@ uses the new one.
 from __future__ import annotations
 
 import socket
-import sys
 import time
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -21,13 +20,13 @@ import msgspec
 from client.addresses import parse_addresses
 from client.advice import advising_for
 from client.settings import REGISTRY_URL
+from common.channel import CHANNEL, receive_from_node
 from config.services import APIS, CONSOLE, REGISTRY, REST
 from credentials.outgoing import OVER_SASL, read_file
 from gateway.apis import RenewalMonitor, api_of, listening_with, settings_without_login
 from gateway.http.server import Listener, serve
 from gateway.http.service import LazyService, Service
 
-CHANNEL: Final = 0
 QUIET_S: Final = 300.0
 """An open, visible page sends a request every few seconds."""
 CHECK_INTERVAL_S: Final = 5.0
@@ -55,7 +54,10 @@ class LaunchSpec(msgspec.Struct):
 
 
 def main() -> int:
-    specs = msgspec.json.decode(sys.stdin.buffer.readline(), type=list[LaunchSpec])
+    try:
+        specs = msgspec.convert(receive_from_node()[0], list[LaunchSpec])
+    except EOFError:
+        return 0  # The node stopped while this process was starting.
     registry = next((spec for spec in specs if spec.name == REGISTRY.name), None)
     key_stores = [RenewalMonitor(spec.properties) for spec in specs if spec.scheme == "https"]
     listeners, services = [], []

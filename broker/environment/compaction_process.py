@@ -14,21 +14,16 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import Final
 
-import msgspec
-
 from broker.environment.child_priority import lower_priority
+from common.channel import CHANNEL, receive_from_node, send_to_node
 from protocol.errors import StorageError
 from storage.compaction.compact import compact
-from storage.compaction.job import LENGTH_BYTES, CompactionJob, CompactionResult, Replacement, frame_message
+from storage.compaction.job import CompactionJob, CompactionResult, Replacement
 from storage.compaction.throttle import Throttle
 from storage.files import DiskFiles
 from storage.leftovers import remove_cleaned
 
-CHANNEL: Final = 0
-"""The standard input is one end of a pair of sockets."""
 NICENESS: Final = 10
-
-_REQUESTS: Final = msgspec.msgpack.Decoder(CompactionJob | float)
 
 
 def main() -> int:
@@ -47,7 +42,7 @@ def _run_job(job: CompactionJob) -> None:
             for report in compact(files, job, throttle):
                 while select.select([CHANNEL], [], [], 0)[0]:
                     request = _receive()
-                    assert isinstance(request, float)
+                    assert not isinstance(request, CompactionJob)
                     throttle.bytes_per_second = request
                 if report is not None:
                     _send(report)
@@ -79,25 +74,17 @@ def _describe(error: Exception) -> str:
 
 
 def _receive() -> CompactionJob | float:
-    return _REQUESTS.decode(_read(int.from_bytes(_read(LENGTH_BYTES), "big")))
-
-
-def _read(size: int) -> bytes:
-    parts = []
-    while size:
-        data = os.read(CHANNEL, size)
-        if not data:
-            # The node is gone. A new one may already be using its files, so do not clean up.
-            os._exit(0)
-        parts.append(data)
-        size -= len(data)
-    return b"".join(parts)
+    """Returns a job, or a new rate limit."""
+    try:
+        request: CompactionJob | float = receive_from_node()[0]
+    except (EOFError, OSError):
+        # The node is gone. A new one may already be using its files, so do not clean up.
+        os._exit(0)
+    return request
 
 
 def _send(report: Replacement | CompactionResult | str) -> None:
-    rest = memoryview(frame_message(report))
     try:
-        while rest:
-            rest = rest[os.write(CHANNEL, rest) :]
+        send_to_node(report)
     except OSError:
         os._exit(0)

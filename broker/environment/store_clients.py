@@ -3,7 +3,8 @@
 The store's library brings threads and buffers, and TLS, compression and encryption take CPU time. So all of that runs
 in a child process (`store_process.py`), which starts with the first job and is stopped when idle. A job gets open file
 descriptors instead of paths, because the node renames and deletes files meanwhile. No record passes through the node's
-event loop.
+event loop. The node sends a job as `(id, lane, location, job)` and cancels it with its id. The process responds with
+`(id, result or StoreError)`.
 
 With simulated files and time, `local_store_client.py` runs the same jobs in this process.
 """
@@ -15,15 +16,12 @@ import enum
 import itertools
 import logging
 import signal
-import socket
-import subprocess
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, cast
 
-from broker.environment.child_process import start_child_process
-from broker.environment.store_channel import NodeChannel
+from broker.environment.child_process import ChildProcess, start_child_process
 from common.backoff import exponential_delay
-from storage.remote.errors import StoreError, StoreProcessError
+from storage.remote.errors import LocalFileError, StoreError, StoreProcessError
 
 if TYPE_CHECKING:
     from broker.environment.environment import Environment
@@ -91,8 +89,7 @@ class ProcessStoreClient:
         self._taken_slots = 0
         self._job_ids = itertools.count()
         self._results: dict[int, asyncio.Future[Any]] = {}
-        self._process: subprocess.Popen[bytes] | None = None
-        self._channel: NodeChannel | None = None
+        self._child: ChildProcess | None = None
         self._starting: asyncio.Task[None] | None = None
         self._stopping: set[asyncio.Task[None]] = set()
         self._idle_timer: asyncio.TimerHandle | None = None
@@ -103,61 +100,58 @@ class ProcessStoreClient:
 
     @property
     def pid(self) -> int | None:
-        return None if self._process is None else self._process.pid
+        return None if self._child is None else self._child.process.pid
 
     async def run(self, location: StoreLocation, job: StoreJob[T], lane: Lane, files: Sequence[File] = ()) -> T:
         slots, job_id = self._slots[lane], next(self._job_ids)
         await slots.acquire()
         self._taken_slots += 1
         try:
-            channel = await self._connect()
-            channel.send((job_id, lane.value, location, job), files)
+            child = await self._connect()
+            try:
+                child.send((job_id, lane.value, location, job), files)
+            except OSError as error:
+                raise LocalFileError(f"cannot pass a file to the I/O process: {error.strerror}") from None
         except BaseException:
             self._release(slots)
             raise
         result = self._results[job_id] = asyncio.get_running_loop().create_future()
         # The slot stays taken until the job ends, even if its caller is cancelled.
         result.add_done_callback(lambda _: self._release(slots))
-        await self._wait(channel, job_id, result)
+        await self._wait(child, job_id, result)
         outcome = result.result()
         if isinstance(outcome, StoreError):
             raise outcome
         return cast(T, outcome)
 
-    async def _wait(self, channel: NodeChannel, job_id: int, result: asyncio.Future[Any]) -> None:
+    async def _wait(self, child: ChildProcess, job_id: int, result: asyncio.Future[Any]) -> None:
         try:
             await asyncio.shield(result)
         except asyncio.CancelledError:
-            if channel is self._channel and not result.done():
-                channel.send(job_id)
+            if child is self._child and not result.done():
+                child.send(job_id)
             raise
 
-    async def _connect(self) -> NodeChannel:
-        if self._channel is None and not self._is_closed:
+    async def _connect(self) -> ChildProcess:
+        if self._child is None and not self._is_closed:
             if self._starting is None:
                 self._starting = asyncio.create_task(self._start())
                 self._starting.add_done_callback(self._started)
             await asyncio.shield(self._starting)
         if self._is_closed:
             raise closed_error()
-        if self._channel is None:
+        if self._child is None:
             raise StoreProcessError("the I/O process exited at its start; see its standard error")
-        return self._channel
+        return self._child
 
     async def _start(self) -> None:
         if (pause_s := self._next_start_s - asyncio.get_running_loop().time()) > 0:
             raise StoreProcessError(f"the I/O process keeps dying, and is started again in {pause_s:.1f} s")
         try:
-            ours, theirs = socket.socketpair()
-            with theirs:
-                try:
-                    self._process = await self._executor.run(start_child_process, COMMAND, theirs, (), _ENVIRONMENT)
-                except BaseException:
-                    ours.close()
-                    raise
+            self._child = await start_child_process(self._executor, COMMAND, defaults=_ENVIRONMENT)
         except OSError as error:
             raise StoreProcessError(f"the I/O process cannot be started: {error}") from None
-        self._channel = NodeChannel(ours, self._receive, self._stop)
+        self._child.on_message, self._child.on_broken = self._receive, self._stop
         self._restart_idle_timer()
 
     def _started(self, task: asyncio.Task[None]) -> None:
@@ -165,14 +159,15 @@ class ProcessStoreClient:
         if not task.cancelled():
             task.exception()  # All callers may have been cancelled.
 
-    def _receive(self, job_id: int, outcome: object) -> None:
+    def _receive(self, response: tuple[int, object]) -> None:
+        job_id, outcome = response
         self._deaths = 0
         self._results.pop(job_id).set_result(outcome)
 
     def _release(self, slots: asyncio.Semaphore) -> None:
         slots.release()
         self._taken_slots -= 1
-        if self._channel is not None and not self._taken_slots:
+        if self._child is not None and not self._taken_slots:
             self._restart_idle_timer()
 
     def _restart_idle_timer(self) -> None:
@@ -186,7 +181,7 @@ class ProcessStoreClient:
 
     def _stop(self) -> None:
         """Ends the process and fails its jobs. The next job starts a new process."""
-        if self._process is None or self._channel is None:
+        if self._child is None:
             return
         if self._idle_timer is not None:
             self._idle_timer.cancel()
@@ -194,16 +189,15 @@ class ProcessStoreClient:
             self._deaths += 1
             pause_s = exponential_delay(RESTART_PAUSE_S, RESTART_PAUSE_MAX_S, self._deaths - 2)
             self._next_start_s = asyncio.get_running_loop().time() + (pause_s if self._deaths > 1 else 0)
-        self._channel.close()
-        task = asyncio.create_task(self._reap(self._process, list(self._results.values())))
+        self._child.close()
+        task = asyncio.create_task(self._reap(self._child, list(self._results.values())))
         self._stopping.add(task)
         task.add_done_callback(self._stopping.discard)
-        self._process, self._channel, self._results = None, None, {}
+        self._child, self._results = None, {}
 
-    async def _reap(self, process: subprocess.Popen[bytes], results: list[asyncio.Future[Any]]) -> None:
+    async def _reap(self, child: ChildProcess, results: list[asyncio.Future[Any]]) -> None:
         # The jobs fail only once the process is gone, so that it no longer writes to their files.
-        process.kill()
-        code = await self._executor.run(process.wait)
+        code = await child.kill()
         if results and not self._is_closed:
             logger.warning("%s during %d jobs", _describe_exit(code), len(results))
         for result in results:

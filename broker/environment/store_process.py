@@ -7,7 +7,6 @@ process reads end of file and exits at once.
 from __future__ import annotations
 
 import os
-import socket
 import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -15,7 +14,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from broker.environment.child_priority import lower_priority
-from broker.environment.store_channel import ProcessChannel
+from common.channel import receive_from_node, send_to_node
 from storage.files import DiskFile
 from storage.remote.errors import StoreError
 from storage.remote.idle_connections import MONITOR
@@ -34,11 +33,10 @@ _MAX_THREADS_PER_LANE: Final = 64
 def main() -> int:
     lower_priority(0)
     PACER.is_enabled = MONITOR.is_enabled = True
-    channel = ProcessChannel(socket.socket(fileno=0))
-    runner = _JobRunner(channel)
+    runner = _JobRunner()
     while True:
         try:
-            message, descriptors = channel.receive()
+            message, descriptors = receive_from_node()
         except (EOFError, OSError):
             os._exit(0)
         except Exception as error:
@@ -59,8 +57,7 @@ def _lower_thread_priority() -> None:
 
 
 class _JobRunner:
-    def __init__(self, channel: ProcessChannel) -> None:
-        self._channel = channel
+    def __init__(self) -> None:
         self._lanes: dict[str, ThreadPoolExecutor] = {}
         self._stores: dict[StoreLocation, ObjectStore] = {}
         self._stores_lock = threading.Lock()
@@ -91,11 +88,11 @@ class _JobRunner:
             for file in self._files.pop(job_id):
                 file.close()
         try:
-            self._channel.send(job_id, outcome)
+            send_to_node((job_id, outcome))
         except OSError:
             os._exit(0)
         except Exception as error:
-            self._channel.send(job_id, StoreError(f"the result of {type(job).__name__} cannot be sent: {error!r}"))
+            send_to_node((job_id, StoreError(f"the result of {type(job).__name__} cannot be sent: {error!r}")))
 
     def _store(self, location: StoreLocation) -> ObjectStore:
         with self._stores_lock:

@@ -16,9 +16,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
-import msgspec
-
-from broker.environment.child_process import start_child_process
+from broker.environment.child_process import ChildProcess, start_child_process
 from broker.environment.environment import Environment
 from broker.environment.errors import StartupError
 from common.backoff import Backoff
@@ -29,8 +27,6 @@ from protocol.ids import METADATA_TOPIC_NAME
 from protocol.internal_topics import INTERNAL_TOPICS
 
 if TYPE_CHECKING:
-    import subprocess
-
     from broker.node.node import Node
 
 logger = logging.getLogger(__name__)
@@ -53,8 +49,7 @@ class ClusterFile:
         self._environment = environment
         self._node = node
         self._reads_environment = reads_environment
-        self._process: subprocess.Popen[bytes] | None = None
-        self._channel: socket.socket | None = None
+        self._child: ChildProcess | None = None
         self._task: asyncio.Task[None] | None = None
         self._logged: list[str] = []
         if not _has_records(config, environment):
@@ -62,12 +57,9 @@ class ClusterFile:
 
     async def prepare(self) -> None:
         """Starts the child process, which loads its code while the node starts."""
-        if self._process is None:
-            self._channel, theirs = socket.socketpair()
-            self._channel.setblocking(False)
+        if self._child is None:
             marks = {DELAYS_READINESS: "1"} if self._node.pending_startup else {}
-            with theirs:
-                self._process = await self._environment.executor.run(start_child_process, COMMAND, theirs, (), marks)
+            self._child = await start_child_process(self._environment.executor, COMMAND, defaults=marks)
 
     async def start(
         self, registry_url: str | None, *, keeps_process: bool = False, expects_brokers: bool = True
@@ -138,25 +130,18 @@ class ClusterFile:
         return report
 
     async def _ask(self) -> ApplyReport:
-        assert self._channel is not None
+        assert self._child is not None
         ours, theirs = socket.socketpair()
         with theirs:
             await self._node.broker.server.serve_own(ours)
-            socket.send_fds(self._channel, [msgspec.json.encode(self._request)], [theirs.fileno()])
-        line = bytearray()
-        while not line.endswith(b"\n"):
-            if not (piece := await asyncio.get_running_loop().sock_recv(self._channel, 1 << 16)):
-                raise ConnectionError("it has exited")
-            line += piece
-        return msgspec.json.decode(line, type=ApplyReport)
+            self._child.send(self._request, [theirs])
+        report: ApplyReport = await self._child.receive()
+        return report
 
     async def _end_process(self) -> None:
-        channel, process, self._channel, self._process = self._channel, self._process, None, None
-        if channel is not None:
-            channel.close()
-        if process is not None:
-            process.kill()
-            await self._environment.executor.run(process.wait)
+        child, self._child = self._child, None
+        if child is not None:
+            await child.kill()
 
 
 def _has_records(config: NodeConfig, environment: Environment) -> bool:

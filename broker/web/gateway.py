@@ -16,8 +16,6 @@ from contextlib import suppress
 from ipaddress import ip_address
 from typing import TYPE_CHECKING, Any, Final
 
-import msgspec
-
 from broker.environment.environment import Environment
 from broker.environment.errors import StartupError
 from broker.network.sockets import bind_all, close_all, start_listening
@@ -37,7 +35,7 @@ from credentials.outgoing import PLAINTEXT
 from protocol.ids import uuid_to_string
 
 if TYPE_CHECKING:
-    import subprocess
+    from broker.environment.child_process import ChildProcess
 
 logger = logging.getLogger(__name__)
 
@@ -59,12 +57,10 @@ class GatewayLauncher:
         self._config = config
         self._environment = environment
         self._bound: dict[socket.socket, ServiceBinding] = {}
-        self._channel: socket.socket | None = None
-        """Our end of the process's standard input. It reaches EOF when the process exits."""
-        self._process: subprocess.Popen[bytes] | None = None
+        self._child: ChildProcess | None = None
         self._changing: asyncio.Task[None] | None = None
         """The task that starts the process or waits for its exit."""
-        self._launch_message = b""
+        self._launch_message: list[dict[str, Any]] = []
         self._pause: asyncio.TimerHandle | None = None
         self._backoff = Backoff(RESTART_PAUSE_S, RESTART_PAUSE_MAX_S)
         self.urls: dict[str, str] = {}
@@ -96,7 +92,7 @@ class GatewayLauncher:
                     logger.warning(
                         "anyone who reaches the %s uses listener %s without a login", _title(binding), listener
                     )
-        self._launch_message = msgspec.json.encode(orders)
+        self._launch_message = orders
         self._watch()
 
     def _launch_message_for(self, bound: socket.socket, binding: ServiceBinding, listener: Endpoint) -> dict[str, Any]:
@@ -122,16 +118,16 @@ class GatewayLauncher:
     async def forget(self) -> None:
         """Ends the process immediately, discarding its state. The next connection starts a new one."""
         await self._settle()
-        if self._process is not None:
-            self._process.kill()
+        if self._child is not None:
+            self._child.process.kill()
             self._on_exit()
             await self._settle()
 
     async def close(self) -> None:
         await self._settle()
         self._release()
-        if self._process is not None:
-            process = self._process
+        if self._child is not None:
+            process = self._child.process
             self._on_exit()  # The process exits when its standard input closes.
             assert self._changing is not None
             with suppress(TimeoutError):
@@ -177,34 +173,23 @@ class GatewayLauncher:
     async def _start(self) -> None:
         from broker.environment.child_process import start_child_process  # slow to import, and few nodes need it
 
-        ours, theirs = socket.socketpair()
-        with theirs:
-            try:
-                self._process = await self._environment.executor.run(
-                    start_child_process, COMMAND, theirs, [bound.fileno() for bound in self._bound]
-                )
-            except OSError as error:
-                ours.close()
-                self._refuse_for_a_while(f"the gateway cannot be started: {error}")
-                return
-        self._channel = ours
-        ours.setblocking(False)
-        with suppress(OSError):  # If the process has already exited, the channel reports it.
-            await asyncio.get_running_loop().sock_sendall(ours, self._launch_message + b"\n")
-        asyncio.get_running_loop().add_reader(ours.fileno(), self._on_exit)
+        descriptors = [bound.fileno() for bound in self._bound]
+        try:
+            self._child = await start_child_process(self._environment.executor, COMMAND, descriptors)
+        except OSError as error:
+            self._refuse_for_a_while(f"the gateway cannot be started: {error}")
+            return
+        self._child.on_broken = self._on_exit
+        self._child.send(self._launch_message)
 
     def _on_exit(self) -> None:
-        """Called when the channel is readable, which means EOF because the process sends nothing."""
-        assert self._channel is not None and self._process is not None
-        loop = asyncio.get_running_loop()
-        loop.remove_reader(self._channel.fileno())
-        self._channel.close()
-        self._channel = None
-        self._changing = loop.create_task(self._reap(self._process))
+        assert self._child is not None
+        self._child.close()
+        self._changing = asyncio.get_running_loop().create_task(self._reap(self._child))
 
-    async def _reap(self, process: subprocess.Popen[bytes]) -> None:
-        code = await self._environment.executor.run(process.wait)
-        self._process = None
+    async def _reap(self, child: ChildProcess) -> None:
+        code = await child.wait()
+        self._child = None
         if code > 0:
             self._refuse_for_a_while(f"the gateway exited with code {code}; see its standard error output")
         else:

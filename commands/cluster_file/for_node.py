@@ -1,7 +1,7 @@
 """The child process that applies a node's cluster file. `broker/process/cluster_file.py` is the other side.
 
-Standard input is a socket. Each request on it comes with a connection that has the node's own permissions, so this
-works before any user or ACL exists, and whatever addresses the node advertises.
+Each request comes with a connection that has the node's own permissions, so this works before any user or ACL exists,
+and whatever addresses the node advertises.
 """
 
 from __future__ import annotations
@@ -11,8 +11,6 @@ import socket
 from contextlib import ExitStack
 from pathlib import Path
 from typing import TypeVar
-
-import msgspec
 
 from client.addresses import Address
 from client.client import ANYONE, Client
@@ -28,7 +26,8 @@ from commands.cluster_file.plan import Applier, UnsettledError
 from commands.clusters.arguments import COMMAND_CONFIG
 from commands.connecting.connection import read_properties
 from commands.schemas.locator import VARIABLE
-from config.apply_messages import MESSAGE_BYTES_MAX, ApplyReport, ApplyRequest
+from common.channel import receive_from_node, send_to_node
+from config.apply_messages import ApplyReport, ApplyRequest
 from protocol.errors import ErrorCode
 from protocol.schema import Message
 
@@ -37,15 +36,16 @@ NODE = Address("this node", 0)
 
 
 def main() -> int:
-    channel = socket.socket(fileno=0)
     try:
-        while (received := socket.recv_fds(channel, MESSAGE_BYTES_MAX, 1))[0]:
-            with socket.socket(fileno=received[1][0]) as connected:
-                report = _attempt(msgspec.json.decode(received[0], type=ApplyRequest), connected)
-            channel.sendall(msgspec.json.encode(report) + b"\n")
+        while True:
+            request, (descriptor,) = receive_from_node()
+            with socket.socket(fileno=descriptor) as connected:
+                report = _attempt(request, connected)
+            send_to_node(report)
+    except EOFError:
+        return 0
     except (ConnectionError, NodeGoneError):
         return 1
-    return 0
 
 
 def _attempt(request: ApplyRequest, connected: socket.socket) -> ApplyReport:

@@ -1,20 +1,10 @@
-"""The input and the reports of a compaction pass: plain values, sent between processes as MessagePack."""
+"""The input and the reports of a compaction pass: plain values, sent between processes."""
 
 from __future__ import annotations
-
-from typing import Final
 
 import msgspec
 
 from storage.transaction_index import AbortedTransaction
-
-LENGTH_BYTES: Final = 4
-"""The size of the length prefix of each message between processes."""
-
-
-def frame_message(message: object) -> bytes:
-    data = msgspec.msgpack.encode(message)
-    return len(data).to_bytes(LENGTH_BYTES, "big") + data
 
 
 class SourceSegment(msgspec.Struct, frozen=True, gc=False):
@@ -62,7 +52,7 @@ class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
     """Counts both reads and writes."""
 
 
-class Replacement(msgspec.Struct, frozen=True, gc=False, tag=True):
+class Replacement(msgspec.Struct, frozen=True, gc=False):
     """A finished, synced segment, named `.cleaned`, which is to replace others."""
 
     base_offset: int
@@ -88,7 +78,7 @@ class CompactionStats(msgspec.Struct, kw_only=True):
     seconds: float = 0.0
 
 
-class CompactionResult(msgspec.Struct, frozen=True, tag=True):
+class CompactionResult(msgspec.Struct, frozen=True):
     """The end of a pass. Its replacements have been reported one by one before."""
 
     next_dirty_offset: int

@@ -64,8 +64,8 @@ async def do(compactor: CompactorProcess, job: CompactionJob) -> tuple[list[Repl
 
 
 def process_of(compactor: CompactorProcess) -> psutil.Process:
-    assert compactor._process is not None
-    return psutil.Process(compactor._process.pid)
+    assert compactor._child is not None
+    return psutil.Process(compactor._child.process.pid)
 
 
 async def test_the_compactor_runs_passes_one_at_a_time(tmp_path: Path, compactor: CompactorProcess) -> None:
@@ -163,9 +163,11 @@ async def test_the_rate_can_be_changed_during_a_pass(tmp_path: Path, compactor: 
 
 async def test_the_compactor_exits_when_the_node_is_gone(tmp_path: Path, compactor: CompactorProcess) -> None:
     await compactor.begin(job_of(filled_log(tmp_path), max_bytes_per_second=1000))
-    assert compactor._writer is not None and compactor._process is not None
-    process = compactor._process
-    compactor._writer.close()
+    child = compactor._child
+    assert child is not None
+    await until(lambda: not child._outgoing)
+    child.close()
+    process = child.process
     await until(lambda: process.poll() is not None)
     assert process.returncode == 0
 

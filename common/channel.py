@@ -1,0 +1,66 @@
+"""The messages between a node and its child processes, and the child's end of their socket pair.
+
+A message is a header with its length and its number of file descriptors, one byte per group of descriptors, and a
+pickle. Both ends are the same program under the same user, so they trust each other's pickles. The node's end is in
+`broker/environment/child_process.py`.
+"""
+
+from __future__ import annotations
+
+import _pickle  # Takes half the memory of `pickle`, which adds a Python implementation.
+import os
+import threading
+from functools import partial
+from struct import Struct
+from typing import Any, Final
+
+HEADER: Final = Struct(">II")
+DESCRIPTORS_PER_GROUP: Final = 128
+"""Linux passes at most 253 at once."""
+CHANNEL: Final = 0
+"""The child's end is its standard input."""
+
+_SEND_LOCK: Final = threading.Lock()
+
+encode_message: Final = partial(_pickle.dumps, protocol=5)
+decode_message: Final = _pickle.loads
+
+
+def receive_from_node() -> tuple[Any, list[int]]:
+    """Waits for a message and its descriptors. Raises EOFError or OSError if the node is gone. For one thread only."""
+    size, count = HEADER.unpack(_read(HEADER.size))
+    descriptors = _receive_descriptors(count) if count else []
+    data = _read(size)
+    if len(descriptors) < count:
+        raise RuntimeError("the process has reached its limit of open files")
+    return decode_message(data), descriptors
+
+
+def send_to_node(message: object) -> None:
+    """Raises OSError if the node is gone. Any thread may call it."""
+    data = encode_message(message)
+    rest = memoryview(HEADER.pack(len(data), 0) + data)
+    with _SEND_LOCK:
+        while rest:
+            rest = rest[os.write(CHANNEL, rest) :]
+
+
+def _read(size: int) -> bytearray:
+    data = bytearray(size)
+    rest = memoryview(data)
+    while rest:
+        if not (count := os.readv(CHANNEL, [rest])):
+            raise EOFError
+        rest = rest[count:]
+    return data
+
+
+def _receive_descriptors(count: int) -> list[int]:
+    import socket  # The compaction process gets no descriptors, and saves this memory.
+
+    channel = socket.socket(fileno=CHANNEL)
+    try:
+        groups = range(0, count, DESCRIPTORS_PER_GROUP)
+        return [descriptor for _ in groups for descriptor in socket.recv_fds(channel, 1, DESCRIPTORS_PER_GROUP)[1]]
+    finally:
+        channel.detach()
