@@ -5,7 +5,7 @@ partition's replicas stay on different racks where possible. Finally, replica li
 preferred leaders, which moves no data.
 
 Pure. It balances the number of replicas, not their size, and is the only planner that changes replication factors.
-`admin/balance` plans by size.
+`planner.py` plans by size, and gives other plans even for partitions of equal size.
 """
 
 from __future__ import annotations
