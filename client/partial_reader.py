@@ -12,6 +12,7 @@ from functools import partial
 from typing import Final, TypeVar
 
 from client.client import Client
+from client.coordinators import offline_coordinators
 from client.errors import RefusedError, UnreachableError
 from client.groups import Listing, list_groups_at
 from client.offsets import Offset, leaders, offsets_from
@@ -71,18 +72,11 @@ class PartialReader:
                     loading.append(f"broker {broker}")
                 else:
                     found.update((each.id, each) for each in listed or ())
-            return loading + self._offline_coordinators()
+            return loading + offline_coordinators(self._client, GROUP_METADATA_TOPIC)
 
         if missing := self._repeat(attempt):
             self._warn(f"the groups of {some_of(missing)} are not available")
         return [found[group] for group in sorted(found)]
-
-    def _offline_coordinators(self) -> list[str]:
-        try:
-            partitions = leaders(self._client, [GROUP_METADATA_TOPIC])
-        except RefusedError:
-            return []  # Listing groups needs no permission for this topic.
-        return [str(partition) for partition, leader in sorted(partitions.items()) if leader is None]
 
     def _repeat(self, attempt: Callable[[], list[str]]) -> list[str]:
         """`attempt` returns what is still missing."""

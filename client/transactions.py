@@ -8,12 +8,14 @@ blocks read_committed consumers. Counterparts: `Admin.listTransactions`, `descri
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence, Set
 from typing import Final, NamedTuple
 
 from client.client import OF_TRANSACTION, Client, Node
+from client.coordinators import list_completely
 from client.errors import check
 from client.offsets import leaders
+from protocol.coordinator.partitioning import TRANSACTION_STATE_TOPIC
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.describe_producers import DescribeProducersRequest, DescribeProducersResponse
@@ -58,7 +60,7 @@ class OpenTransaction(NamedTuple):
 
 
 def list_transactions(client: Client, states: Collection[str] = (), longer_than_ms: int = -1) -> list[Listing]:
-    """Returns the transactional ids of all coordinators, by name."""
+    """Returns the transactional ids of the running coordinators, by name."""
     from protocol.messages.list_transactions import ListTransactionsRequest, ListTransactionsResponse
 
     request = ListTransactionsRequest(state_filters=sorted(states), duration_filter=longer_than_ms)
@@ -75,6 +77,20 @@ def list_transactions(client: Client, states: Collection[str] = (), longer_than_
         return sorted(found)
 
     return client.retry(attempt)
+
+
+def find_transactions(client: Client, is_enough: Callable[[list[Listing]], bool]) -> list[Listing]:
+    """Like `list_transactions`, but needs all coordinators unless the running ones have what the caller looks for."""
+    found = list_transactions(client)
+    if is_enough(found):
+        return found
+    return list_completely(client, TRANSACTION_STATE_TOPIC, lambda: list_transactions(client))
+
+
+def transactional_ids(client: Client, producers: Set[int]) -> dict[int, str]:
+    """Returns the transactional ids by producer id. No coordinator knows the producers that are missing."""
+    listed = find_transactions(client, lambda found: producers <= {each.producer_id for each in found})
+    return {each.producer_id: each.id for each in listed}
 
 
 def describe_transaction(client: Client, transactional_id: str) -> Transaction:
@@ -153,7 +169,7 @@ def find_hanging(client: Client, topics: Collection[str], before_ms: int) -> lis
     candidates = [each for each in open_transactions(client, topics) if each.last_ms < before_ms]
     if not candidates:
         return []
-    ids = {each.producer_id: each.id for each in list_transactions(client)}
+    ids = transactional_ids(client, {each.producer_id for each in candidates})
     wanted = {ids[each.producer_id] for each in candidates if each.producer_id in ids}
     known = {each.producer_id: each for each in (describe_transaction(client, name) for name in sorted(wanted))}
     found = hanging(candidates, known)

@@ -14,6 +14,7 @@ from admin.offsets import (
     resolve_offsets,
 )
 from client.client import Client
+from client.coordinators import list_completely
 from client.errors import ClientError, check
 from client.groups import CLASSIC, SHARE, STREAMS, Group, Listing, Member, delete_group, list_all_groups
 from client.name_matching import UnknownNameError, is_pattern, match_names
@@ -27,6 +28,7 @@ from commands.terminal.questions import confirm, describe_names
 from commands.terminal.rows import Column, OutputMode, Row, show, show_details
 from common.exits import FAILED, OK
 from common.quantities import pluralize
+from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
 
 _NAMES = "a name, or a pattern such as 'order*'"
 _STATES = (
@@ -159,7 +161,9 @@ def _run_describe(options: argparse.Namespace) -> int:
     with client_of(options) as client:
         reader = PartialReader(client)
         names = _find_groups(client, options.names, reader)
-        may_lack_groups = not reader.is_complete and any(map(is_pattern, options.names))
+        may_lack_groups = not reader.is_complete and any(
+            is_pattern(each) or each not in names for each in options.names
+        )
         for index, name in enumerate(names):
             row = _group_row(client, name, reader)
             facts, members, partitions = _TABLES[row.get("type")]
@@ -386,10 +390,15 @@ def _find_groups(
     groups of unavailable coordinators are left out.
     """
     listed = list_all_groups(client) if reader is None else reader.groups()
+    if reader is None and not (names and {*names} <= {each.id for each in listed}):
+        listed = list_completely(client, GROUP_METADATA_TOPIC, lambda: list_all_groups(client))
     groups = {each.id: each for each in listed if each.reads_topics or with_others or each.id in names}
-    try:
+    if reader is None or reader.is_complete or not names:
         return {name: groups[name] for name in match_names(names, groups, "group")}
-    except UnknownNameError:
-        if reader is None or reader.is_complete:
-            raise
-        raise ClientError("The group is not among those that are available now, and may exist nevertheless") from None
+    found: set[str] = set()
+    for name in names:
+        try:
+            found.update(match_names([name], groups, "group"))
+        except UnknownNameError:
+            client.warn(f"{name} is not among the groups that are available now, and may exist nevertheless")
+    return {name: groups[name] for name in sorted(found)}

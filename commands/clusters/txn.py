@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import argparse
 import time
+from collections.abc import Sequence
 from typing import Final
 
 from client.client import Client
+from client.coordinators import offline_coordinators
 from client.errors import ClientError
 from client.name_matching import match_names
 from client.topics import topic_names
@@ -18,15 +20,18 @@ from client.transactions import (
     abort_transaction,
     describe_transaction,
     find_hanging,
+    find_transactions,
     list_transactions,
 )
 from commands.clusters.arguments import add_action, add_actions, client_of, output_format, wanted_states
 from commands.clusters.partitions import partitions_in
 from commands.terminal.questions import confirm
 from commands.terminal.rows import Column, Row, show, show_details
-from common.exits import OK
+from common.exits import FAILED, OK
+from common.listing import some_of
 from common.quantities import duration_text, parse_duration
 from common.times import time_text
+from protocol.coordinator.partitioning import TRANSACTION_STATE_TOPIC
 
 IDLE: Final = "20m"
 """Above the default transaction.max.timeout.ms of 15 minutes."""
@@ -85,8 +90,15 @@ def _run_list(options: argparse.Namespace) -> int:
     wanted = wanted_states(options, _STATES)
     with client_of(options) as client:
         rows = [each._asdict() for each in list_transactions(client) if not wanted or each.state.lower() in wanted]
+        if offline := offline_coordinators(client, TRANSACTION_STATE_TOPIC):
+            client.warn(f"the transactions of {some_of(offline)} are not available")
     show(rows, _LIST_COLUMNS, output_format(options))
-    return OK
+    return FAILED if offline else OK
+
+
+def _find_ids(client: Client, names: Sequence[str]) -> list[str]:
+    listed = find_transactions(client, lambda found: bool(names) and {*names} <= {each.id for each in found})
+    return match_names(names, [each.id for each in listed], "transactional id")
 
 
 _FACTS = (
@@ -99,7 +111,7 @@ _PARTITIONS = (Column("topic"), Column("partition", is_number=True))
 
 def _run_describe(options: argparse.Namespace) -> int:
     with client_of(options) as client:
-        names = match_names(options.names, [each.id for each in list_transactions(client)], "transactional id")
+        names = _find_ids(client, options.names)
         rows = (_transaction_row(describe_transaction(client, name)) for name in names)
         show_details(rows, _FACTS, {"partitions": _PARTITIONS}, output_format(options))
     return OK
@@ -148,8 +160,7 @@ def _run_abort(options: argparse.Namespace) -> int:
     with client_of(options) as client:
         if options.hanging is not None:
             return _abort_hanging(client, options)
-        ids = [each.id for each in list_transactions(client)]
-        (name,) = match_names([options.name], ids, "transactional id")
+        (name,) = _find_ids(client, [options.name])
         found = describe_transaction(client, name)
         if found.state in ENDED:
             raise ClientError(f"{name} has no transaction to abort: it is {found.state}")

@@ -7,9 +7,13 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from confluent_kafka import Producer
 
-from tests.support.cluster import Cluster, running_cluster
+from tests.cluster.test_administration import rows_of
+from tests.support.cluster import BROKER, COMBINED, Cluster, running_cluster
+from tests.support.lines import run_line
 from tests.support.node import ROOT
+from tests.support.waiting import wait_until
 
 GROUPS = ("a", "b", "c")
 """Their coordinators are the three brokers."""
@@ -41,10 +45,64 @@ def test_commands_show_what_the_other_brokers_know(tmp_path, outage):
         code, listed, _ = run("group list")
         assert (code, len(listed)) == (1, 3 - len(down))
         available, unavailable = listed[0]["group"], min({*GROUPS} - {each["group"] for each in listed})
-        commands = (f"group describe {available}", f"group describe {unavailable}", "top -n 1", "doctor")
+        commands = (f"group describe {available}", f"group describe {unavailable} {available}", "top -n 1", "doctor")
         with ThreadPoolExecutor() as pool:
             known, unknown, top, doctor = pool.map(run, commands)
         assert (known[0], known[1][0]["lag_is_whole"]) == (0, False)
         assert unknown[0] == 1 and "may exist nevertheless" in unknown[2]
+        assert [each["group"] for each in unknown[1]] == [available]
         assert any("broker 3 does not answer" in each for each in top[1][0]["wrong"])
         assert any("broker 3" in each["text"] for each in doctor[1])
+
+
+def test_groups_and_transactions_without_a_coordinator_are_not_taken_for_missing(tmp_path):
+    properties = {
+        "offsets.topic.replication.factor": "1",
+        "offsets.topic.num.partitions": "2",
+        "transaction.state.log.replication.factor": "1",
+        "transaction.state.log.min.isr": "1",
+        "transaction.state.log.num.partitions": "2",
+    }
+    impatient = tmp_path / "client.properties"
+    impatient.write_text("default.api.timeout.ms=1000\n")
+    with running_cluster(Cluster(tmp_path, (COMBINED, BROKER), properties)) as cluster:
+        bootstrap = cluster.nodes[1].bootstrap
+        rows_of(bootstrap, "topic create orders -p 1 -r 2")
+        producers = {}
+        for name in "ab":
+            rows_of(bootstrap, f"group seek {name} -t orders --to start -y")
+            producers[name] = Producer({"bootstrap.servers": bootstrap, "transactional.id": name, "log_level": 0})
+            producers[name].init_transactions(60)
+            producers[name].begin_transaction()
+            producers[name].produce("orders", name)
+            assert producers[name].flush(60) == 0
+        (lost,) = (each["id"] for each in rows_of(bootstrap, "txn list") if each["coordinator"] == 2)
+        cluster.nodes[2].stop()
+        wait_until(lambda: '"without_leader": 2' in run_line("cluster health", bootstrap).out, "the outage")
+
+        for words in (
+            "txn abort --hanging orders:0 -y",
+            "txn find-hanging --idle 0s",
+            f"txn describe {lost}",
+            "group export",
+            "group export a b",
+            "group delete '*' -y",
+        ):
+            done = run_line(f"{words} --command-config {impatient}", bootstrap)
+            assert done.code == 1 and "there is no coordinator for __" in done.errors, words
+        done = run_line("txn list", bootstrap)
+        assert (done.code, len(done.out.splitlines())) == (1, 1) and "are not available" in done.errors
+        assert run_line(f"txn describe {json.loads(done.out)['id']}", bootstrap).code == 0
+        available = json.loads(run_line("group list", bootstrap).out)["group"]
+        assert len(rows_of(bootstrap, f"group export {available}")) == 1
+
+
+@pytest.mark.extended
+def test_health_fails_while_a_broker_without_a_vote_hangs(tmp_path):
+    with running_cluster(Cluster(tmp_path, (COMBINED, BROKER), NEVER_FENCED)) as cluster:
+        cluster.nodes[2].send(signal.SIGSTOP)
+        try:
+            done = run_line("cluster health --table", cluster.nodes[1].bootstrap)
+        finally:
+            cluster.nodes[2].send(signal.SIGCONT)
+        assert done.code == 1 and "broker 2 does not respond" in done.out

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import argparse
 from collections import defaultdict
-from collections.abc import Collection
+from collections.abc import Collection, Set
 from contextlib import suppress
 from typing import Any
 
-from client.availability.admin_source import MIN_ISR, needed_in_sync, observe_liveness
+from client.availability.admin_source import BROKER_TIMEOUT_S, MIN_ISR, needed_in_sync, observe_liveness
 from client.client import Client
 from client.cluster import brokers
 from client.errors import RefusedError, UnreachableError
-from client.log_dirs import describe_log_dirs
+from client.log_dirs import Directory, describe_log_dirs
 from client.offsets import unusable_logs
 from client.topics import Topic, all_topics
 from commands.clusters.arguments import client_of, output_format
@@ -40,22 +40,26 @@ def health(client: Client) -> Row:
     needed = needed_in_sync(client, [topic.name for topic in lacking])
     partitions = [each for topic in topics for each in topic.partitions]
     fenced = sorted(each.broker_id for each in brokers(client) if each.is_fenced)
+    nodes = client.retry(client.view).nodes
+    directories, unreachable = _directories(client, nodes)
     counts = {
         "without_leader": sum(each.leader is None for each in partitions),
         "under_min_isr": sum(len(each.isr) < needed[topic.name] for topic in lacking for each in topic.partitions),
         "under_replicated": sum(len(each.isr) < len(each.replicas) for each in partitions),
-        "unusable": _count_unusable(client, topics),
+        "unusable": _count_unusable(client, topics, unreachable),
     }
-    nodes = client.retry(client.view).nodes
-    directories, _ = describe_log_dirs(client, nodes, ())
     disk_full = sorted({each.broker for each in directories if each.is_full})
     offline = [{"broker": each.broker, "directory": each.path} for each in directories if each.error]
-    quorum = _quorum(client)
+    quorum, running = _quorum(client, unreachable)
+    # A broker that follows the metadata runs, even if its advertised address does not work from here.
+    unresponsive = sorted(unreachable - running)
     is_quorum_healthy = quorum["has_quorum"] is not False and not (quorum["voters_down"] or quorum["voters_lagging"])
     return {
-        "is_healthy": is_quorum_healthy and not (fenced or disk_full or offline or any(counts.values())),
+        "is_healthy": is_quorum_healthy
+        and not (fenced or unresponsive or disk_full or offline or any(counts.values())),
         "brokers": len(nodes),
         "fenced": fenced,
+        "unresponsive": unresponsive,
         "disk_full": disk_full,
         "topics": len(topics),
         "partitions": len(partitions),
@@ -65,12 +69,25 @@ def health(client: Client) -> Row:
     }
 
 
-def _count_unusable(client: Client, topics: Collection[Topic]) -> int:
+def _directories(client: Client, nodes: Collection[int]) -> tuple[list[Directory], set[int]]:
+    """Also returns the brokers that do not respond. They stay in the ISR until their sessions expire."""
+    found: list[Directory] = []
+    unreachable = set()
+    for broker in nodes:
+        with client.timeout(BROKER_TIMEOUT_S):
+            directories, failures = describe_log_dirs(client, [broker], ())
+        found += directories
+        if isinstance(failures.get(broker), UnreachableError):
+            unreachable.add(broker)
+    return found, unreachable
+
+
+def _count_unusable(client: Client, topics: Collection[Topic], unreachable: Set[int]) -> int:
     """Counts the partitions whose leaders cannot open their logs, which the metadata does not show."""
     led: defaultdict[int, list[TopicPartition]] = defaultdict(list)
     for topic in topics:
         for each in topic.partitions:
-            if each.leader is not None:
+            if each.leader is not None and each.leader not in unreachable:
                 led[each.leader].append(TopicPartition(topic.name, each.number))
     count = 0
     for leader, partitions in led.items():
@@ -79,22 +96,23 @@ def _count_unusable(client: Client, topics: Collection[Topic]) -> int:
     return count
 
 
-def _quorum(client: Client) -> Row:
-    """`has_quorum` is None if the cluster has no such API, or denies it to this user."""
+def _quorum(client: Client, expected: Set[int]) -> tuple[Row, Set[int]]:
+    """Also returns the nodes that are known to run. `has_quorum` is None if the cluster has no such API, or denies it
+    to this user."""
     try:
-        liveness = observe_liveness(client)
+        liveness = observe_liveness(client, expected)
     except UnreachableError:
-        return {"has_quorum": False, "voters_down": [], "voters_lagging": []}
+        return {"has_quorum": False, "voters_down": [], "voters_lagging": []}, set()
     except RefusedError:
         liveness = None
     if liveness is None:
-        return {"has_quorum": None, "voters_down": [], "voters_lagging": []}
+        return {"has_quorum": None, "voters_down": [], "voters_lagging": []}, set()
     missing = liveness.voters - liveness.current_voters
     return {
         "has_quorum": len(liveness.current_voters) > len(liveness.voters) // 2,
         "voters_down": sorted(missing - liveness.running),
         "voters_lagging": sorted(missing & liveness.running),
-    }
+    }, liveness.running if liveness.is_verified else set()
 
 
 def sentence(row: Row) -> str:
@@ -105,6 +123,7 @@ def sentence(row: Row) -> str:
     problems += [f"controller {node} is down" for node in _list(row, "voters_down")]
     problems += [f"controller {node} lags or has lost its vote" for node in _list(row, "voters_lagging")]
     problems += [f"broker {broker} is fenced" for broker in _list(row, "fenced")]
+    problems += [f"broker {broker} does not respond" for broker in _list(row, "unresponsive")]
     problems += [f"broker {broker} has a full disk" for broker in _list(row, "disk_full")]
     problems += [
         f"directory {escape(each['directory'])} of broker {each['broker']} is offline"

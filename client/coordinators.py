@@ -1,0 +1,46 @@
+"""Finds out whether a list of groups or transactions is complete.
+
+Each broker lists what it coordinates. No broker reports an error for a partition of the internal topic that has no
+leader, so its groups or transactions seem not to exist. Apache Kafka's admin client has no such check.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TypeVar
+
+from client.client import Client
+from client.errors import RefusedError, UnreachableError
+from client.offsets import leaders
+from common.listing import some_of
+from protocol.ids import TopicPartition
+
+T = TypeVar("T")
+
+
+def offline_coordinators(client: Client, topic: str) -> list[str]:
+    """Returns the partitions of an internal topic that have no leader."""
+    return [str(partition) for partition, leader in sorted(_leaders(client, topic).items()) if leader is None]
+
+
+def list_completely(client: Client, topic: str, list_all: Callable[[], T]) -> T:
+    """Calls `list_all` while all partitions of the internal topic keep their leaders. Raises UnreachableError."""
+
+    def attempt() -> T:
+        before = _leaders(client, topic)
+        alive = client.fresh_view().nodes
+        if offline := [str(partition) for partition, leader in sorted(before.items()) if leader not in alive]:
+            raise UnreachableError(f"there is no coordinator for {some_of(offline)}")
+        found = list_all()
+        if _leaders(client, topic) != before:
+            raise UnreachableError(f"the coordinators of {topic} are changing")
+        return found
+
+    return client.retry(attempt)
+
+
+def _leaders(client: Client, topic: str) -> dict[TopicPartition, int | None]:
+    try:
+        return leaders(client, [topic])
+    except RefusedError:
+        return {}  # Listing needs no permission for this topic.
