@@ -41,6 +41,13 @@ def test_a_recreated_topic_and_a_silent_leader_have_no_rates() -> None:
     assert rates(before, look(11.0, {A0: 3}, {}), TOPICS).records_per_s == 0
 
 
+def test_the_lag_does_not_change_when_a_leader_fails_or_returns() -> None:
+    positions = {"g": {A0: 80, A1: 10}}
+    whole, partial = {A0: 100, A1: 50}, {A0: 100}
+    for before, now in ((whole, partial), (partial, whole)):
+        assert rates(look(10.0, before, positions), look(11.0, now, positions), TOPICS).groups[0].change_per_s == 0
+
+
 def test_a_lag_is_whole_where_the_group_has_committed_in_all_partitions_with_records() -> None:
     ends = {A0: 10, A1: 5, B0: 7}
     assert is_lag_whole({A0: 1, A1: 1}, ends, has_members=True)
