@@ -28,6 +28,11 @@
 {{- fail (printf "commonLabels cannot have %s, because the chart sets it" .) }}
 {{- end }}
 {{- end }}
+{{- range $key, $own := include "barnabas.selector" . | fromYaml }}
+{{- if ne (get ($.Values.podLabels | default dict) $key | default $own) $own }}
+{{- fail (printf "podLabels cannot change %s, because the chart sets it" $key) }}
+{{- end }}
+{{- end }}
 
 {{- /* `lookup` finds nothing under `helm template`. */}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
