@@ -12,11 +12,15 @@ from unittest import mock
 import pytest
 from confluent_kafka import Producer
 
+from admin.balance.layout import Move
 from client.addresses import parse_addresses
 from client.client import Client
 from client.cluster import describe_quorum
+from client.reassignments import reassign as start_moves
 from client.reassignments import reassignments
 from client.topics import all_topics
+from commands.clusters.operations import monitor
+from protocol.ids import TopicPartition
 from protocol.throttled_replicas import DIRECTORY_RATE, LEADER_RATE, LEADER_REPLICAS, RATES, REPLICAS
 from tests.cluster.test_administration import rows_of
 from tests.support.cluster import BROKER, COMBINED, CONTROLLER, Cluster, running_cluster
@@ -109,6 +113,26 @@ def add_second_directory(node):
     second = node.directory / "second"
     node.extra["log.dirs"] = f"{node.data},{second}"
     return second
+
+
+def test_a_move_to_a_full_disk_is_explained_and_does_not_block_its_decommission(tmp_path):
+    cluster = Cluster(tmp_path, (COMBINED, BROKER))
+    cluster.nodes[2].extra["barnabas.disk.reserved.bytes"] = str(1 << 60)
+    with running_cluster(cluster):
+        bootstrap = cluster.nodes[1].bootstrap
+        rows_of(bootstrap, "topic create orders -p 2 -r 1")
+        (topic,) = ask(bootstrap, all_topics)
+        number = next(each.number for each in topic.partitions if each.replicas == [1])
+        producer = Producer({"bootstrap.servers": bootstrap})
+        producer.produce("orders", b"value", partition=number)
+        assert producer.flush(60) == 0
+        assert not ask(bootstrap, lambda client: start_moves(client, {TopicPartition("orders", number): [2]}))
+        moves = {TopicPartition("orders", number): Move([1], [2], 0)}
+        with mock.patch.object(monitor, "say", side_effect=InterruptedError) as say, pytest.raises(InterruptedError):
+            ask(bootstrap, lambda client: monitor.wait(client, moves))
+        assert "broker 2, whose disk is full" in say.call_args.args[0]
+        assert "will be cancelled" in succeed(bootstrap, "decommission 2").errors
+        assert replica_counts(bootstrap) == {1: 2, 2: 0}
 
 
 def test_a_cluster_is_balanced_and_shrinks_to_one_node(tmp_path):

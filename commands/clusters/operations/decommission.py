@@ -13,7 +13,7 @@ from collections.abc import Collection
 from typing import Final
 
 from admin.balance.executor import POLL_S, PROPAGATION_S, ROUNDS_MAX, missing_brokers, retry
-from admin.balance.layout import Layout, Moves, PlanError, apply_moves
+from admin.balance.layout import Layout, Moves, PlanError, apply_moves, is_on_full_disk
 from admin.balance.observe import Observation
 from admin.balance.planner import is_in, plan_decommission
 from client.advice import command
@@ -71,7 +71,7 @@ class _Decommission:
         votes.explain()
         doomed = self._doomed_moves(found)
         if doomed:
-            say(f"The running moves of {some_of(doomed)} will be cancelled, because their target is down.")
+            say(f"The running moves of {some_of(doomed)} will be cancelled, because their target is down or full.")
         if options.dry_run:
             say(f"This would move {describe_moves(moves, options)}.")
             return OK
@@ -161,9 +161,17 @@ class _Decommission:
         )
 
     def _doomed_moves(self, found: Observation) -> list[TopicPartition]:
-        """Returns the reassignments to a leaving broker that is down. They can never end."""
-        dead = set(self._nodes) - found.alive
-        return sorted(name for name, move in found.running.items() if dead.intersection(move.added))
+        """Returns the reassignments to a leaving broker that is down or full. They can never end."""
+        layout = found.layout
+        return sorted(
+            name
+            for name, move in found.running.items()
+            if any(
+                node not in found.alive or is_on_full_disk(layout, node, layout.partitions[name].directories)
+                for node in self._nodes
+                if node in move.added and name in layout.partitions
+            )
+        )
 
     def _cancel(self, partitions: Collection[TopicPartition]) -> None:
         if partitions:

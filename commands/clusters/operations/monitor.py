@@ -37,10 +37,11 @@ def wait(client: Client, moves: Moves, *, skips_blocked: bool = False) -> None:
     pause_s = FIRST_POLL_S
     reported_s, reported_bytes = time.monotonic(), total
     reported_down: set[int] = set()
+    reported_full: set[int] = set()
     with progress("moving", total or None) as tell:
         while True:
             alive = client.retry(client.fresh_view).nodes
-            moves, left = _unfinished(client, moves, alive)
+            moves, left, full = _unfinished(client, moves, alive)
             if skips_blocked:
                 moves = {each: move for each, move in moves.items() if not missing_brokers(move, alive)}
             if not moves:
@@ -50,9 +51,14 @@ def wait(client: Client, moves: Moves, *, skips_blocked: bool = False) -> None:
             if down - reported_down:
                 remove = command("cluster", "decommission", *map(str, sorted(down)))
                 say(f"Waiting for broker {some_of(sorted(down))}, which is down. If it is lost, run `{remove}`.")
-            reported_down = down
+            if full - reported_full:
+                say(
+                    f"Waiting for broker {some_of(sorted(full))}, whose disk is full. Free space there, or undo the "
+                    f"moves with `{command('cluster', 'reassign', '--cancel')}`."
+                )
+            reported_down, reported_full = down, full
             if time.monotonic() - reported_s >= REPORT_S:
-                _report(moves, left, is_stalled=left >= reported_bytes and not down)
+                _report(moves, left, is_stalled=left >= reported_bytes and not (down or full))
                 reported_s, reported_bytes = time.monotonic(), left
             time.sleep(pause_s)
             pause_s = min(pause_s * 1.5, POLL_S)
@@ -69,8 +75,9 @@ def _report(moves: Moves, left: int, *, is_stalled: bool) -> None:
         say(f"{state}.")
 
 
-def _unfinished(client: Client, moves: Moves, alive: Collection[int]) -> tuple[Moves, int]:
-    """Returns the moves that have not ended, and the bytes that they still have to copy."""
+def _unfinished(client: Client, moves: Moves, alive: Collection[int]) -> tuple[Moves, int, set[int]]:
+    """Returns the moves that have not ended, the bytes that they still have to copy, and the brokers that have no
+    space for their copy."""
     reassigning = retry(client, lambda: reassignments(client))
     moves = {each: move for each, move in moves.items() if each in reassigning or move.relocated}
     involved = {broker for move in moves.values() for broker in (*move.before, *move.after)}
@@ -92,7 +99,14 @@ def _unfinished(client: Client, moves: Moves, alive: Collection[int]) -> tuple[M
             # The partition grows meanwhile, so the planned size would hide a copy that falls behind.
             size = max((sizes[name, broker] for broker in move.before if (name, broker) in sizes), default=move.size)
             left += sum(max(size - each, 0) for each in copied)
-    return unfinished, left
+    full = {
+        each.broker
+        for each in directories
+        if each.is_full
+        for name, move in unfinished.items()
+        if name in each.future_sizes or (each.broker in move.added and name in each.sizes)
+    }
+    return unfinished, left, full
 
 
 def new_executor(client: Client, options: argparse.Namespace, attempts: Attempts) -> Executor:
