@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from protocol.ids import Uuid
 from restore.point_run import EncodedPoint, MapFunction
@@ -13,19 +13,21 @@ from storage.backup.points import PointHeader
 
 
 def points_with_deleted_topics(
-    chain: Chain, numbers: range, oldest: int, map_function: MapFunction = map
+    chain: Chain, numbers: range, oldest: int, on_damage: Callable[[str], None], map_function: MapFunction = map
 ) -> Iterator[tuple[PointHeader, list[str] | None]]:
     """Yields each point with the topics that the point before has, and it has not, even if their names are in use
-    again. None means that one of the two has unreadable metadata. Raises BackupFormatError and StoreError."""
+    again. None means that one of the two has unreadable metadata. Unreadable points are left out, and what they deleted
+    is shown at the next one. Raises StoreError."""
     key, topics = "", dict[Uuid, str]() if numbers.start <= oldest else None
     if numbers and numbers.start > oldest:
-        try:
-            before = EncodedPoint(chain, numbers.start - 1).header
-        except BackupFormatError:
-            pass
-        else:
+        before = _header_or_problem(chain, numbers.start - 1)
+        if not isinstance(before, str):
             key, topics = before.metadata_key, _topics(chain, before)
-    for header in map_function(lambda number: EncodedPoint(chain, number).header, numbers):
+    for header in map_function(lambda number: _header_or_problem(chain, number), numbers):
+        if isinstance(header, str):
+            on_damage(header)
+            topics = topics if key else None
+            continue
         earlier = topics
         if header.metadata_key != key:
             key, topics = header.metadata_key, _topics(chain, header)
@@ -33,6 +35,13 @@ def points_with_deleted_topics(
             yield header, None
         else:
             yield header, [] if earlier is topics else sorted(earlier[each] for each in earlier.keys() - topics.keys())
+
+
+def _header_or_problem(chain: Chain, number: int) -> PointHeader | str:
+    try:
+        return EncodedPoint(chain, number).header
+    except BackupFormatError as error:
+        return str(error)
 
 
 def _topics(chain: Chain, header: PointHeader) -> dict[Uuid, str] | None:

@@ -126,24 +126,36 @@ def _status(options: argparse.Namespace) -> int:
     if options.url is None:
         return _status_of_cluster(options)
     from restore.source import BackupPoint
+    from storage.backup.encoding import BackupFormatError
 
+    problems = []
     with _opened(options) as (store, chain, latest):
         point = BackupPoint(store, latest.number)
-        oldest = chain.point(latest.oldest).header
+        try:
+            oldest_time = time_text(chain.point(latest.oldest).header.time_ms)
+        except BackupFormatError as error:
+            oldest_time = None
+            problems.append(str(error))
         size = sum(each.size for _, partition in point.partitions() for each in partition.ranges)
     row = {
         **_row_of(latest),
         "cluster_id": latest.cluster_id,
         "age_s": max(_now_ms() - latest.time_ms, 0) / 1000,
-        "oldest_point": oldest.number,
-        "oldest_time": time_text(oldest.time_ms),
+        "oldest_point": latest.oldest,
+        "oldest_time": oldest_time,
         "brokers": sorted(point.image.cluster.brokers),
         "topics": len(point.image.topics.by_id),
         "partitions": len(point.names()),
         "restore_bytes": size,
     }
     show_details([row], _OF_STORE, {}, output_format(options))
-    return OK if latest.is_complete else FAILED
+    _print_problems(problems)
+    return OK if latest.is_complete and not problems else FAILED
+
+
+def _print_problems(problems: list[str]) -> None:
+    sys.stdout.flush()
+    sys.stderr.writelines(f"barnabas: {escape_lines(problem)}\n" for problem in problems)
 
 
 def _status_of_cluster(options: argparse.Namespace) -> int:
@@ -190,16 +202,18 @@ def _list(options: argparse.Namespace) -> int:
     if options.n < 1:
         usage_error(options, "-n must be at least 1")
     say_time_zone("--until", options.until)
+    problems: list[str] = []
     with _opened(options) as (_, chain, latest):
         last = latest.number if options.until.ms is None else chain.number_at(latest, options.until.ms) or 0
         numbers = range(latest.oldest if options.all else max(latest.oldest, last - options.n + 1), last + 1)
-        points = points_with_deleted_topics(chain, numbers, latest.oldest, concurrent_map)
+        points = points_with_deleted_topics(chain, numbers, latest.oldest, problems.append, concurrent_map)
         show(
             ({**_row_of(header), "deleted_topics": names} for header, names in points),
             _OF_POINT,
             output_format(options),
         )
-    return OK
+    _print_problems(problems)
+    return FAILED if problems else OK
 
 
 def _verify(options: argparse.Namespace) -> int:
@@ -233,6 +247,5 @@ def _verify(options: argparse.Namespace) -> int:
         "problems": result.problems,
     }
     show_details([row], _OF_VERIFICATION, {}, output_format(options))
-    sys.stdout.flush()
-    sys.stderr.writelines(f"barnabas: {escape_lines(problem)}\n" for problem in result.problems)
+    _print_problems(result.problems)
     return FAILED if result.problems else OK

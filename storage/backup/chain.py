@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterator
+from functools import cache
+from typing import Final
 
 from storage.backup.encoding import BackupFormatError, decode_metadata, decode_point, encode_point
 from storage.backup.points import POINTS, Point, PointHeader, number_of, point_key
@@ -11,6 +13,9 @@ from storage.backup.state import BackupState, replay
 from storage.backup.times import time_of
 from storage.remote.errors import ObjectExistsError, ObjectNotFoundError
 from storage.remote.object_store import ObjectStore
+
+DAMAGED_POINTS_MAX: Final = 250
+"""A search by time gives up after so many unreadable points in a row."""
 
 
 class Chain:
@@ -38,9 +43,27 @@ class Chain:
         yield last
 
     def number_at(self, latest: PointHeader, time_ms: int) -> int | None:
-        """Returns the number of the last point at or before the time; None if the oldest one is later."""
+        """Returns the number of the last point at or before the time; None if the oldest one is later. It raises
+        BackupFormatError if a damaged point may be that one."""
         numbers = range(latest.oldest, latest.number + 1)
-        count = bisect_right(numbers, time_ms, key=lambda number: time_of(self.point(number).header, latest))
+
+        @cache
+        def time_or_error(number: int) -> int | BackupFormatError:
+            try:
+                return time_of(self.point(number).header, latest)
+            except BackupFormatError as error:
+                return error
+
+        def next_readable_time(number: int) -> int:
+            for each in range(number, latest.number + 1)[:DAMAGED_POINTS_MAX]:
+                if isinstance(found := time_or_error(each), int):
+                    return found
+            raise BackupFormatError(str(time_or_error(number)))
+
+        count = bisect_right(numbers, time_ms, key=next_readable_time)
+        if count < len(numbers) and not isinstance(error := time_or_error(numbers[count]), int):
+            before = f"; point {numbers[count - 1]} is the last readable one before that time" if count else ""
+            raise BackupFormatError(f"{error}{before}")
         return numbers[count - 1] if count else None
 
     def metadata_records(self, header: PointHeader) -> list[bytes]:

@@ -98,6 +98,28 @@ def test_status_and_list(url, run):
     assert [(each["point"], each["time"]) for each in listed] == [(2, "2023-11-14T22:13:22.000Z")]
 
 
+def test_a_damaged_point_hides_no_other_points(url, run, tmp_path, capsys):
+    (tmp_path / "backup/points/000000000002").write_bytes(b"")
+    assert main(["backup", "list", url, "--json"]) == 1
+    output = capsys.readouterr()
+    assert [each["point"] for each in rows(output.out)] == [1, 3] and "points/000000000002 is damaged" in output.err
+    (last,) = rows(run("backup", "list", url, "--until", "0s", "-n", "1", "--json"))
+    assert last["point"] == 3
+    text = run("restore", url, "--read-only", "--at", f"@{START_MS + 2500}", "--data", tmp_path / "data", code=1)
+    assert "point 1 is the last readable one before that time" in text
+
+
+def test_status_shows_the_newest_point_although_the_oldest_is_damaged(tmp_path, capsys):
+    backup = BackupBuilder()
+    backup.point()
+    backup.point(is_full=True)
+    url = saved(backup, tmp_path)
+    (tmp_path / "backup/points/000000000001").unlink()
+    assert main(["backup", "status", url, "--json"]) == 1
+    output = capsys.readouterr()
+    assert rows(output.out)[0].items() >= {"point": 2, "oldest_time": None}.items() and "is missing" in output.err
+
+
 def test_verify_fails_on_damage(url, run, tmp_path):
     assert rows(run("backup", "verify", url, "--json"))[0]["intact"]
     lost = min((tmp_path / "backup/data").iterdir())
