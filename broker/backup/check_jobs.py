@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import groupby
 from operator import attrgetter
-from typing import Final
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
@@ -51,6 +51,8 @@ class Findings:
     """If the oldest points are gone: the first one that can be restored."""
     read_objects: set[str] = field(default_factory=set)
     """The live objects that were read back since all of them last were."""
+    damaged_objects: frozenset[str] = frozenset()
+    """The objects with a damaged range. A check that does not get to the data keeps those of the one before."""
     tiered_logs: bytes = b""
     """For `CheckRemoteSegments`. It is encoded, so that the node's event loop does not have to."""
 
@@ -64,10 +66,13 @@ class CheckPoint:
     remote_metadata_id: Uuid | None
     """The id of the topic `__remote_log_metadata`."""
     read_objects: set[str]
-    seed: float
+    damaged_objects: frozenset[str]
+    """These are always read back. Otherwise damage that could not be repaired would count as gone."""
+    seed: float | None
+    """It chooses the other objects to read back. With None, no others are."""
 
     def run(self, store: ObjectStore, files: Sequence[File]) -> Findings:
-        chain, header, found = Chain(store), self.header, Findings()
+        chain, header, found = Chain(store), self.header, Findings(damaged_objects=self.damaged_objects)
         try:
             chain.metadata_records(header)
         except BackupFormatError as error:
@@ -98,6 +103,7 @@ class CheckPoint:
             ranges = (each for log in logs for each in log.ranges)
             events = sorted(_values(_read(store, ranges, found)))
             found.tiered_logs = pickle.dumps(([replace(each, ranges=()) for each in tiered], events))
+        found.damaged_objects = frozenset(each.key for each in found.damaged_ranges)
         return found
 
     def _check_data(self, store: ObjectStore, state: BackupState, found: Findings) -> None:
@@ -112,17 +118,20 @@ class CheckPoint:
                 found.lost_objects.add(key)
         keys = sorted(live.keys() - found.lost_objects)
         found.read_objects = set() if self.read_objects.issuperset(keys) else self.read_objects.intersection(keys)
-        random.Random(self.seed).shuffle(keys)
+        if self.seed is not None:
+            random.Random(self.seed).shuffle(keys)
+        keys.sort(key=lambda key: (key not in self.damaged_objects, key in found.read_objects))
         size = 0
-        for key in sorted(keys, key=found.read_objects.__contains__)[:READ_OBJECTS]:
+        for count, key in enumerate(keys):
+            if key not in self.damaged_objects and (self.seed is None or count >= READ_OBJECTS or size >= READ_BYTES):
+                break
             for each, data in _read(store, live[key], found):
                 # An earlier release uploaded batches without checking them.
                 if len(check_batches((data,), each.start_offset, each.end_offset).data) != each.size:
                     found.note(f"{key} has a damaged batch in the range at byte {each.position}")
                     found.damaged_ranges.add(each)
             found.read_objects.add(key)
-            if (size := size + stored[key]) >= READ_BYTES:
-                break
+            size += stored[key]
 
 
 def _oldest_after_loss(store: ObjectStore, latest: PointHeader) -> PointHeader | None:
@@ -168,16 +177,23 @@ def _values(ranges: Iterable[tuple[Range, memoryview]]) -> Iterator[tuple[int, b
                 yield from ((each.offset, bytes(each.value)) for each in batch.records() if each.value is not None)
 
 
+class RemoteFindings(NamedTuple):
+    problem: str = ""
+    damaged_segments: frozenset[Uuid] = frozenset()
+
+
 @dataclass(frozen=True, slots=True)
 class CheckRemoteSegments:
-    """Runs on the store of tiered storage. Returns the first problem, or an empty string."""
+    """Runs on the store of tiered storage."""
 
     tiered_logs: bytes
     topic_names: Mapping[Uuid, str]
     key_pairs: tuple[KeyPair, ...]
+    damaged_segments: frozenset[Uuid]
+    """These are read in place of random ones, for as long as they are damaged and needed."""
     seed: float
 
-    def run(self, store: ObjectStore, files: Sequence[File]) -> str:
+    def run(self, store: ObjectStore, files: Sequence[File]) -> RemoteFindings:
         backups, events = pickle.loads(self.tiered_logs)
         state = RemoteLogState()
         # All records of a segment are in one partition, so their offsets give their order.
@@ -192,12 +208,22 @@ class CheckRemoteSegments:
                 start_offset = max(backup.log_start_offset, state.deleted_ends.get(backup.key, 0))
                 name = f"{self.topic_names.get(backup.topic_id, 'a deleted topic')}-{backup.partition}"
                 needed += _needed_segments(name, state.partition(*backup.key), backup, start_offset, stored)
-            for segment in random.Random(self.seed).sample(needed, min(len(needed), READ_SEGMENTS)):
+        except DamagedCopyError as error:
+            return RemoteFindings(_remote_problem(error), self.damaged_segments)
+        random.Random(self.seed).shuffle(needed)
+        needed.sort(key=lambda each: each.id not in self.damaged_segments)
+        problems: dict[Uuid, str] = {}
+        for segment in needed[:READ_SEGMENTS]:
+            try:
                 VerifySegment(segment, self.key_pairs).run(store, ())
                 FetchIndexes(segment, self.key_pairs).run(store, ())
-        except DamagedCopyError as error:
-            return f"tiered storage is damaged: {error}"
-        return ""
+            except DamagedCopyError as error:
+                problems[segment.id] = _remote_problem(error)
+        return RemoteFindings(min(problems.values(), default=""), frozenset(problems))
+
+
+def _remote_problem(error: DamagedCopyError) -> str:
+    return f"tiered storage is damaged: {error}"
 
 
 def _needed_segments(

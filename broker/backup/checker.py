@@ -1,7 +1,7 @@
 """Regularly checks that the latest point can be restored, and starts the repair of what it finds.
 
 A check runs beside the points and delays none (check_jobs.py). Nothing is repaired in place: a new full point names new
-copies. Damage counts as repaired only once a further check has found none.
+copies. Damage counts as repaired only once a further check has read the same objects again, or needs them no longer.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ import asyncio
 import logging
 from typing import Final, NamedTuple
 
-from broker.backup.check_jobs import CheckPoint, CheckRemoteSegments, Findings
+from broker.backup.check_jobs import CheckPoint, CheckRemoteSegments, Findings, RemoteFindings
 from broker.backup.clock import Instant
 from broker.backup.context import BackupContext
 from broker.backup.maintenance import Maintenance
@@ -37,6 +37,7 @@ class _Result(NamedTuple):
     header: PointHeader
     begun: Instant
     findings: Findings
+    remote: RemoteFindings
 
 
 class Checker:
@@ -53,6 +54,8 @@ class Checker:
         self._due_s = 0.0
         self._backoff = Backoff(context.interval_s, self._period_s)
         self._read_objects: set[str] = set()
+        self.damaged_objects: frozenset[str] = frozenset()
+        self._remote = RemoteFindings()
 
     def start_if_due(self) -> None:
         latest, is_repairing = self._writer.latest, self._maintenance.is_repairing or self._writer.needs_full
@@ -64,17 +67,22 @@ class Checker:
         topics, seed = context.image().topics, context.environment.random.random()
         topic = topics.by_name.get(REMOTE_LOG_METADATA_TOPIC)
         found = await context.store.run(
-            CheckPoint(header, None if topic is None else topic.id, self._read_objects, seed)
+            CheckPoint(header, None if topic is None else topic.id, self._read_objects, self.damaged_objects, seed)
         )
         if found.has_lost_id:
             await context.store.run(PutObject(BACKUP_ID, encode_backup_id(self._writer.backup_id)))
+        # A check of an incomplete or damaged point does not get to the remote segments.
+        remote = RemoteFindings() if header.is_complete and not found.problem else self._remote
         if found.tiered_logs and context.tiered is None:
             found.note("it has tiered topics, but the broker that checks it has no settings for tiered storage")
         elif found.tiered_logs and context.tiered is not None:
             names = {each.id: each.name for each in topics.by_id.values()}
-            job = CheckRemoteSegments(found.tiered_logs, names, context.tiered.key_pairs, seed)
-            found.note(context.tiered.mask(await context.store.at(context.tiered.location).run(job)))
-        return _Result(header, begun, found)
+            damaged = self._remote.damaged_segments
+            job = CheckRemoteSegments(found.tiered_logs, names, context.tiered.key_pairs, damaged, seed)
+            remote = await context.store.at(context.tiered.location).run(job)
+            remote = remote._replace(problem=context.tiered.mask(remote.problem))
+        found.note(remote.problem)
+        return _Result(header, begun, found, remote)
 
     def finish_if_done(self) -> None:
         """Takes the result of a check. It must not be called while a point is being made."""
@@ -82,7 +90,7 @@ class Checker:
             return
         task, self._task = self._task, None
         try:
-            header, begun, found = task.result()
+            header, begun, found, remote = task.result()
         except StoreError as error:
             logger.warning("The backup in %s cannot be checked: %s", self._context.store.location, error)
             self._retry_soon()
@@ -90,12 +98,8 @@ class Checker:
         if self._writer.latest is None or header.number < self._writer.latest.header.oldest:
             return  # The point has expired meanwhile.
         self._read_objects = found.read_objects or self._read_objects
-        if found.oldest is not None:
-            self._writer.give_up_lost_points(found.oldest)
-        self.damage = found.problem
-        if found.problem:
-            self.proof = None
-            self._repair(header, found)
+        self._remote = remote
+        self._take_findings(header, found)
         if found.problem or not header.is_complete:
             self._retry_soon()
             return
@@ -103,6 +107,20 @@ class Checker:
         self._backoff.reset()
         if not found.has_gaps:
             self.proof = Proof(header.number, begun)
+
+    async def check_final_point(self, header: PointHeader) -> None:
+        """Sets `damage`, and begins its repair. A stop has little time, so this only lists the data objects that were
+        not damaged before, and leaves out tiered storage. Raises StoreError."""
+        job = CheckPoint(header, None, set(), self.damaged_objects, None)
+        self._take_findings(header, await self._context.store.run(job))
+
+    def _take_findings(self, header: PointHeader, found: Findings) -> None:
+        self.damage, self.damaged_objects = found.problem, found.damaged_objects
+        if found.oldest is not None:
+            self._writer.give_up_lost_points(found.oldest)
+        if found.problem:
+            self.proof = None
+            self._repair(header, found)
 
     def drop_proof(self) -> None:
         """Notes that the latest point is not like the one that was checked, and checks again."""

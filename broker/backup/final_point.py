@@ -6,6 +6,9 @@ committed records, because their new leader may stop before it learns of its ele
 
 Such a point is no cut: all partitions that are not final are stale. Once all are final, nothing is missing, and the
 point is a clean stop. A single node gets there with its one point.
+
+No coordinator will check that point, and the disks may be given up because of it. So the broker that writes it checks
+it, and repairs it as far as its own logs allow.
 """
 
 from __future__ import annotations
@@ -15,28 +18,48 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from broker.backup.checker import Checker
 from broker.backup.context import BackupContext
 from broker.backup.draft import is_final
 from broker.backup.log_snapshot import LogSnapshot
+from broker.backup.maintenance import Maintenance
 from broker.backup.status import BackupError, RetryError
 from broker.backup.uploader import Uploader
 from broker.backup.writer import PointWriter
-from broker.environment.time_slicing import in_slices
+from broker.environment.time_slicing import compute_in_slices, in_slices
 from broker.metadata.image import MetadataImage
 from storage.backup.points import PartitionBackup, PartitionKey
 
 NO_LEADER_EPOCH: Final = -1
+REPAIRS_MAX: Final = 2
+"""A check finds lost data only once the points are repaired."""
 
 
-async def write_final_point(context: BackupContext, writer: PointWriter, uploader: Uploader) -> None:
+async def repair_final_point(
+    context: BackupContext, writer: PointWriter, uploader: Uploader, checker: Checker, maintenance: Maintenance
+) -> None:
+    """Leaves the damage that remains in `checker.damage`. Raises BackupError or StoreError."""
+    for repairs_count in range(REPAIRS_MAX + 1):
+        assert writer.latest is not None
+        await checker.check_final_point(writer.latest.header)
+        if not checker.damage or repairs_count == REPAIRS_MAX:
+            return
+        await write_final_point(context, writer, uploader, maintenance)
+
+
+async def write_final_point(
+    context: BackupContext, writer: PointWriter, uploader: Uploader, repair: Maintenance | None = None
+) -> None:
     """Makes one attempt. Raises BackupError or StoreError."""
     # The quorum may be gone already, so this broker's image has to do.
     await writer.sync(refresh_metadata=False)
     image, clock, draft = context.image(), context.environment.clock, writer.draft
     known = {} if writer.latest is None else writer.latest.partitions
-    final, others = _snapshots(context, image, known)
+    final, others = _snapshots(context, image, known, is_repair=repair is not None)
     snapshots = final | others
-    await in_slices(draft.plan({key: each.position() for key, each in snapshots.items()}, {}), clock)
+    positions = {key: each.position() for key, each in snapshots.items()}
+    spans = {} if repair is None else await compute_in_slices(repair.plan(draft, positions, 0), clock)
+    await in_slices(draft.plan(positions, spans), clock)
     uploaded = await uploader.upload(writer.next_number, snapshots, draft.tasks())
     await in_slices(draft.apply(uploaded), clock)
     if uploaded.error:
@@ -78,7 +101,7 @@ def _has_other_brokers(context: BackupContext, image: MetadataImage) -> bool:
 
 
 def _snapshots(
-    context: BackupContext, image: MetadataImage, known: Mapping[PartitionKey, PartitionBackup]
+    context: BackupContext, image: MetadataImage, known: Mapping[PartitionKey, PartitionBackup], *, is_repair: bool
 ) -> tuple[dict[PartitionKey, LogSnapshot], dict[PartitionKey, LogSnapshot]]:
     """Returns the logs that are final here, and the others that have committed records that the backup lacks."""
     final, others, node_id = {}, {}, context.config.node_id
@@ -91,7 +114,7 @@ def _snapshots(
         end_offset = 0 if backup is None else backup.end_offset
         # Without a leader, a replica that could be elected has all committed records.
         is_eligible = registration.leader < 0 and node_id in (*registration.isr, *registration.elr)
-        if is_final(backup, registration) and log.log_end_offset <= end_offset:
+        if is_final(backup, registration) and log.log_end_offset <= end_offset and not is_repair:
             continue
         if registration.leader == node_id or is_eligible:
             final[key] = LogSnapshot.of(replica, registration.leader_epoch, log.log_end_offset)

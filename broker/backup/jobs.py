@@ -91,8 +91,14 @@ class ReadLatest:
         with _chain_of(store) as chain:
             try:
                 return chain.latest(self.after)
-            except BackupFormatError:
-                if self.known is None or chain.latest(self.known.number) is not None:
+            except BackupFormatError as error:
+                if self.known is None:
+                    # It may be the point of a restore that has taken the backup over, so it cannot be passed over.
+                    raise BackupFormatError(
+                        f"{error}. This newest point says whose backup it is: if no other cluster or later release "
+                        "writes there, delete the object, and the backup continues"
+                    ) from None
+                if chain.latest(self.known.number) is not None:
                     raise
                 return self.known
 

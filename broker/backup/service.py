@@ -10,10 +10,12 @@ import msgspec
 from msgspec.structs import replace
 
 from broker.backup.brokers import Brokers
+from broker.backup.checker import Checker
 from broker.backup.clock import Instant
 from broker.backup.context import BackupContext
 from broker.backup.coordinator import Coordinator, describe_stale
-from broker.backup.final_point import write_final_point
+from broker.backup.final_point import repair_final_point, write_final_point
+from broker.backup.maintenance import Maintenance
 from broker.backup.messages import Call, GetStatus, Reply
 from broker.backup.ownership import TakenOverError
 from broker.backup.participant import Participant
@@ -32,6 +34,7 @@ QUIET_INTERVALS: Final = 3
 SLOW_POINT_S: Final = 30.0
 WARNING_INTERVAL_S: Final = 60.0
 CLOCK_SKEW_MS: Final = 60_000
+_TIMEOUT_TEXT: Final = "barnabas.backup.stop.timeout.ms has passed"
 
 logger = logging.getLogger(__name__)
 
@@ -265,14 +268,17 @@ class BackupService:
         self._brokers.close()
         try:
             if is_clean and self.status.state not in (State.FENCED, State.UNSUPPORTED):
-                await self._write_final_point()
+                timeout_s = self._context.config.barnabas_backup_stop_timeout_ms / 1000
+                deadline_s = self._clock.monotonic() + timeout_s
+                if await self._write_final_point(timeout_s) and await self._check_clean_stop(deadline_s):
+                    logger.info("The backup in %s has all records of this broker", self._context.store.location)
         finally:
             self._writer.close()
 
-    async def _write_final_point(self) -> None:
-        context, reason = self._context, "barnabas.backup.stop.timeout.ms has passed"
+    async def _write_final_point(self, timeout_s: float) -> bool:
+        context, reason = self._context, _TIMEOUT_TEXT
         try:
-            async with asyncio.timeout(context.config.barnabas_backup_stop_timeout_ms / 1000):
+            async with asyncio.timeout(timeout_s):
                 while True:
                     try:
                         await write_final_point(context, self._writer, self._participant.uploader)
@@ -286,11 +292,35 @@ class BackupService:
                         # Random, because brokers that stop together compete for the same point number.
                         await asyncio.sleep(RETRY_S * (1 + context.environment.random.random()))
                     else:
-                        logger.info("The backup in %s has all records of this broker", context.store.location)
-                        return
+                        return True
         except TimeoutError:
             pass
         logger.error("The backup in %s may lack this broker's last records: %s", context.store.location, reason)
+        return False
+
+    async def _check_clean_stop(self, deadline_s: float) -> bool:
+        """Returns False, and logs why, if the latest point is a clean stop that may not be restorable."""
+        context, writer, reason = self._context, self._writer, ""
+        if writer.latest is None or not writer.latest.header.is_clean_stop:
+            return True
+        maintenance = Maintenance(writer.erasure)
+        checker = Checker(context, writer, maintenance)
+        if self._coordinator is not None:
+            checker.damaged_objects = self._coordinator.checker.damaged_objects
+        try:
+            async with asyncio.timeout(deadline_s - self._clock.monotonic()):
+                await repair_final_point(context, writer, self._participant.uploader, checker, maintenance)
+        except (BackupError, StoreError, TimeoutError) as error:
+            reason = str(error) or _TIMEOUT_TEXT
+        if checker.damage:
+            logger.error(
+                "The backup in %s is damaged: %s. Keep the disks: the next start repairs it from them",
+                context.store.location,
+                checker.damage,
+            )
+        elif reason:
+            logger.warning("The last point of the backup in %s is not checked: %s", context.store.location, reason)
+        return not (checker.damage or reason)
 
 
 def _instant(now: Instant, time_ms: int, age_ms: int) -> Instant | None:

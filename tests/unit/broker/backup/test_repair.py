@@ -107,6 +107,18 @@ async def test_a_damaged_point_does_not_stop_the_backup_after_a_restart(cluster)
 
 
 @run(**OFTEN)
+async def test_a_newest_point_that_is_damaged_at_the_start_is_reported_with_its_remedy(cluster):
+    await fill(cluster)
+    await cluster.stop(*cluster.machines)
+    STORE_DAMAGE["a bit of the newest point"](cluster)
+    await cluster.start(*cluster.machines)
+    await cluster.until(lambda: "delete the object" in cluster.status().reason)
+    lose("points/", 1)(cluster)
+    await until_proven(cluster)
+    assert cluster.values("orders") == VALUES
+
+
+@run(**OFTEN)
 async def test_the_first_point_of_a_restore_which_later_restores_read_is_replaced(cluster):
     (machine,) = cluster.machines
     await fill(cluster)
@@ -121,6 +133,63 @@ async def test_the_first_point_of_a_restore_which_later_restores_read_is_replace
     await until_proven(cluster)
     assert cluster.chain.latest().generation_start > first > 1
     restore_node(cluster.view, force=True)
+
+
+@pytest.mark.parametrize("damage", [each for each in STORE_DAMAGE if each != "a bit of data"])
+def test_a_clean_stop_repairs_what_was_lost_since_the_last_check(damage, caplog):
+    @run()
+    async def scenario(cluster):
+        await fill(cluster)
+        STORE_DAMAGE[damage](cluster)
+        await cluster.stop(*cluster.machines)
+        assert cluster.values("orders") == VALUES
+        restore_node(cluster.view)
+
+    scenario()
+    assert "Keep the disks" not in caplog.text
+
+
+def test_a_clean_stop_reports_damage_that_the_last_broker_cannot_repair(caplog):
+    @run(3)
+    async def scenario(cluster):
+        await cluster.create("orders", 3, replicas=1)
+        for partition in range(3):
+            await cluster.produce("orders", b"value", (partition,))
+        await cluster.until_backed_up()
+        lose("data/")(cluster)
+        await cluster.stop(*cluster.machines)
+        assert cluster.chain.latest().is_clean_stop
+
+    scenario()
+    assert "is missing from the backup. Keep the disks" in caplog.text
+
+
+async def check_stays_damaged(cluster):
+    await cluster.until(lambda: cluster.status().state == "damaged", 600)
+    for _ in range(200):
+        await asyncio.sleep(0.05)
+        assert (cluster.status().state, cluster.status().proven_point) == ("damaged", 0)
+
+
+def test_damage_that_cannot_be_repaired_yet_is_not_forgotten_by_the_next_check(monkeypatch):
+    monkeypatch.setattr(check_jobs, "READ_OBJECTS", 1)
+
+    @run(3, barnabas_backup_interval_ms=200, barnabas_backup_window_ms=8000)
+    async def scenario(cluster):
+        await cluster.create("orders", 3, replicas=1)
+        last = cluster.machines[-1]
+        (partition,) = (each for each in range(3) if cluster.leader("orders", each) is last)
+        for each in range(3):
+            await cluster.produce("orders", b"value", (each,))
+        await cluster.until_backed_up()
+        await cluster.stop(last)
+        flip(lambda _: cluster.backup_of("orders", partition).ranges[0].key)(cluster)
+        await check_stays_damaged(cluster)
+        await cluster.start(last)
+        await until_proven(cluster)
+        assert cluster.values("orders", partition) == [b"value"]
+
+    scenario()
 
 
 def test_bounded_reads_reach_every_object(monkeypatch):

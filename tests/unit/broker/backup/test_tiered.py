@@ -3,10 +3,12 @@
 import asyncio
 from unittest.mock import patch
 
+from broker.backup import check_jobs
 from storage.remote.location import parse_url
 from tests.simulation.loop import LifeClock
 from tests.support import requests_in_memory as requests
 from tests.unit.broker.backup.cluster import run
+from tests.unit.broker.backup.test_repair import check_stays_damaged
 from tests.unit.broker.tiering.test_storage_manager import encrypted
 
 TOPIC = {"remote.storage.enable": "true", "internal.segment.bytes": "200", "local.retention.ms": "600000"}
@@ -69,6 +71,31 @@ async def test_the_backup_is_not_proven_while_a_remote_segment_is_missing(cluste
     assert "offset 0 of events-0 is missing" in status.reason and status.proven_point == 0
     cluster.store.restore_objects()
     assert (await cluster.until_state("ok")).proven_point >= point
+
+
+def test_a_damaged_remote_segment_is_not_forgotten_when_the_next_check_reads_others(monkeypatch):
+    monkeypatch.setattr(check_jobs, "READ_SEGMENTS", 1)
+
+    @run(
+        barnabas_tiered_url="s3://bucket/tiered",
+        barnabas_backup_interval_ms=200,
+        barnabas_backup_window_ms=4000,
+        remote_log_manager_task_interval_ms=1000,
+        log_initial_task_delay_ms=0,
+        rlmm_config_remote_log_metadata_topic_num_partitions=1,
+    )
+    async def scenario(cluster):
+        await cluster.create("events", config=TOPIC)
+        for number in range(9):
+            await cluster.produce("events", b"value %d" % number)
+        await cluster.until(lambda: cluster.log("events").tiered_end_offset == 8)
+        await cluster.until_backed_up()
+        cluster.store.tamper(min(each for each in cluster.store.objects if each.endswith(".log")), b"short")
+        await check_stays_damaged(cluster)
+        cluster.store.restore_objects()
+        await cluster.until_state("ok")
+
+    scenario()
 
 
 def test_a_broker_with_encrypted_tiered_storage_says_once_that_the_backup_is_not(tmp_path, caplog):
