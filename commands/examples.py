@@ -134,6 +134,12 @@ kafka-cluster unregister-controller --bootstrap-server localhost:9092 --id 3
 kafka-metadata-quorum --bootstrap-server localhost:9092 describe --status
 kafka-metadata-quorum --bootstrap-controller localhost:9093 --command-config server.properties add-controller
 kafka-metadata-quorum --bootstrap-server localhost:9092 remove-controller -i 3 -d 4L6g3nShT-eMCtK--X86sw
+kafka-delete-records --bootstrap-server localhost:9092 --offset-json-file offsets.json
+kafka-leader-election --bootstrap-server localhost:9092 --election-type preferred --all-topic-partitions
+kafka-log-dirs --bootstrap-server localhost:9092 --describe --topic-list payments
+kafka-producer-perf-test --bootstrap-server localhost:9092 --topic t --num-records 9 --record-size 99 --throughput -1
+kafka-reassign-partitions --bootstrap-server localhost:9092 --list
+kafka-reassign-partitions --bootstrap-server localhost:9092 --execute --reassignment-json-file moves.json
 kafka-storage random-uuid
 kafka-storage format -t "$(barnabas random-uuid)" -c server.properties
 kafka-storage info -c server.properties

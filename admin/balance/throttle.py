@@ -67,7 +67,7 @@ def set_rate(client: Client, copies: Copies, rate: int) -> None:
     there = client.retry(client.view).nodes
     brokers = sorted({broker for both in copies.values() for each in both for broker in each}.intersection(there))
     _check_free(client, topics, brokers)
-    _set_lists(client, copies, [MARK])
+    set_lists(client, copies, [MARK])
     for broker in brokers:
         alter_configs(client, Resource(BROKER, str(broker)), dict.fromkeys(RATES, str(rate)))
 
@@ -96,7 +96,7 @@ def add(client: Client, moves: Moves, rate: int) -> set[int]:
     own = {broker: _rates(client, broker)[1] for broker in (copying | relocating) & there}
     keeping = {broker for broker in copying & there if own[broker].intersection(RATES)}
     # A broker that is down may have rates of its own, too.
-    _set_lists(client, copies, [f"{KEEPS_RATES}{broker}" for broker in sorted(keeping | (copying - there))] or [MARK])
+    set_lists(client, copies, [f"{KEEPS_RATES}{broker}" for broker in sorted(keeping | (copying - there))] or [MARK])
     for broker in sorted(own):
         keys = list(RATES) if broker in copying - keeping else []
         keys += [DIRECTORY_RATE] if broker in relocating and DIRECTORY_RATE not in own[broker] else []
@@ -135,7 +135,7 @@ def _rates(client: Client, broker: int) -> tuple[set[str], set[str]]:
     return marked, {each.name for each in entries if each.config_source in (_OF_BROKER, _OF_CLUSTER)} - marked
 
 
-def _set_lists(client: Client, copies: Copies, marks: Sequence[str]) -> None:
+def set_lists(client: Client, copies: Copies, marks: Sequence[str]) -> None:
     for topic in sorted({partition.topic for partition in copies}):
         own = {partition.partition: both for partition, both in copies.items() if partition.topic == topic}
         leaders = [f"{number}:{broker}" for number, (holders, _) in own.items() for broker in holders]

@@ -14,6 +14,19 @@ _KNOWN: Final[dict[int, tuple[str, str]]] = {
         "GroupSubscribedToTopicException",
         "Deleting offsets of a topic is forbidden while the consumer group is actively subscribed to it.",
     ),
+    ErrorCode.OFFSET_OUT_OF_RANGE: (
+        "OffsetOutOfRangeException",
+        "The requested offset is not within the range of offsets maintained by the server.",
+    ),
+    ErrorCode.KAFKA_STORAGE_ERROR: ("KafkaStorageException", "Disk error when trying to access log file on the disk."),
+    ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE: (
+        "PreferredLeaderNotAvailableException",
+        "The preferred leader was not available.",
+    ),
+    ErrorCode.ELIGIBLE_LEADERS_NOT_AVAILABLE: (
+        "EligibleLeadersNotAvailableException",
+        "Eligible topic partition leaders are not available.",
+    ),
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: (
         "UnknownTopicOrPartitionException",
         "This server does not host this topic-partition.",
@@ -26,8 +39,12 @@ def sentence(code: int) -> str:
     return message_of(code) if known is None else known[1]
 
 
+def class_name(code: int) -> str:
+    return f"org.apache.kafka.common.errors.{_KNOWN.get(code, ('UnknownServerException',))[0]}"
+
+
 def exception(code: int, message: str | None = None) -> str:
     known = _KNOWN.get(code)
     if known is None:
         return message or message_of(code)
-    return f"org.apache.kafka.common.errors.{known[0]}: {message or known[1]}"
+    return f"{class_name(code)}: {message or known[1]}"

@@ -25,6 +25,8 @@ class ValueMode(Enum):
     NUMBER = "number"
     PERHAPS = "perhaps"
     """The option takes a value, if the next word does not look like an option."""
+    WORDS = "words"
+    """The option takes all words up to the next option."""
 
 
 class Option(NamedTuple):
@@ -140,6 +142,8 @@ class Options:
         if option.takes is ValueMode.NUMBER:
             _check_number(option.name, value)
         taken.append(value)
+        while option.takes is ValueMode.WORDS and words and not words[-1].startswith("-"):
+            taken.append(words.pop())
 
 
 def _check_number(name: str, value: str) -> None:
@@ -155,5 +159,7 @@ def _format_option(option: Option) -> str:
             return f"--{option.name}"
         case ValueMode.PERHAPS:
             return f"--{option.name} [{option.example}]"
+        case ValueMode.WORDS:
+            return f"--{option.name} {option.example} ..."
         case _:
             return f"--{option.name} {option.example}"

@@ -46,6 +46,11 @@ class Writer:
             self._producer.poll(0)
             self._drop_refused()
 
+    def poll(self, timeout_s: float) -> None:
+        """Waits for outcomes of records, for at most this long."""
+        with self._translate_errors():
+            self._producer.poll(min(timeout_s, SLICE_S))
+
     def flush(self, *, is_stopping: bool = False) -> None:
         """Waits for the outcome of every record. A signal discards the pending ones, which are then not written.
 

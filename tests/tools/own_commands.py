@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -19,7 +20,11 @@ DEADLINE_S: Final = 120
 CONFIGS: Final = Tool("kafka-configs", "org.apache.kafka.tools.ConfigCommand")
 CONFIG_ROWS: Final = tuple(Row(CONFIGS, f"$B {line.replace('tool.t', 'transactions')}") for line in COMMANDS)
 NAMES: Final = {tool.main: tool.name for tool in (*TOOLS, CONFIGS) if tool.name in TOOL_NAMES}
-NOT_SERVED: Final = ("OffsetsMessageFormatter",)
+NOT_COMPARED: Final = (
+    "OffsetsMessageFormatter",  # is not supported
+    "delete-unknown.json",  # Kafka's tool waits a minute for the topic, and reports a timeout.
+    "--topic-list letters,pairs",  # Kafka's tool lists partitions in the order of their hashes.
+)
 COMPARED_ELSEWHERE: Final = ("kafka-acls", "kafka-dump-log")
 # A consumer's auto-committed offsets depend on timing.
 AT_REST: Final = " --consumer-property enable.auto.commit=false"
@@ -28,16 +33,16 @@ COMMAND_ROWS: Final = tuple(
     for row in (*ROWS, *CONFIG_ROWS)
     if row.tool.name in TOOL_NAMES
     and row.tool.name not in COMPARED_ELSEWHERE
-    and not any(word in row.command for word in NOT_SERVED)
+    and not any(word in row.command for word in NOT_COMPARED)
 )
 
 
 @dataclass(frozen=True)
 class ExactTarget(Target):
-    """A target whose output is compared exactly, including whitespace and empty lines."""
+    """A target whose output is compared exactly, including whitespace and empty lines, but not Java's stack traces."""
 
     def normal(self, text: str) -> str:
-        return self.replaced(text)
+        return self.replaced(re.sub(r"(?m)^[\w.]+Exception: .*\n(\tat .*\n)+\n", "", text))
 
 
 class OwnCommands:

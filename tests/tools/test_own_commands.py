@@ -18,6 +18,14 @@ from tests.tools.own_commands import COMMAND_ROWS, ExactTarget, OutputOnly, OwnC
 from tests.tools.running import PROPERTIES, Row, Target, says_the_same, target_of
 
 OF_GROUPS = ("kafka-console-producer", "kafka-console-consumer", "kafka-get-offsets", "kafka-consumer-groups")
+OF_PARTITIONS = (
+    "kafka-console-producer",
+    "kafka-delete-records",
+    "kafka-leader-election",
+    "kafka-log-dirs",
+    "kafka-producer-perf-test",
+    "kafka-reassign-partitions",
+)
 MAKING_TOPICS = ("$B --create", "$B --alter --topic orders --partitions 5", "$B --alter --topic assigned")
 
 
@@ -30,14 +38,14 @@ def printed(target: Target, tools: OutputOnly | OwnCommands, rows: Sequence[Row]
 
 @pytest.mark.long
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("of_groups", [False, True], ids=["topics", "groups"])
-def test_our_commands_print_the_same_as_kafkas(of_groups: bool, tmp_path: Path) -> None:
+@pytest.mark.parametrize("tools", [None, OF_GROUPS, OF_PARTITIONS], ids=["topics", "groups", "partitions"])
+def test_our_commands_print_the_same_as_kafkas(tools: Sequence[str] | None, tmp_path: Path) -> None:
     kafka_libs()
-    if of_groups:
-        rows = [row for row in COMMAND_ROWS if row.tool.name in OF_GROUPS or row.command.startswith(MAKING_TOPICS)]
+    if tools is None:
+        rows = [row for row in COMMAND_ROWS if row.tool.name not in (*OF_GROUPS, *OF_PARTITIONS)]
     else:
-        rows = [row for row in COMMAND_ROWS if row.tool.name not in OF_GROUPS]
-    assert len(rows) > 50
+        rows = [row for row in COMMAND_ROWS if row.tool.name in tools or row.command.startswith(MAKING_TOPICS)]
+    assert len(rows) > 20
     with running_node(tmp_path / "a", PROPERTIES) as a, running_node(tmp_path / "b", PROPERTIES) as b:
         targets = [ExactTarget(**vars(target_of(node.port, node.data, node.directory / "files"))) for node in (a, b)]
         with ThreadPoolExecutor(2) as threads:

@@ -12,7 +12,7 @@ from commands.kafka.main import find_option_value, main
     [
         ("kafka-topic", "kafka-topic is not a command; did you mean kafka-topics?"),
         ("kafka-server-start", "`barnabas serve server.properties` starts a node"),
-        ("kafka-log-dirs", "kafka-log-dirs is not supported yet"),
+        ("kafka-features", "kafka-features is not supported yet"),
     ],
 )
 def test_an_unknown_command_is_reported(capsys: pytest.CaptureFixture[str], name: str, said: str) -> None:

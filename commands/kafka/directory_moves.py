@@ -1,0 +1,87 @@
+"""The moves between log directories of `kafka-reassign-partitions`."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection, Mapping
+from typing import Final
+
+from client.client import Client
+from client.errors import ClientError
+from client.log_dirs import describe_log_dirs, move_to_directories
+from common.escaping import escape
+from protocol.errors import ErrorCode
+from protocol.ids import TopicPartition
+
+ANY: Final = "any"
+PAUSE_S: Final = 0.1
+Paths = dict[tuple[TopicPartition, int], str]
+"""A directory for each partition and broker."""
+
+
+def current_directories(client: Client, assignment: Mapping[TopicPartition, Collection[int]]) -> Paths:
+    """Omits the replicas of brokers that do not respond."""
+    brokers = set().union(*assignment.values()).intersection(client.retry(client.view).nodes)
+    found, _ = describe_log_dirs(client, sorted(brokers), assignment.keys())
+    return {(name, each.broker): each.path for each in found for name in each.sizes}
+
+
+class DirectoryMoves:
+    def __init__(self, client: Client, targets: Paths, timeout_s: float) -> None:
+        self._client, self._targets, self._timeout_s = client, targets, timeout_s
+        self.brokers = sorted({broker for _, broker in targets})
+
+    def start(self) -> None:
+        self._move(self._targets)
+
+    def cancel(self) -> bool:
+        """Returns whether any move was in progress. A move to a replica's own directory cancels it."""
+        current, future = self._observe()
+        moving = {replica: current[replica] for replica in self._targets if replica in future and replica in current}
+        self._move(moving)
+        return bool(moving)
+
+    def progress(self) -> tuple[list[str], bool]:
+        """Returns a line for each move, and whether any is in progress."""
+        current, future = self._observe()
+        lines = []
+        for replica, target in sorted(self._targets.items()):
+            name, broker = replica
+            if replica not in current:
+                lines.append(f"Partition {name} cannot be found in any live log directory on broker {broker}.")
+            elif future.get(replica, current[replica]) == target:
+                state = "is still in progress" if replica in future else "completed successfully"
+                lines.append(f"Reassignment of replica {name}-{broker} {state}.")
+            elif replica in future:
+                how = f"is being moved to log dir {future[replica]} instead of {target}"
+                lines.append(f"Partition {name} on broker {broker} {how}.")
+            else:
+                how = f"is not being moved from log dir {current[replica]} to {target}"
+                lines.append(f"Partition {name} on broker {broker} {how}.")
+        return lines, not future.keys().isdisjoint(self._targets)
+
+    def _observe(self) -> tuple[Paths, Paths]:
+        """Returns where the replicas are, and where copies of them are being made."""
+        found, failures = describe_log_dirs(self._client, self.brokers, {name for name, _ in self._targets})
+        for error in failures.values():
+            raise error
+        return (
+            {(name, each.broker): each.path for each in found for name in each.sizes},
+            {(name, each.broker): each.path for each in found for name in each.future_sizes},
+        )
+
+    def _move(self, targets: Paths) -> None:
+        """A broker may not have a replica yet that has just been assigned to it, so this retries."""
+        deadline_s = time.monotonic() + self._timeout_s
+        for broker in self.brokers:
+            left = {name: path for (name, each), path in sorted(targets.items()) if each == broker}
+            while left:
+                refused = move_to_directories(self._client, broker, left)
+                for name, path in left.items():
+                    if name not in refused:
+                        what = f"{path} for replica {name} with broker {broker}"
+                        print(escape(f"Successfully started moving log directory to {what} "))
+                    elif refused[name].code != ErrorCode.REPLICA_NOT_AVAILABLE or time.monotonic() >= deadline_s:
+                        raise ClientError(f"Failed to alter dir for {name}-{broker}: {refused[name]}")
+                left = {name: left[name] for name in refused}
+                time.sleep(PAUSE_S * bool(left))
