@@ -109,7 +109,7 @@ CAUGHT_BY: Final = {
     "snapshots-pruned": 4,
     "deposed-leaders-write": 2,
     "cut-without-pause": 6,
-    "compacted-range-alone": 18,
+    "compacted-range-alone": 32,
     "expired-within-the-window": 1,
     "live-objects-deleted": 1,
     "epochs-not-raised": 1,
