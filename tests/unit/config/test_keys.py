@@ -126,7 +126,7 @@ READ_AHEAD = {
 
 def test_the_keys_with_effect_are_those_that_are_read() -> None:
     """The table must mark a key as supported exactly if some code reads it."""
-    packages = ("broker", "client", "protocol", "zookeeper/discovery")
+    packages = ("broker", "client", "credentials", "protocol", "zookeeper/discovery")
     paths = [path for package in packages for path in (ROOT / package).rglob("*.py")]
     # The broker takes the names of the keys of dead letters from this file, which it shares with the commands.
     sources = "\n".join(path.read_text() for path in (*paths, ROOT / "config/dead_letters.py"))

@@ -103,7 +103,7 @@ async def test_a_controller_listener_serves_the_controller_apis(node: MiniNode) 
     (data,) = answer  # type: ignore[misc]
     assert isinstance(data, bytes)
     response = decode(ApiVersionsResponse, 3, data, 8)
-    assert [each.api_key for each in response.api_keys] == list(dispatcher.served)
+    assert [each.api_key for each in response.api_keys] == [key for key in dispatcher.served if key in APIS]
     assert 0 not in dispatcher.served
     with pytest.raises(CloseConnectionError):
         dispatcher.start(frame(produce_request({}), 9)[4:], connection)
