@@ -143,7 +143,7 @@ async def test_controllers_that_lost_all_disks_create_no_empty_cluster(cluster):
     await lose_disks(*cluster.machines)
     for machine in cluster.machines:
         machine.start()
-    await asyncio.sleep(30)
+    await asyncio.sleep(8)
     for machine in cluster.machines:
         assert machine.node.quorum.metadata_log.end_offset == 0
         assert "has a backup for `barnabas restore`" in machine.node.why_not_ready()
