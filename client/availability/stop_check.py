@@ -22,6 +22,7 @@ from client.availability.rules import (
     find_obstacles,
 )
 from client.log_dirs import Directory
+from common.process_layout import folder_of
 from protocol.ids import TopicPartition
 from protocol.messages.describe_quorum import DescribeQuorumResponse
 
@@ -128,6 +129,12 @@ async def collect(source: ClusterSource, nodes: Set[int], is_companion: IsCompan
         for node in nodes
         if _may_share_host(node, other, brokers) and is_companion(node, other, [each.path for each in own])
     }
+    companions |= {
+        other
+        for other in brokers.keys() - directories.keys()
+        for node in nodes & brokers.keys() & directories.keys()
+        if _may_share_host(node, other, brokers) and _may_be_companion(node, other, directories[node], is_companion)
+    }
     return ClusterState(frozenset(nodes | companions), liveness, brokers, directories, await source.partitions())
 
 
@@ -137,6 +144,12 @@ def _serving(brokers: Mapping[int, RegisteredBroker]) -> set[int]:
 
 def _may_share_host(node: int, other: int, brokers: Mapping[int, RegisteredBroker]) -> bool:
     return len({brokers[each].host for each in (node, other) if each in brokers} - {None}) <= 1
+
+
+def _may_be_companion(node: int, silent: int, own: Sequence[Directory], is_companion: IsCompanion) -> bool:
+    """A broker that does not respond may be restarting, and may still vote. Its directories are unknown, so those of
+    the running node decide. If the source has left them out too, the ids alone do."""
+    return is_companion(silent, node, [each.path for each in own] or [folder_of(".", node)])
 
 
 def _why_unwritable(name: TopicPartition, directories: Sequence[Directory]) -> str | None:
