@@ -216,8 +216,8 @@ def test_interrupted_runs_other_tools_and_watch(tmp_path):
         def cancel(*_, **__):
             rows_of(bootstrap, "cluster reassign --cancel")
 
-        executor = "admin.balance.executor"
-        with mock.patch(f"{executor}.wait", cancel), mock.patch(f"{executor}.PROPAGATION_S", 0):
+        wait = ".wait"
+        with mock.patch(wait, cancel), mock.patch("admin.balance.executor.PROPAGATION_S", 0):
             assert "was cancelled or replaced" in refusal(bootstrap, "rebalance --throttle 10KB")
         wait_until(lambda: not throttles(bootstrap) and replica_counts(bootstrap)[1] == 6)
 

@@ -136,7 +136,7 @@ def test_files_that_the_dockerfile_copies_are_in_the_build_context() -> None:
     sent = [line[1:] for line in (ROOT / ".dockerignore").read_text().splitlines() if line.startswith("!")]
     for source in sources:
         assert (ROOT / source).exists(), source
-        assert source == "." or source.split("/")[0] in sent
+        assert source == "." or any(Path(source).is_relative_to(each) for each in sent)
     for path in sent:
         assert (ROOT / path).exists(), path
 
