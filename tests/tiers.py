@@ -52,8 +52,6 @@ EXCEPT = (
     "unit/fsck/checks/test_damage.py*",
     "unit/storage/test_directory_crash.py*",
     # They are slow, and quicker tests cover the same feature.
-    "clients/test_examples.py*",
-    "clients/test_missing_acls.py*",
     "clients/test_stop.py*",
     "clients/test_start.py*",
     "clients/test_kafka_commands.py*",
@@ -90,6 +88,32 @@ LONG = (
     "kerberos/*",
     "tiering/test_with_kafka.py*",
     *(f"zookeeper/test_{name}.py*" for name in ("discovery", "killed", "logins", "migrations")),
+    # They repeat a test of `make test-all` with another fault, client or setting.
+    "clients/test_logins.py::test_java_clients_authenticate*OAUTHBEARER*",
+    "cluster/test_controllers.py::*SecuredCluster*",
+    "crash/test_directory_moves.py::*torn*",
+    "crash/test_steps.py::*torn*",
+    "crash/test_steps.py::*power cut*",
+    "fuzz/test_requests.py::test_damaged_requests*",
+    "oracle/directories/test_alternating_brokers.py::*apache-kafka-killed*",
+    "oracle/raft/test_handover.py::test_kafka_loads_a_snapshot*",
+    "testing/test_examples.py::*two_hundred_tests*",
+    # They are slow, and quicker tests cover the same feature.
+    "clients/test_examples.py*",
+    "clients/test_missing_acls.py*",
+    "cluster/test_documented_files.py*",
+    "cluster/test_transaction_steps.py*",
+    "console/test_browser_records.py*",
+    "ecosystem/compaction/test_schemas.py*",
+    "elections/test_elections.py*",
+    "fuzz/test_compiled.py*",
+    "macos/test_emulated_mac.py*",
+    "oracle/client/test_like_java.py*",
+    "oracle/config/test_config.py*",
+    "oracle/metadata/test_metadata.py*",
+    "oracle/security/test_key_stores.py*",
+    "oracle/test_group_directories.py*",
+    "simulation/test_simulation.py::test_planted_bugs_are_caught*",
 )
 
 
