@@ -216,7 +216,7 @@ def test_interrupted_runs_other_tools_and_watch(tmp_path):
         def cancel(*_, **__):
             rows_of(bootstrap, "cluster reassign --cancel")
 
-        wait = ".wait"
+        wait = "commands.clusters.operations.monitor.wait"
         with mock.patch(wait, cancel), mock.patch("admin.balance.executor.PROPAGATION_S", 0):
             assert "was cancelled or replaced" in refusal(bootstrap, "rebalance --throttle 10KB")
         wait_until(lambda: not throttles(bootstrap) and replica_counts(bootstrap)[1] == 6)
