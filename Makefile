@@ -185,6 +185,7 @@ bridge: setup
 docs: setup
 	$(BIN)/python -m docs.generators.config_document
 	$(BIN)/python -m docs.generators.acl_document
+	$(BIN)/python -m docs.generators.metrics_document
 	cp ops/prometheus/alerts.yml ops/helm/barnabas/files/alerts.yml
 	$(BIN)/python -m tests.conformance.differences
 	$(BIN)/python -m tests.kafka_suite.table

@@ -1,4 +1,4 @@
-"""The intended differences from Apache Kafka's responses, with reasons; docs/differences.md is generated from them."""
+"""The intended differences from Apache Kafka's responses, with reasons; docs/differences.md lists them."""
 
 from __future__ import annotations
 
@@ -8,9 +8,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+from bench.pages import Section
 from tests.conformance.cases import Case
 
-DOCUMENT = Path(__file__).resolve().parents[2] / "docs" / "differences.md"
+PAGE = Path("docs/differences.md")
 
 
 def anything(_: Any) -> bool:
@@ -438,38 +439,16 @@ def excused(case: Case, where: str, expected: Any, actual: Any) -> bool:
     return False
 
 
-HEAD = """\
-# Differences from Apache Kafka's responses
-
-Generated from `tests/conformance/differences.py` by `make docs`; edit that table.
-
-`make conformance` sends the same requests to Apache Kafka 4.4.0 and to Barnabas, and compares the responses field by
-field. These differences are intended; ids, ports, times and the wording of messages differ too.
-[Compaction](compaction.md) and [tiered storage](tiering.md) have differences of their own.
-
-| API | here | why |
-|---|---|---|
-"""
-
-
-HEAD_OF_UNSERVED = """
-## APIs that are not advertised
-
-Apache Kafka 4.4.0 advertises these APIs, and Barnabas does not, so clients do not use them.
-
-| APIs | on listeners of the | why |
-|---|---|---|
-"""
-
-
-def document() -> str:
+def sections() -> list[Section]:
     by_api = sorted(DIFFERENCES, key=lambda each: each.listed_under or each.api)
-    rows = [f"| {each.listed_under or each.api} | {each.what} | {each.reason} |\n" for each in by_api]
-    unserved = [
-        f"| {', '.join(each.apis)} | {' and the '.join(each.listeners)} | {each.reason} |\n" for each in UNSERVED
+    responses = [f"| {each.listed_under or each.api} | {each.what} | {each.reason} |" for each in by_api]
+    unserved = [f"| {', '.join(each.apis)} | {' and the '.join(each.listeners)} | {each.reason} |" for each in UNSERVED]
+    return [
+        Section(PAGE, "responses", "\n".join(["| API | here | why |", "|---|---|---|", *responses])),
+        Section(PAGE, "unserved", "\n".join(["| APIs | on listeners of the | why |", "|---|---|---|", *unserved])),
     ]
-    return HEAD + "".join(rows) + HEAD_OF_UNSERVED + "".join(unserved)
 
 
 if __name__ == "__main__":
-    DOCUMENT.write_text(document())
+    for section in sections():
+        section.write()

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import pytest
 
+from bench.pages import ROOT
 from tests.conformance.brokers import has_compared_all
-from tests.conformance.differences import DIFFERENCES, DOCUMENT, document, seen
+from tests.conformance.differences import DIFFERENCES, sections, seen
 
 
 def test_the_document_is_up_to_date() -> None:
-    assert DOCUMENT.read_text() == document(), "make docs"
+    for section in sections():
+        assert section.applied() == (ROOT / section.page).read_text(), "make docs"
 
 
 def test_every_difference_is_still_one() -> None:

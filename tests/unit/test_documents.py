@@ -87,7 +87,7 @@ def test_links_between_documents_lead_somewhere() -> None:
 
 def test_barnabas_is_installed_from_its_repository() -> None:
     """PyPI has no barnabas, so anybody could put one there."""
-    by_name = re.compile(r"""(install|add|uvx) ['"]?barnabas\b""")
+    by_name = re.compile(r"""\b(install|add|uvx) ['"]?barnabas\b""")
     texts = [path for path in tree() if path.suffix in {".md", ".py", ".toml"} and path != Path(__file__)]
     assert [str(path) for path in texts if by_name.search(path.read_text())] == []
     for example in (ROOT / "examples").glob("*/pyproject.toml"):
@@ -97,12 +97,23 @@ def test_barnabas_is_installed_from_its_repository() -> None:
 
 
 def test_the_figures_of_the_readme_are_on_the_page_that_it_links_to() -> None:
-    first_screen = (ROOT / "README.md").read_text().partition("\n## ")[0]
-    claims = [part for part in re.split(r"\n- |\n\n", first_screen) if FIGURE.search(part)]
+    claims = [part for part in re.split(r"\n- |\n\n", (ROOT / "README.md").read_text()) if FIGURE.search(part)]
     assert claims
     for claim in claims:
         [page] = re.findall(r"\]\((docs/\w+\.md)", claim)
         assert set(FIGURE.findall(claim)) <= set(FIGURE.findall((ROOT / page).read_text())), claim
+
+
+def test_the_index_links_to_every_page() -> None:
+    linked = set(re.findall(r"\]\(([\w-]+\.md)", (ROOT / "docs" / "README.md").read_text()))
+    assert {page.name for page in (ROOT / "docs").glob("*.md")} - linked == {"README.md"}
+
+
+def test_the_page_on_installing_names_extras_that_exist() -> None:
+    extras = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["optional-dependencies"]
+    named = set(re.findall(r"^\| `(\w+)` \|", (ROOT / "docs" / "install.md").read_text(), re.MULTILINE))
+    assert named
+    assert named <= extras.keys()
 
 
 def test_the_page_of_commands_has_all_of_them() -> None:

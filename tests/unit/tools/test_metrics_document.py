@@ -1,0 +1,19 @@
+"""docs/metrics-reference.md is written from the table of metrics."""
+
+from __future__ import annotations
+
+import re
+
+from broker.web.metrics.table import METRICS
+from docs.generators.metrics_document import DOCUMENT, metrics_document
+
+
+def test_the_document_is_current():
+    assert DOCUMENT.read_text() == metrics_document(), "stale: run `make docs`"
+
+
+def test_the_recommended_metrics_exist():
+    table = DOCUMENT.with_name("metrics.md").read_text().partition("## The most useful ones")[2].partition("\n## ")[0]
+    names = set(re.findall(r"`((?:kafka|barnabas|process)_\w+)", table))
+    assert names
+    assert names - METRICS.keys() == set()
