@@ -86,7 +86,7 @@ def publish(measured: Results, root: Path = ROOT) -> None:
 def sections(results: Results) -> list[Section]:
     performance = Path("docs/performance.md")
     return [
-        Section(Path("README.md"), "capacity", wrap(f"{_headline(results)} {_slower_sentence(results)}")),
+        Section(Path("README.md"), "capacity", _readme_line(results)),
         Section(performance, "capacity", f"{wrap(_headline(results))}\n\n{_group_table(results)}"),
         Section(performance, "slower", _slower_table(results)),
         Section(PAGE, "rows", f"{_row_table(results)}\n\n{wrap(summary_line(results))}\n\n{_conditions(results)}"),
@@ -108,10 +108,12 @@ def _slower(results: Results) -> list[tuple[str, RowResult]]:
     return sorted(((name, each) for name, each in results.items() if each.ratio > 1), key=lambda row: -row[1].ratio)
 
 
-def _slower_sentence(results: Results) -> str:
-    names = [f'"{name}"' for name, _ in _slower(results)]
-    verdict = f"{len(names)} of them: {', '.join(names)}" if names else "none of them"
-    return f"Kafka is faster at {verdict}. See [capacity](docs/performance.md#capacity-per-core)."
+def _readme_line(results: Results) -> str:
+    return (
+        f"On one core, a request takes [{_mean(results.values())} times the CPU time]"
+        f"(docs/performance.md#capacity-per-core) of {_kafka(results)} "
+        f"(geometric mean of {len(results)} kinds; {len(_slower(results)) or 'none'} slower)."
+    )
 
 
 def _slower_table(results: Results) -> str:

@@ -168,7 +168,7 @@ def run_classes(suite: Suite, names: list[str], *, write: bool) -> int:
         outcomes = table.merged(table.read_outcomes(), suite.broker, name, results)
         if write:
             table.write_outcomes(outcomes)
-            table.DOCUMENT.write_text(table.document(outcomes))
+            table.write_documents(outcomes)
         missing = [test for test in table.unexplained(outcomes) if table.is_of(test, name)]
         bad += bool(missing)
         for _, test in missing:

@@ -14,6 +14,8 @@ from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
+from bench.pages import Section
+
 HERE = Path(__file__).parent
 OUTCOMES = HERE / "outcomes.tsv"
 REASONS = HERE / "reasons.tsv"
@@ -119,6 +121,20 @@ def document(outcomes: Outcomes) -> str:
     return _compared(compared) + (f"\n{_only_here(only_here)}\n" if only_here else "")
 
 
+def readme_section(outcomes: Outcomes) -> Section:
+    _, on_kafka, here, _, _ = _counts(list(outcomes.values()))
+    text = (
+        f"Of {on_kafka:,} tests from Apache Kafka's own integration suite, "
+        f"[{here:,} pass here unmodified](tests/kafka_suite/outcomes.md)."
+    )
+    return Section(Path("README.md"), "kafka-tests", text)
+
+
+def write_documents(outcomes: Outcomes) -> None:
+    DOCUMENT.write_text(document(outcomes))
+    readme_section(outcomes).write()
+
+
 def _only_here(outcomes: Outcomes) -> str:
     lines = ["## Run here, and not on Apache Kafka", "", ONLY_HERE, "", "| class | tests | pass | others |"]
     lines.append("|---|---:|---:|---|")
@@ -194,4 +210,4 @@ def _short(name: str) -> str:
 
 
 if __name__ == "__main__":
-    DOCUMENT.write_text(document(read_outcomes()))
+    write_documents(read_outcomes())

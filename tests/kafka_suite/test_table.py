@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+from bench.pages import ROOT
 from tests.kafka_suite import table
 from tests.kafka_suite.run import read_report
 from tests.kafka_suite.selections import SELECTIONS, selected
@@ -36,6 +37,10 @@ REPORT = "\n".join(
 
 def test_the_document_is_up_to_date() -> None:
     assert table.DOCUMENT.read_text() == table.document(table.read_outcomes()), "make docs"
+
+
+def test_the_readme_has_the_current_count() -> None:
+    assert table.readme_section(table.read_outcomes()).applied() == (ROOT / "README.md").read_text(), "make docs"
 
 
 def test_every_test_that_passes_only_on_kafka_has_a_reason() -> None:

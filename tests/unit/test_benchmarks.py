@@ -91,7 +91,7 @@ def test_publishing_names_every_row_where_kafka_is_faster(tmp_path):
     results.publish({"fetch 1 MB": result(90, 10), "SCRAM login": result(20, 10)}, tmp_path)
     results.publish({"fetch 1 MB": result(1, 8)}, tmp_path)
     readme = " ".join((tmp_path / "README.md").read_text().split())
-    assert "takes 0.49 times the CPU time" in readme and 'Kafka is faster at 1 of them: "SCRAM login".' in readme
+    assert "0.49 times the CPU time" in readme and "(geometric mean of 2 kinds; 1 slower)" in readme
     assert "| SCRAM login | 2.00 |" in (tmp_path / "docs/performance.md").read_text()
 
 
