@@ -1,4 +1,4 @@
-"""Build hooks: what an installation brings along, and the optional helper that is compiled for it.
+"""Build hooks: the version of a build, its dependencies, and the optional C extension.
 
 The extension (see ops/build_native.py) is made for a wheel or an editable install. An editable install has it in the
 checkout. A wheel is made with one of its own, and leaves the checkout as it is: the library there may be another
@@ -8,6 +8,8 @@ installation's, and was perhaps built for another machine.
 from __future__ import annotations
 
 import importlib.util
+import runpy
+import subprocess
 import sys
 import sysconfig
 from pathlib import Path
@@ -19,6 +21,32 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 from hatchling.metadata.plugin.interface import MetadataHookInterface
 from packaging.requirements import Requirement
 from packaging.tags import platform_tags, sys_tags
+
+ROOT = Path(__file__).resolve().parent
+VERSION_FILE = "common/version.py"
+
+
+def source_version(root: Path = ROOT) -> str:
+    return str(runpy.run_path(str(root / VERSION_FILE))["__version__"])
+
+
+def build_version(root: Path = ROOT) -> str:
+    """Returns the source's version for the tag of that release. Any other build from git gets its commit appended, as
+    in 0.2.0+g1a2b3c4d, and `.dirty` if files are modified. An sdist has the version that it was built with."""
+    version = source_version(root)
+    if "+" in version or not (root / ".git").exists():
+        return version
+
+    def git(*arguments: str) -> list[str]:
+        return subprocess.run(["git", *arguments], cwd=root, capture_output=True, text=True, check=True).stdout.split()
+
+    try:
+        [commit] = git("rev-parse", "HEAD")
+        is_modified = bool(git("--no-optional-locks", "status", "--porcelain", "--untracked-files=no"))
+        is_tagged = f"v{version}" in git("tag", "--points-at", "HEAD")
+    except (OSError, subprocess.CalledProcessError):
+        return f"{version}+unknown"
+    return version if is_tagged and not is_modified else f"{version}+g{commit[:8]}{'.dirty' if is_modified else ''}"
 
 
 class DependenciesHook(MetadataHookInterface):  # type: ignore[misc]
@@ -33,18 +61,33 @@ class DependenciesHook(MetadataHookInterface):  # type: ignore[misc]
         ]
 
 
-class NativeBuildHook(BuildHookInterface):  # type: ignore[misc]
+class GeneratedFilesHook(BuildHookInterface):  # type: ignore[misc]
+    """Adds the version of the build to a wheel or an sdist, and the C extension to a wheel."""
+
     _built: TemporaryDirectory[str] | None = None
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         root = Path(self.root)
-        builder = _build_native(root)
         if version == "editable":
-            builder.build_native(root)
+            _build_native(root).build_native(root)
             return
         self._built = TemporaryDirectory()
+        self._add_version(root, Path(self._built.name), build_data)
+        if self.target_name == "wheel":
+            self._add_extension(root, Path(self._built.name), build_data)
+
+    def _add_version(self, root: Path, folder: Path, build_data: dict[str, Any]) -> None:
+        text = (root / VERSION_FILE).read_text()
+        stamped = folder / "version.py"
+        stamped.write_text(text.replace(f'"{source_version(root)}"', f'"{self.metadata.version}"', 1))
+        target = f"barnabas/_app/{VERSION_FILE}" if self.target_name == "wheel" else VERSION_FILE
+        self.build_config.build_reserved_paths.add(target)
+        build_data["force_include"][str(stamped)] = target
+
+    def _add_extension(self, root: Path, folder: Path, build_data: dict[str, Any]) -> None:
+        builder = _build_native(root)
         in_wheel = f"barnabas/_app/{builder.TARGET.as_posix()}"
-        built = builder.build_native(root, Path(self._built.name) / builder.TARGET.name)
+        built = builder.build_native(root, folder / builder.TARGET.name)
         # What is reserved is not taken from the folder around it.
         self.build_config.build_reserved_paths.add(in_wheel)
         if built is not None:

@@ -38,7 +38,8 @@ def api_key(request: Message) -> int:
 
 def first_request() -> ApiVersionsRequest:
     """Returns the ApiVersions request. Send it in the newest version, and again in the oldest if `wants_oldest`."""
-    return ApiVersionsRequest(client_software_name="barnabas", client_software_version=__version__)
+    # Brokers refuse a version with a plus sign.
+    return ApiVersionsRequest(client_software_name="barnabas", client_software_version=__version__.replace("+", "-"))
 
 
 def wants_oldest(response: Message) -> bool:
