@@ -13,8 +13,8 @@ from collections.abc import Mapping
 from struct import Struct
 from typing import Any, Final, NoReturn
 
-from barnabas.node_messages import Fault
 from barnabas.test_node.errors import UnknownNameError
+from barnabas.testing.messages import Fault
 from broker.api.dispatch import Dispatcher, ServedApi
 from broker.api.handlers.context import NodeServices
 from broker.network.server.connection import Connection

@@ -10,20 +10,22 @@ child of that process may still hold the channel open.
 from __future__ import annotations
 
 import asyncio
+import json
 import logging
 import os
 import shutil
 import signal
 import socket
 from contextlib import closing, suppress
-from typing import Any, Final, NoReturn
+from typing import Any, Final, NoReturn, get_args
 
 import msgspec
 
-from barnabas.node_messages import LENGTH_BYTES, TOKEN, Failure, Request, Response, Start, Stop, framed
 from barnabas.test_node.errors import ConversionError, UnknownNameError
 from barnabas.test_node.links import LinkLoop
 from barnabas.test_node.node import TestedNode
+from barnabas.testing.encoding import LENGTH_BYTES, TOKEN, frame
+from barnabas.testing.messages import Request, Start, Stop
 from broker.environment.errors import StartupError
 from config.definition import ConfigError
 from protocol.errors import ApiError, StorageError
@@ -32,8 +34,8 @@ CHANNEL: Final = 0
 PARENT_CHECK_INTERVAL_S: Final = 1.0
 REMOVALS_MAX: Final = 100
 """The attempts to delete the files, since the node's threads may still be creating some."""
-_REQUESTS: Final = msgspec.msgpack.Decoder(Request)
-_STOPPED: Final = Response(msgspec.Raw(msgspec.msgpack.encode(None)))
+_REQUESTS: Final = {request.__name__: request for request in get_args(Request)}
+_STOPPED: Final = {"result": None}
 
 logger = logging.getLogger(__name__)
 
@@ -41,6 +43,7 @@ logger = logging.getLogger(__name__)
 def run() -> int:
     """Serves until the tests are finished. Returns the exit code."""
     channel = socket.socket(fileno=CHANNEL)
+    channel.setblocking(True)  # Under gevent, the tests create it non-blocking.
     start = _first_request(channel)
     if start is None:
         return 0
@@ -57,7 +60,7 @@ def _first_request(channel: socket.socket) -> Start | None:
     data = channel.recv(int.from_bytes(length, "big"), socket.MSG_WAITALL) if length else b""
     if not data:
         return None
-    request = _REQUESTS.decode(data)
+    request = _decode_request(data)
     assert isinstance(request, Start)
     return request
 
@@ -78,11 +81,11 @@ class _Process:
         loop.add_reader(self._channel, self._take_connection)
         try:
             self._tested = TestedNode(self._start, loop)
-            result: Response | Failure = _encode_response(await self._tested.start())
+            response: dict[str, Any] = {"result": await self._tested.start()}
         except (ConfigError, StartupError, StorageError, OSError) as error:
-            result = Failure(f"the broker cannot start: {error}")
-        self._channel.sendall(framed(result))
-        if isinstance(result, Response):
+            response = {"failure": f"the broker cannot start: {error}"}
+        self._channel.sendall(_encode_response(response))
+        if "result" in response:
             await self._tested.node.failed.wait()
             if not self._is_stopping:
                 os._exit(1)  # The node has logged the reason.
@@ -109,28 +112,28 @@ class _Process:
                 writer.write(TOKEN)
                 length = int.from_bytes(await reader.readexactly(LENGTH_BYTES), "big")
                 outcome = await self._outcome(await reader.readexactly(length))
-                writer.write(framed(outcome))
+                writer.write(_encode_response(outcome))
             await writer.wait_closed()
         if outcome is _STOPPED:
             os._exit(0)
 
-    async def _outcome(self, data: bytes) -> Response | Failure:
+    async def _outcome(self, data: bytes) -> dict[str, Any]:
         """Returns a response even to an invalid request, because the node must keep serving other tests."""
         try:
-            request = _REQUESTS.decode(data)
+            request = _decode_request(data)
             if isinstance(request, Stop):
                 self._is_stopping = True
                 asyncio.get_running_loop().remove_reader(self._channel)  # EOF on the channel would delete the data.
                 await self._tested.node.stop()
                 return _STOPPED
-            return _encode_response(await self._tested.handle(request))
+            return {"result": await self._tested.handle(request)}
         except ApiError as error:
-            return Failure(f"{error.code.name}: {error.message or error.code.message}")
+            return {"failure": f"{error.code.name}: {error.message or error.code.message}"}
         except (UnknownNameError, ConversionError, StartupError, OSError) as error:
-            return Failure(str(error))
+            return {"failure": str(error)}
         except Exception as error:
             logger.exception("a request of the test API failed")
-            return Failure(f"the node cannot do this: {error!r}")
+            return {"failure": f"the node cannot do this: {error!r}"}
 
     def _check_parent(self) -> None:
         if os.getppid() != self._start.parent:
@@ -138,8 +141,14 @@ class _Process:
         asyncio.get_running_loop().call_later(PARENT_CHECK_INTERVAL_S, self._check_parent)
 
 
-def _encode_response(result: Any) -> Response:
-    return Response(msgspec.Raw(msgspec.msgpack.encode(result)))
+def _decode_request(data: bytes) -> Request:
+    name, fields = json.loads(data)  # msgspec's own parser refuses an infinite delay.
+    request: Request = msgspec.convert(fields, _REQUESTS[name], str_keys=True)
+    return request
+
+
+def _encode_response(response: dict[str, Any]) -> bytes:
+    return frame(msgspec.json.encode(response))
 
 
 def _leave(directory: str) -> NoReturn:

@@ -9,7 +9,7 @@ import asyncio
 import time
 from typing import Any, Final
 
-from barnabas.node_messages import Committed, ConfigureGroup, CreateTopic, Leaders, Produce, Read, Record
+from barnabas.testing.messages import Committed, ConfigureGroup, CreateTopic, Leaders, Produce, Read, Record
 from broker.environment.environment import Environment
 from broker.metadata.cache import MetadataCache
 from broker.metadata.image import ResourceType

@@ -6,8 +6,8 @@ after a reset.
 
 from __future__ import annotations
 
-from barnabas.node_messages import Decode, Encode
 from barnabas.test_node.errors import ConversionError
+from barnabas.testing.messages import Decode, Encode
 from client.errors import ClientError
 from client.schemas.languages import language_of
 from client.schemas.registry import AVRO, Definition, Registry

@@ -1,16 +1,39 @@
 """A real broker for tests, without Docker and without Java.
 
-    from barnabas.testing import Broker
+    from pytest_barnabas import Broker  # with the whole package: from barnabas.testing import Broker
 
     with Broker() as broker:
         producer = Producer({"bootstrap.servers": broker.bootstrap_servers})
 
 With pytest there is no need to import anything: ask for the fixture `kafka`, or `kafka_cluster`.
+
+This folder is installed under two names: as `barnabas.testing` by the whole package, and as `pytest_barnabas` by the
+distribution of that name (`pyproject.toml` here). So its modules import only the standard library, pytest, and each
+other by relative names.
 """
 
-from barnabas.node_messages import Record
-from barnabas.testing.broker import Broker
-from barnabas.testing.cluster import Cluster
-from barnabas.testing.errors import BrokerError
+from importlib import import_module
+from typing import TYPE_CHECKING
 
 __all__ = ["Broker", "BrokerError", "Cluster", "Record"]
+
+if TYPE_CHECKING:
+    from .broker import Broker
+    from .cluster import Cluster
+    from .errors import BrokerError
+    from .messages import Record
+else:
+    _MODULES = {"Broker": "broker", "BrokerError": "errors", "Cluster": "cluster", "Record": "messages"}
+
+    def __getattr__(name: str) -> type:
+        """Imports a class at its first use, because pytest imports this package in every run."""
+        if name not in _MODULES:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        from .installation import BUNDLED_NAME, defers_to_bundled_copy
+
+        source = BUNDLED_NAME if defers_to_bundled_copy() else f"{__name__}.{_MODULES[name]}"
+        globals()[name] = getattr(import_module(source), name)
+        return globals()[name]
+
+    def __dir__() -> list[str]:
+        return sorted({*globals(), *__all__})

@@ -8,11 +8,11 @@ from os import PathLike
 from types import TracebackType
 from typing import Self
 
-from barnabas.node_messages import Reset
-from barnabas.testing.arguments import check_arguments, node_settings
-from barnabas.testing.errors import BrokerError
-from barnabas.testing.helpers import Helpers
-from barnabas.testing.members import Member, Members
+from .arguments import check_arguments, node_settings
+from .errors import BrokerError
+from .helpers import Helpers
+from .members import Member, Members
+from .messages import Reset
 
 __tracebackhide__ = True  # pytest shows the test's line instead of these frames.
 

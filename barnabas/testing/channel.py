@@ -9,21 +9,17 @@ from __future__ import annotations
 import select
 import socket
 from contextlib import suppress
-from typing import Final
 
-import msgspec
-
-from barnabas.node_messages import LENGTH_BYTES, TOKEN, Failure, Request, Response, framed
-from barnabas.testing import clock
+from . import clock
+from .encoding import LENGTH_BYTES, TOKEN, encode_request
+from .messages import Request
 
 __tracebackhide__ = True  # pytest shows the test's line instead of these frames.
 
-_ANSWERS: Final = msgspec.msgpack.Decoder(Response | Failure)
 
-
-def ask(request: Request, channel: socket.socket, deadline_s: float) -> Response | Failure:
+def ask(request: Request, channel: socket.socket, deadline_s: float) -> bytearray:
     """Raises TimeoutError, or another OSError if the node is gone."""
-    message = framed(request)
+    message = encode_request(request)
     ours, theirs = socket.socketpair()
     with ours:
         with theirs:
@@ -36,10 +32,10 @@ def ask(request: Request, channel: socket.socket, deadline_s: float) -> Response
         return receive(ours, deadline_s)
 
 
-def receive(connection: socket.socket, deadline_s: float) -> Response | Failure:
+def receive(connection: socket.socket, deadline_s: float) -> bytearray:
     """Raises TimeoutError, or another OSError if the node is gone."""
     length = int.from_bytes(_read(connection, LENGTH_BYTES, deadline_s), "big")
-    return _ANSWERS.decode(_read(connection, length, deadline_s))
+    return _read(connection, length, deadline_s)
 
 
 def wait_for_end(channel: socket.socket, deadline_s: float) -> None:

@@ -9,12 +9,12 @@ from os import PathLike
 from types import TracebackType
 from typing import Final, Self
 
-from barnabas.node_messages import ActiveController, Cut
-from barnabas.testing import clock
-from barnabas.testing.arguments import check_arguments, node_settings
-from barnabas.testing.errors import BrokerError
-from barnabas.testing.helpers import Helpers
-from barnabas.testing.members import Member, Members
+from . import clock
+from .arguments import check_arguments, node_settings
+from .errors import BrokerError
+from .helpers import Helpers
+from .members import Member, Members
+from .messages import ActiveController, Cut
 
 __tracebackhide__ = True  # pytest shows the test's line instead of these frames.
 

@@ -1,4 +1,4 @@
-"""The exception of `barnabas.testing`."""
+"""The exception of the brokers for tests."""
 
 
 class BrokerError(Exception):

@@ -15,7 +15,11 @@ from collections.abc import Callable, Generator, Iterable, Mapping
 from difflib import get_close_matches
 from typing import Any, Final, NoReturn, TypeVar
 
-from barnabas.node_messages import (
+from . import clock
+from .arguments import check_arguments, header_pairs, setting_texts, to_bytes
+from .errors import BrokerError
+from .members import Member
+from .messages import (
     ClearFaults,
     Committed,
     ConfigureGroup,
@@ -32,10 +36,6 @@ from barnabas.node_messages import (
     Shares,
     Topics,
 )
-from barnabas.testing import clock
-from barnabas.testing.arguments import check_arguments, header_pairs, setting_texts, to_bytes
-from barnabas.testing.errors import BrokerError
-from barnabas.testing.members import Member
 
 __tracebackhide__ = True  # pytest shows the test's line instead of these frames.
 

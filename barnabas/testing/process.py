@@ -14,36 +14,31 @@ fixtures are also finalized in children.
 from __future__ import annotations
 
 import os
+import posix
 import shutil
 import signal
-import site
 import socket
 import subprocess
-import sys
 from collections.abc import Callable
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-import msgspec
-
-import barnabas
-from barnabas.node_messages import Failure, Request, Response, Start, Stop, framed
-from barnabas.testing import channel, clock
-from barnabas.testing.errors import BrokerError
+from . import channel, clock
+from .encoding import decode_response, encode_request
+from .errors import BrokerError
+from .installation import node_command, node_environment
+from .messages import Request, Start, Stop
 
 __tracebackhide__ = True  # pytest shows the test's line instead of these frames.
 
-ENTRY: Final = Path(barnabas.__file__).with_name("__main__.py")
 COMMAND: Final = "serve-tests"
 """The internal command that starts a test node."""
 START_TIMEOUT_S: Final = 60.0
 ANSWER_TIMEOUT_S: Final = 30.0
 STOP_TIMEOUT_S: Final = 5.0
 LOG_TAIL_BYTES: Final = 8000
-_FOREIGN: Final = ("COV_CORE_", "COVERAGE_PROCESS_", "PYTHONWARNINGS", "PYTHONASYNCIODEBUG", "PYTHONPATH")
-"""Environment variables of the tests that would slow the node down, or break it by warnings or the user's modules."""
 
 
 class NodeProcess:
@@ -75,6 +70,7 @@ class NodeProcess:
 
     def launch(self, start: Start) -> None:
         """Starts the process. `await_ready` waits until it is ready."""
+        command = [*node_command(), COMMAND]
         self._end()  # It may have ended by itself.
         self._owner = os.getpid()
         self.directory.mkdir(parents=True, exist_ok=True)
@@ -84,18 +80,18 @@ class NodeProcess:
         ours, theirs = socket.socketpair()
         with theirs:
             self._process = subprocess.Popen(
-                [sys.executable, "-P", str(ENTRY), COMMAND],
+                command,
                 stdin=theirs.fileno(),
                 stdout=self._log,
                 stderr=self._log,
                 cwd=self.directory,
-                env=_environment(),
+                env=node_environment(),
                 process_group=0,
             )
         self._channel = ours
         self.is_paused = False
         with suppress(OSError):  # `await_ready` reports a node that has already exited.
-            ours.sendall(framed(start))
+            ours.sendall(encode_request(start))
 
     def await_ready(self) -> list[str]:
         """Waits until the node is ready, and returns its client endpoints."""
@@ -111,7 +107,7 @@ class NodeProcess:
 
     def _outcome(
         self,
-        exchange: Callable[[socket.socket, float], Response | Failure],
+        exchange: Callable[[socket.socket, float], bytearray],
         expected: Any,
         timeout_s: float,
         what: str,
@@ -126,9 +122,7 @@ class NodeProcess:
             raise BrokerError(f"node {self.id} did not answer in {timeout_s:g} s ({what})\n{self.log_tail()}") from None
         except OSError:
             raise self._gone() from None
-        if isinstance(answer, Failure):
-            raise BrokerError(answer.message)
-        return msgspec.msgpack.decode(answer.result, type=expected)
+        return decode_response(answer, expected)
 
     def _gone(self) -> BrokerError:
         code = None if self._process is None else self._end()
@@ -138,6 +132,8 @@ class NodeProcess:
     # Pausing and stopping.
 
     def pause(self) -> None:
+        if self.is_paused:
+            return  # The kernel reports a stop only once.
         os.kill(self.pid, signal.SIGSTOP)
         # If the tests die now, the kernel resumes the node only if it has actually stopped.
         self._await_stop()
@@ -146,11 +142,17 @@ class NodeProcess:
     def _await_stop(self) -> None:
         """Waits until the process has stopped or ended."""
         assert self._process is not None
+        deadline_s = clock.monotonic() + STOP_TIMEOUT_S
+        # gevent replaces `os.waitpid` with one that ignores stops, and its loop would take the status during a sleep.
         with suppress(ChildProcessError):  # This process is not its parent, or another thread has reaped it.
-            _, status = os.waitpid(self.pid, os.WUNTRACED)
-            if not os.WIFSTOPPED(status):
-                # The exit status can be collected only once.
-                self._process.returncode = os.waitstatus_to_exitcode(status)
+            while clock.monotonic() < deadline_s:
+                pid, status = posix.waitpid(self.pid, os.WUNTRACED | os.WNOHANG)
+                if pid:
+                    if not os.WIFSTOPPED(status):
+                        # The exit status can be collected only once.
+                        self._process.returncode = os.waitstatus_to_exitcode(status)
+                    return
+                os.sched_yield()
 
     def resume(self) -> None:
         os.kill(self.pid, signal.SIGCONT)
@@ -213,11 +215,3 @@ class NodeProcess:
 
     def log_tail(self) -> str:
         return self.log_text(max(self.log_size - LOG_TAIL_BYTES, 0))
-
-
-def _environment() -> dict[str, str]:
-    """Returns the environment of a node, whose module path has only this installation."""
-    environment = {name: value for name, value in os.environ.items() if not name.startswith(_FOREIGN)}
-    needed = {str(Path(package.__file__).parents[1]) for package in (barnabas, msgspec) if package.__file__}
-    path = sorted(needed - {*site.getsitepackages(), site.getusersitepackages()})
-    return {**environment, "PYTHONPATH": os.pathsep.join(path)} if path else environment

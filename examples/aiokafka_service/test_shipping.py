@@ -8,11 +8,9 @@ from contextlib import suppress
 import pytest_asyncio
 from shipping import ship
 
-from barnabas.testing import Broker
-
 
 @pytest_asyncio.fixture(autouse=True)
-async def service(kafka: Broker) -> AsyncIterator[None]:
+async def service(kafka) -> AsyncIterator[None]:
     kafka.create_topic("payments", partitions=2)
     running = asyncio.create_task(ship(kafka.bootstrap_servers))
     yield
@@ -21,7 +19,7 @@ async def service(kafka: Broker) -> AsyncIterator[None]:
         await running
 
 
-async def test_ships_paid_orders(kafka: Broker) -> None:
+async def test_ships_paid_orders(kafka) -> None:
     for order in (1, 2):
         kafka.produce("payments", json.dumps({"order": order}), key=f"customer {order}")
     shipments = await kafka.wait_for_records_async("shipments", 2)
@@ -29,7 +27,7 @@ async def test_ships_paid_orders(kafka: Broker) -> None:
     await kafka.wait_until_consumed_async("payments", group="shipping")
 
 
-async def test_ships_once_although_a_response_is_lost(kafka: Broker) -> None:
+async def test_ships_once_although_a_response_is_lost(kafka) -> None:
     kafka.disconnect("Produce", is_late=True)
     kafka.produce("payments", '{"order": 7}')
     await kafka.wait_until_consumed_async("payments", group="shipping")

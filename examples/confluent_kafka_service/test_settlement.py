@@ -6,11 +6,9 @@ from threading import Event, Thread
 import pytest
 from settlement import Settlement
 
-from barnabas.testing import Broker
-
 
 @pytest.fixture(autouse=True)
-def service(kafka: Broker) -> Iterator[None]:
+def service(kafka) -> Iterator[None]:
     kafka.create_topic("orders")
     stop = Event()
     running = Thread(target=Settlement(kafka.bootstrap_servers).run, args=(stop,))
@@ -20,14 +18,14 @@ def service(kafka: Broker) -> Iterator[None]:
     running.join()
 
 
-def test_settles_an_order_in_a_transaction(kafka: Broker) -> None:
+def test_settles_an_order_in_a_transaction(kafka) -> None:
     kafka.produce("orders", "25", key="K.")
     kafka.wait_until_consumed("orders", group="settlement")
     [payment] = kafka.records("payments")
     assert (payment.key, payment.value) == (b"K.", b"25")
 
 
-def test_an_invalid_amount_leaves_no_payment(kafka: Broker) -> None:
+def test_an_invalid_amount_leaves_no_payment(kafka) -> None:
     kafka.produce("orders", "many")
     kafka.produce("orders", "3")
     kafka.wait_until_consumed("orders", group="settlement")

@@ -3,11 +3,9 @@
 import pytest
 from confluent_kafka import Producer
 
-from barnabas.testing import Broker
-
 
 @pytest.mark.parametrize("number", range(200))
-def test_finds_only_its_own_records(kafka: Broker, number: int) -> None:
+def test_finds_only_its_own_records(kafka, number: int) -> None:
     assert kafka.records("numbers") == []
     producer = Producer({"bootstrap.servers": kafka.bootstrap_servers})
     producer.produce("numbers", str(number))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 import shutil
-import subprocess
 import sys
 import sysconfig
 import tomllib
@@ -14,20 +13,11 @@ from pathlib import Path
 import pytest
 from packaging.requirements import Requirement
 
-from barnabas import __version__
 from barnabas.__main__ import PACKAGES as APP_PACKAGES
+from tests.packaging.programs import ROOT, run
 
-ROOT = Path(__file__).resolve().parents[2]
-DEADLINE_S = 120
 PACKAGES = ("barnabas", *APP_PACKAGES)
 HELPER = "protocol/records/_native.abi3.so"
-
-
-def run(*command: str | Path) -> str:
-    line = [*map(str, command)]
-    done = subprocess.run(line, cwd="/", capture_output=True, text=True, timeout=DEADLINE_S, check=False)
-    assert done.returncode == 0, f"{command}\n{done.stdout}\n{done.stderr}"
-    return done.stdout
 
 
 @pytest.fixture(scope="module")
@@ -63,9 +53,16 @@ def environment(wheel: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     return directory
 
 
+def version_of(wheel):
+    return wheel.name.split("-")[1]
+
+
 def test_holds_one_package_and_no_tests(wheel: Path) -> None:
     names = zipfile.ZipFile(wheel).namelist()
-    assert {name.partition("/")[0] for name in names} == {"barnabas", f"barnabas-{__version__}.dist-info"}
+    metadata = f"barnabas-{version_of(wheel)}.dist-info"
+    assert {name.partition("/")[0] for name in names} == {"barnabas", metadata}
+    assert {f"{metadata}/licenses/LICENSE", f"{metadata}/licenses/NOTICE"} <= set(names)
+    assert len(names) == len(set(names))
     assert "barnabas/py.typed" in names
     assert "barnabas/_app/broker/__main__.py" in names
     assert "barnabas/_app/gateway/console/templates/base.html" in names
@@ -74,9 +71,9 @@ def test_holds_one_package_and_no_tests(wheel: Path) -> None:
         assert names.count(f"barnabas/_app/{HELPER}") == 1
 
 
-def test_the_command_works_beside_the_users_own_packages(environment: Path) -> None:
+def test_the_command_works_beside_the_users_own_packages(environment: Path, wheel: Path) -> None:
     barnabas = environment / "bin" / "barnabas"
-    assert run(barnabas, "version").startswith(f"barnabas {__version__} ")
+    assert run(barnabas, "version").startswith(f"barnabas {version_of(wheel)} ")
     assert len(run(barnabas, "random-uuid").strip()) == 22
     assert "server.properties" in run(barnabas, "serve", "--help")
     assert run(environment / "bin" / "python", "-m", "barnabas", "version").startswith("barnabas ")
@@ -95,7 +92,7 @@ def test_the_users_packages_are_not_shadowed(environment: Path) -> None:
 def test_a_wheel_leaves_the_checkout_as_it_is(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Also without a compiler: the checkout's library may serve another installation, and must not enter the wheel."""
     checkout = tmp_path / "checkout"
-    names = [*PACKAGES, "ops", "hatch_build.py", "pyproject.toml", "README.md", "LICENSE"]
+    names = [*PACKAGES, "ops", "hatch_build.py", "pyproject.toml", "README.md", "LICENSE", "NOTICE"]
     for name in names:
         source, target = ROOT / name, checkout / name
         checkout.mkdir(exist_ok=True)
@@ -136,6 +133,28 @@ def test_own_packages(kafka):
 def test_the_fixtures_work_beside_the_users_own_packages(environment: Path, tmp_path: Path) -> None:
     (tmp_path / "test_owners.py").write_text(IN_TESTS_OF_OTHERS)
     assert "1 passed" in run(environment / "bin" / "python", "-m", "pytest", "--rootdir", tmp_path, tmp_path)
+
+
+WITH_BOTH = """\
+import barnabas.testing, pytest_barnabas
+
+def test_both(kafka, pytestconfig):
+    names = [getattr(plugin, "__name__", "") for plugin in pytestconfig.pluginmanager.get_plugins()]
+    assert [name for name in names if "barnabas" in name] == ["pytest_barnabas.plugin"]
+    assert type(kafka) is barnabas.testing.Broker is pytest_barnabas.Broker
+    assert pytest_barnabas.BrokerError is barnabas.testing.BrokerError
+    assert kafka.produce("orders", "one").offset == 0
+"""
+
+
+def test_the_plugin_loads_once_beside_pytest_barnabas(environment, wheel, fixture_package, tmp_path):
+    older = shutil.copytree(fixture_package, tmp_path / "older")
+    [metadata] = older.glob("*.dist-info/METADATA")
+    metadata.write_text(re.sub(r"(?m)^Version: .*", "Version: 0.0.1", metadata.read_text()))
+    (tmp_path / "test_both.py").write_text(WITH_BOTH)
+    output = run(environment / "bin" / "python", "-m", "pytest", "test_both.py", cwd=tmp_path, PYTHONPATH=older)
+    assert "1 passed" in output
+    assert f"pytest-barnabas 0.0.1 is installed beside barnabas {version_of(wheel)}" in output
 
 
 def test_python_3_15_gets_every_library_but_lz4():

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import enum
+import math
 import multiprocessing
 import os
 import pickle
@@ -322,3 +324,17 @@ def test_a_reset_starts_a_broker_that_a_test_has_stopped():
         broker.stop()
         broker.reset()
         assert broker.produce("orders", "two").offset == 0
+
+
+def test_a_second_pause_does_not_hang(broker):
+    broker.pause()
+    broker.pause()
+    broker.resume()
+    assert broker.produce("orders", "one").offset == 0
+
+
+def test_enums_infinity_and_all_bytes_reach_the_node(broker):
+    topic = enum.StrEnum("Topic", {"ORDERS": "orders"}).ORDERS
+    broker.delay("ListGroups", math.inf)
+    written = broker.produce(topic, bytes(range(256)), key=b"", headers=[("é", None), ("é", b"\xff")])
+    assert broker.records("orders") == [written]

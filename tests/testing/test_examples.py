@@ -70,7 +70,43 @@ def test_a_failure_report_shows_the_brokers_contents(tmp_path: Path) -> None:
     assert re.search(r"^-+ kafka -+\ntopic orders: 1 record\(s\)$", said, re.MULTILINE), said
 
 
+WITH_GEVENT = """\
+import gevent
+from gevent import monkey
+
+def test_first(kafka):
+    kafka.produce("orders", "first")
+
+def test_that_patches(kafka):
+    monkey.patch_all()
+    gevent.spawn_later(0.01, kafka.produce, "orders", "x" * 900_000)
+    assert len(kafka.wait_for_records("orders")) == 1
+    with gevent.Timeout(0.01, False):
+        kafka.wait_for_records("never", timeout=60)
+    kafka.kill()
+    kafka.start()
+    kafka.pause()
+
+def test_next(kafka):
+    assert kafka.produce("orders", "next").offset == 0
+"""
+
+
+@pytest.mark.parametrize(
+    "conftest",
+    [
+        pytest.param("", id="late"),
+        pytest.param("import gevent.monkey as m; m.patch_all()", id="early", marks=pytest.mark.long),
+    ],
+)
+def test_gevent_neither_hangs_a_test_nor_affects_the_next(tmp_path, conftest):
+    needs(importlib.util.find_spec("gevent") is not None, "gevent")
+    (tmp_path / "conftest.py").write_text(conftest)
+    (tmp_path / "test_gevent.py").write_text(WITH_GEVENT)
+    assert "3 passed" in (output := run_pytest(tmp_path)), output
+
+
 def test_a_run_without_brokers_loads_nothing_of_them(tmp_path: Path) -> None:
-    program = "import sys, barnabas.pytest_plugin as _; print([name for name in sys.modules if 'barnabas.' in name])"
+    program = "import sys, barnabas.pytest_plugin as _; print(sorted(m for m in sys.modules if 'barnabas.' in m))"
     loaded = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True, cwd=tmp_path)
-    assert loaded.stdout.strip() == "['barnabas.pytest_plugin']"
+    assert loaded.stdout.strip() == "['barnabas.pytest_plugin', 'barnabas.testing', 'barnabas.testing.plugin']"

@@ -87,13 +87,14 @@ def test_links_between_documents_lead_somewhere() -> None:
 
 def test_barnabas_is_installed_from_its_repository() -> None:
     """PyPI has no barnabas, so anybody could put one there."""
-    by_name = re.compile(r"""\b(install|add|uvx) ['"]?barnabas\b""")
+    by_name = re.compile(r"""\b(install|add|uvx) ['"]?(pytest-)?barnabas\b""")
     texts = [path for path in tree() if path.suffix in {".md", ".py", ".toml"} and path != Path(__file__)]
     assert [str(path) for path in texts if by_name.search(path.read_text())] == []
     for example in (ROOT / "examples").glob("*/pyproject.toml"):
         project = tomllib.loads(example.read_text())
-        assert "barnabas" in project["dependency-groups"]["dev"]
-        assert (example.parent / project["tool"]["uv"]["sources"]["barnabas"]["path"]).resolve() == ROOT
+        assert "pytest-barnabas" in project["dependency-groups"]["dev"]
+        source = example.parent / project["tool"]["uv"]["sources"]["pytest-barnabas"]["path"]
+        assert source.resolve() == ROOT / "barnabas" / "testing"
 
 
 def test_the_figures_of_the_readme_are_on_the_page_that_it_links_to() -> None:

@@ -1,21 +1,15 @@
-"""The messages between tests and their node: length-prefixed MessagePack over socket pairs.
+"""The requests of tests to their node, and the results. `encoding.py` has their format.
 
-The node replies to each request with `Response` or `Failure`. Both ends belong to one installation, so the messages are
-not versioned.
+Both ends belong to one release (`installation.py`), so the messages are not versioned.
 """
 
 from __future__ import annotations
 
-from typing import Final
-
-import msgspec
-
-LENGTH_BYTES: Final = 4
-TOKEN: Final = b"\0"
-"""Sent to the node with a socket's descriptor, and echoed once the descriptor has arrived."""
+from dataclasses import dataclass, field
 
 
-class Record(msgspec.Struct, frozen=True, gc=False):
+@dataclass(frozen=True, slots=True)
+class Record:
     """A stored record. `timestamp` is in milliseconds."""
 
     topic: str
@@ -27,7 +21,8 @@ class Record(msgspec.Struct, frozen=True, gc=False):
     headers: list[tuple[str, bytes | None]]
 
 
-class Start(msgspec.Struct, tag=True):
+@dataclass
+class Start:
     """Starts the node; sent once, as the first message. The response lists its client endpoints."""
 
     settings: dict[str, str]
@@ -36,30 +31,35 @@ class Start(msgspec.Struct, tag=True):
     """The node's folder, which it removes when the tests are gone."""
     parent: int
     """The id of the test process. The node exits when that process ends."""
-    peers: dict[int, list[int]] = {}
+    peers: dict[int, list[int]] = field(default_factory=dict)
     """The ports of the other nodes of its cluster, by node."""
 
 
-class Stop(msgspec.Struct, tag=True):
+@dataclass
+class Stop:
     """Stops the node gracefully, and keeps its data."""
 
 
-class Reset(msgspec.Struct, tag=True):
+@dataclass
+class Reset:
     """Removes everything that clients have created since the start, and all faults."""
 
 
-class CreateTopic(msgspec.Struct, tag=True):
+@dataclass
+class CreateTopic:
     topic: str
     partitions: int
     replication_factor: int
     settings: dict[str, str]
 
 
-class Topics(msgspec.Struct, tag=True):
+@dataclass
+class Topics:
     """Requests the names of the topics that clients have created."""
 
 
-class Leaders(msgspec.Struct, tag=True):
+@dataclass
+class Leaders:
     """Requests the leader epoch and leader (-1 for none) of each partition of a topic. A missing topic has no
     partitions, or is created with `creates`."""
 
@@ -67,7 +67,8 @@ class Leaders(msgspec.Struct, tag=True):
     creates: bool = False
 
 
-class Produce(msgspec.Struct, tag=True):
+@dataclass
+class Produce:
     """Appends a record. The response is its offset, or None if the node is not the leader."""
 
     topic: str
@@ -78,7 +79,8 @@ class Produce(msgspec.Struct, tag=True):
     headers: list[tuple[str, bytes | None]]
 
 
-class Read(msgspec.Struct, tag=True):
+@dataclass
+class Read:
     """Requests the records of partitions from the given offsets. The response is None unless the node leads them
     all."""
 
@@ -88,14 +90,16 @@ class Read(msgspec.Struct, tag=True):
     """Whether to return records of transactions that are open or were aborted, too."""
 
 
-class Decode(msgspec.Struct, tag=True):
+@dataclass
+class Decode:
     """Asks for the JSON of a key or a value that has a schema's id."""
 
     registry_url: str
     data: bytes
 
 
-class Encode(msgspec.Struct, tag=True):
+@dataclass
+class Encode:
     """Asks for the bytes of a JSON value: under `schema`, which is registered, or under the subject's latest."""
 
     registry_url: str
@@ -105,20 +109,23 @@ class Encode(msgspec.Struct, tag=True):
     message: str | None
 
 
-class Committed(msgspec.Struct, tag=True):
+@dataclass
+class Committed:
     """Requests a group's committed offsets as (topic, partition, offset). The response is None if this node does not
     know them."""
 
     group: str
 
 
-class Shares(msgspec.Struct, tag=True):
+@dataclass
+class Shares:
     """Requests the partitions of a share group whose state this node coordinates, as a list of `Share`."""
 
     group: str
 
 
-class Share(msgspec.Struct):
+@dataclass
+class Share:
     topic: str
     partition: int
     start_offset: int
@@ -127,20 +134,24 @@ class Share(msgspec.Struct):
     """The first and last offset of each later range that is accepted or archived."""
 
 
-class ConfigureGroup(msgspec.Struct, tag=True):
+@dataclass
+class ConfigureGroup:
     group: str
     settings: dict[str, str]
 
 
-class Groups(msgspec.Struct, tag=True):
+@dataclass
+class Groups:
     """Asks for the groups that the node coordinates."""
 
 
-class ActiveController(msgspec.Struct, tag=True):
+@dataclass
+class ActiveController:
     """Requests the leader of the metadata quorum, as far as the node knows."""
 
 
-class Fault(msgspec.Struct, tag=True):
+@dataclass
+class Fault:
     """Injects a fault into `times` client requests; with None, until it is cleared."""
 
     api: str
@@ -155,11 +166,13 @@ class Fault(msgspec.Struct, tag=True):
     client_id: str | None = None
 
 
-class ClearFaults(msgspec.Struct, tag=True):
+@dataclass
+class ClearFaults:
     pass
 
 
-class Cut(msgspec.Struct, tag=True):
+@dataclass
+class Cut:
     """Replaces the set of peers that the node cannot reach."""
 
     nodes: list[int]
@@ -186,16 +199,3 @@ Request = (
     | ClearFaults
     | Cut
 )
-
-
-class Response(msgspec.Struct, tag=True):
-    result: msgspec.Raw
-
-
-class Failure(msgspec.Struct, tag=True):
-    message: str
-
-
-def framed(message: object) -> bytes:
-    data = msgspec.msgpack.encode(message)
-    return len(data).to_bytes(LENGTH_BYTES, "big") + data

@@ -1,0 +1,119 @@
+"""The pytest fixtures `kafka` and `kafka_cluster`.
+
+pytest loads this module in every run, so it imports almost nothing. The broker's modules and the failure hook are
+loaded by the first test that uses a fixture.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Iterator, Mapping
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+    from . import Broker, Cluster
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addini("kafka_apply", "a file for `barnabas apply`: the topics, schemas and users that each test finds")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line(
+        "markers", "kafka_cluster(nodes=3, config={}): how many nodes kafka_cluster has, and their settings"
+    )
+
+
+@pytest.fixture(scope="session")
+def kafka_config() -> Mapping[str, str]:
+    """Settings for the test brokers, with the keys of a server.properties. Override this fixture to set some."""
+    return {}
+
+
+@pytest.fixture(scope="session")
+def kafka_apply(pytestconfig: pytest.Config) -> Path | None:
+    """A file for `barnabas apply`, whose content each test finds. Set the option kafka_apply, or override this."""
+    file = pytestconfig.getini("kafka_apply")
+    return (pytestconfig.inipath.parent if pytestconfig.inipath else pytestconfig.rootpath) / file if file else None
+
+
+@pytest.fixture(scope="session")
+def kafka_broker(kafka_config: Mapping[str, str], kafka_apply: Path | None) -> Iterator[Broker]:
+    """The broker behind `kafka`, for session-scoped fixtures. Each test that uses `kafka` resets it."""
+    from . import Broker
+
+    with Broker(kafka_config, apply=kafka_apply) as broker:
+        yield broker
+
+
+@pytest.fixture
+def kafka(kafka_broker: Broker, request: pytest.FixtureRequest) -> Broker:
+    """A Kafka broker without topics, groups or transactions, at `kafka.bootstrap_servers`.
+
+    It writes and reads records (`produce`, `records`, `wait_for_records`), reports the progress of groups (`committed`,
+    `lag`, `wait_until_consumed`), and injects faults (`fail`, `delay`, `disconnect`). One process serves all tests of a
+    session or of a pytest-xdist worker.
+    """
+    kafka_broker.reset()
+    _show_with_failures(request, "kafka", kafka_broker)
+    return kafka_broker
+
+
+@pytest.fixture
+def kafka_cluster(
+    kafka_config: Mapping[str, str], kafka_apply: Path | None, request: pytest.FixtureRequest
+) -> Iterator[Cluster]:
+    """A new three-node Kafka cluster, whose nodes the test can `kill`, `pause`, `cut_off` and `start` again.
+
+    Configure it with `@pytest.mark.kafka_cluster(nodes=5, config={"min.insync.replicas": "2"})`.
+    """
+    from . import Cluster
+
+    marker = request.node.get_closest_marker("kafka_cluster")
+    wanted: dict[str, Any] = {"apply": kafka_apply, **({} if marker is None else marker.kwargs)}
+    if marker is not None and marker.args:
+        raise pytest.UsageError("the marker kafka_cluster takes its arguments by name: nodes=5, config={...}")
+    with Cluster(wanted.pop("nodes", 3), {**kafka_config, **wanted.pop("config", {})}, **wanted) as cluster:
+        _show_with_failures(request, "kafka_cluster", cluster)
+        yield cluster
+
+
+def _show_with_failures(request: pytest.FixtureRequest, name: str, broker: Broker | Cluster) -> None:
+    """Adds the broker's contents and its new warnings to the report if the test fails."""
+    manager = request.config.pluginmanager
+    failures = manager.get_plugin(_Failures.NAME)
+    if failures is None:
+        failures = _Failures()
+        manager.register(failures, _Failures.NAME)
+    failures.watch(request.node, name, broker)
+
+
+class _Failures:
+    NAME = "barnabas-failures"
+
+    def __init__(self) -> None:
+        self._watched: list[tuple[pytest.Item, str, Broker | Cluster, dict[int, int]]] = []
+
+    def watch(self, item: pytest.Item, name: str, broker: Broker | Cluster) -> None:
+        self._watched = [each for each in self._watched if each[0] is item]
+        self._watched.append((item, name, broker, broker.log_sizes()))
+
+    @pytest.hookimpl(hookwrapper=True)
+    def pytest_runtest_makereport(self, item: pytest.Item) -> Generator[None, Any, None]:
+        outcome = yield
+        report: pytest.TestReport = outcome.get_result()
+        if report.failed and report.when != "teardown":
+            for watched, name, broker, sizes in self._watched:
+                if watched is item:
+                    report.sections.append((name, _describe_broker(broker, sizes)))
+
+
+def _describe_broker(broker: Broker | Cluster, log_sizes: Mapping[int, int]) -> str:
+    try:
+        text = broker.summary() or "no topics, no groups"
+    except Exception as error:  # This must not hide the test's own failure.
+        text = f"it does not answer: {error}"
+    return "\n".join([text, *(broker.log_text(node, size).rstrip() for node, size in log_sizes.items())]).rstrip()
