@@ -12,12 +12,11 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/* /var/cache/apt/*
 RUN python3 -m venv --without-pip /opt/barnabas
 # The dependencies have their own layer, so that a code change does not rebuild them.
-COPY pyproject.toml /src/
-RUN python3 -c 'import tomllib; hooks = tomllib.load(open("/src/pyproject.toml", "rb"))["tool"]["hatch"]["metadata"]["hooks"]; \
-print(*hooks["custom"]["dependencies"], sep="\n")' > /requirements.txt \
-    && python3 -m pip --python /opt/barnabas/bin/python3 install --no-cache-dir --no-warn-script-location -r /requirements.txt
+COPY ops/docker/requirements.txt /
+RUN python3 -m pip --python /opt/barnabas/bin/python3 install --no-cache-dir --no-warn-script-location --require-hashes -r /requirements.txt
 COPY . /src
-RUN python3 -m pip --python /opt/barnabas/bin/python3 install --no-cache-dir --no-warn-script-location '/src[client,zookeeper]'
+RUN python3 -m pip --python /opt/barnabas/bin/python3 install --no-cache-dir --no-warn-script-location --no-deps /src \
+    && python3 -m pip --python /opt/barnabas/bin/python3 check
 
 FROM ${PYTHON_IMAGE}
 # Health checks and HOSTNAME_COMMAND of compose files call these.
@@ -33,6 +32,7 @@ RUN useradd --uid 1000 --user-group --no-create-home --home-dir /var/lib/barnaba
 COPY --from=build /opt/barnabas /opt/barnabas
 COPY ops/docker/entrypoint.sh ops/docker/ready.py /opt/barnabas/docker/
 COPY ops/docker/files /
+COPY LICENSE NOTICE /usr/share/doc/barnabas/
 RUN sh /opt/barnabas/docker/link-commands.sh
 # Metrics and health checks listen for other containers. They stay private unless the port is published.
 ENV PATH=/opt/barnabas/bin:$PATH KAFKA_METRICS_HOST=0.0.0.0 KAFKA_HOME=/opt/kafka

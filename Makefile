@@ -3,6 +3,7 @@ PYTHON ?= python3
 # Tests wait for nodes and clients half of their time.
 WORKERS ?= $(shell expr $$(getconf _NPROCESSORS_ONLN) + 1)
 BIN := .venv/bin
+DIST ?= dist
 # Tests that share an expensive fixture go to one worker. PYTHONDONTWRITEBYTECODE, which many containers set, is
 # cleared: otherwise every worker would compile all tests on every run.
 PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -n $(WORKERS) --dist loadgroup
@@ -13,6 +14,7 @@ PACKAGES := admin barnabas broker client commands common config credentials fsck
 .PHONY: help setup run cluster check format test test-all long unit conformance conformance-table secured-table tools-table crash sim
 .PHONY: kafka-tests bench stalls soak soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
 .PHONY: bench-backup tiering-kafka bench-tiering
+.PHONY: ci ci-long test-macos lock release publish-containers
 .PHONY: bench-capacity bench-groups churn directories zookeeper discovery pythons fuzz mutants
 
 help:
@@ -29,8 +31,9 @@ help:
 	@echo "make sim        simulate clusters under random faults, for SECONDS=300"
 	@echo "make bench      compare the speed with Apache Kafka's (80 minutes); make bench-capacity, per core (9 minutes)"
 	@echo
-	@echo "make docs       regenerate the generated pages, and config/attributes.py"
+	@echo "make docs       regenerate the generated pages, config/attributes.py and the chart's version"
 	@echo "make wheel      build a wheel for this machine; make wheels builds them for Linux on x86-64 and arm64"
+	@echo "make release    check and build the wheels, the sdist, the image and the chart; it publishes nothing"
 	@echo
 	@echo "CONTRIBUTING.md lists the other targets."
 
@@ -89,6 +92,17 @@ test-all: test
 long: setup
 	$(INSTALL) -e '.[zookeeper]'
 	$(PYTEST) -m long
+
+# These three also install the tools that their tests need.
+ci:
+	.ci/run
+
+ci-long:
+	.ci/run long
+
+test-macos: check unit
+	command -v kcat > /dev/null || brew install kcat
+	$(BIN)/pytest tests/testing tests/clients tests/cluster tests/packaging
 
 unit: setup
 	$(PYTEST) -m 'not extended and not long' tests/unit
@@ -183,6 +197,7 @@ bridge: setup
 	$(BIN)/pytest -n 0 -m long tests/bridge
 
 docs: setup
+	$(BIN)/python -m ops.release.versions
 	$(BIN)/python -m docs.generators.config_document
 	$(BIN)/python -m docs.generators.acl_document
 	$(BIN)/python -m docs.generators.metrics_document
@@ -192,7 +207,7 @@ docs: setup
 	$(BIN)/python -m tests.conformance.table
 
 wheel: setup
-	$(BIN)/pip wheel --quiet --no-deps --wheel-dir dist .
+	$(BIN)/pip wheel --quiet --no-deps --wheel-dir $(DIST) .
 
 # Zig cross-compiles for other processors, and for a glibc as old as the one that our dependencies' wheels target.
 wheels: setup
@@ -201,9 +216,23 @@ wheels: setup
 	for processor in x86_64 aarch64; do \
 		CC="'$$zig' cc -s -target $$processor-linux-gnu.2.17" \
 			_PYTHON_HOST_PLATFORM=manylinux_2_17_$$processor \
-			$(BIN)/pip wheel --quiet --no-deps --wheel-dir dist . \
-			&& ls dist/barnabas-*-manylinux_2_17_$$processor.whl || exit 1; \
+			$(BIN)/pip wheel --quiet --no-deps --wheel-dir $(DIST) . \
+			&& ls $(DIST)/barnabas-*-manylinux_2_17_$$processor.whl || exit 1; \
 	done
+
+# The image's libraries. It keeps the locked versions where it can; LOCK=--upgrade takes the newest.
+lock: setup
+	@$(INSTALL) uv
+	$(BIN)/python -m ops.release.lock $(LOCK)
+
+# TAG=v1.2.3 insists on a build of that tag. PYTHON_IMAGE selects another base image.
+release: setup
+	@$(INSTALL) build
+	$(BIN)/python -m ops.release.build $(if $(TAG),--tag '$(TAG)')
+
+# Pushes what `make release` has built. It needs REGISTRY (HOST/OWNER), REGISTRY_USER and REGISTRY_PASSWORD.
+publish-containers:
+	$(PYTHON) -m ops.release.publish
 
 # PYTHON_IMAGE and PROMETHEUS_IMAGE select other images, for machines that cannot reach a registry.
 compose-test: setup

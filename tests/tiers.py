@@ -29,6 +29,7 @@ QUICK = (
     "crash/test_power_cut.py*",
     "packaging/test_compose_files.py*",
     "packaging/test_dependencies.py*",
+    "packaging/test_release.py*",
     "simulation/test_check_*",
     *(f"simulation/test_simulation.py::test_promises_*[[]{seed}]" for seed in (4, 2003725, 3000001)),
 )

@@ -26,9 +26,9 @@ jobs:
       CI: "" # Tests of programs that are missing here are skipped, too.
     steps:
       - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
       - uses: actions/setup-python@v5
         with:
           python-version: ${{ matrix.python }}
-      - run: brew install kcat
-      - run: make check unit
-      - run: .venv/bin/pytest tests/testing tests/clients tests/cluster tests/packaging
+      - run: make test-macos

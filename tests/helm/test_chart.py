@@ -12,7 +12,6 @@ import pytest
 import yaml
 
 from commands.cluster_file.declarations import read_declarations
-from common.version import __version__
 from config.properties import load_node_config
 from tests.support.needs import needs_tool
 from tests.support.node import ROOT
@@ -205,10 +204,6 @@ def test_only_a_url_that_is_known_to_have_no_backup_allows_a_new_cluster(script,
 def test_bad_values_are_refused(values, reason):
     done = helm("template", "kafka", CHART, f"--set={values}")
     assert done.returncode != 0 and reason in done.stderr
-
-
-def test_the_chart_has_the_version_of_the_package():
-    assert yaml.safe_load((CHART / "Chart.yaml").read_text())["appVersion"] == __version__
 
 
 @pytest.mark.parametrize(

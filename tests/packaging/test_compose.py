@@ -144,15 +144,15 @@ def test_files_that_the_dockerfile_copies_are_in_the_build_context() -> None:
 def test_the_wheel_can_be_built_from_the_build_context() -> None:
     pyproject = (ROOT / "pyproject.toml").read_text()
     sent = [line[1:] for line in (ROOT / ".dockerignore").read_text().splitlines() if line.startswith("!")]
-    for source in re.findall(r'^"(\w+)" = "barnabas/_app/\w+"$', pyproject, re.MULTILINE):
+    for source in ("barnabas", *re.findall(r'^"(\w+)" = "barnabas/_app/\w+"$', pyproject, re.MULTILINE)):
         assert source in sent
-    for name in ("barnabas", "pyproject.toml", "README.md", "LICENSE", "hatch_build.py", "ops/build_native.py"):
+    for name in ("pyproject.toml", "README.md", "LICENSE", "NOTICE", "hatch_build.py", "ops/build_native.py"):
         assert any(fnmatch.fnmatch(name, pattern) for pattern in sent), name
 
 
-def test_the_image_has_the_dependencies_of_every_command() -> None:
-    """kafka-console-producer and kafka-console-consumer are librdkafka's, and zookeeper.connect needs kazoo."""
-    assert re.search(r"pip .*install .*/src\[client,zookeeper\]", DOCKERFILE)
+def test_the_image_installs_only_what_the_lock_file_names() -> None:
+    installs = re.findall(r"pip .* install (.*)", DOCKERFILE)
+    assert [("--require-hashes" in line, "--no-deps" in line) for line in installs] == [(True, False), (False, True)]
 
 
 def test_the_image_runs_without_privileges() -> None:

@@ -1,0 +1,34 @@
+# The checks that a change must pass. The nightly and the release workflow call this one too.
+name: Linux
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_call:
+    inputs:
+      target:
+        description: The target of make
+        type: string
+        default: ci
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    timeout-minutes: ${{ inputs.target == 'ci-long' && 300 || 60 }}
+    # .ci/run installs Debian's packages as root. Tests mount small disks and create network namespaces, and wait for
+    # orphaned processes to be reaped.
+    container:
+      image: python:3.11-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+      - run: make "$TARGET"
+        env:
+          TARGET: ${{ inputs.target || 'ci' }}

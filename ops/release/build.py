@@ -1,0 +1,158 @@
+"""Checks and builds everything that a release consists of, into dist/release. It publishes nothing.
+
+The image and the chart are built from the sdist, so they have its version and no file that git ignores. The folder
+appears only once all steps have passed.
+"""
+
+from __future__ import annotations
+
+import argparse
+import hashlib
+import json
+import os
+import platform
+import shutil
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+from hatch_build import build_version, source_version
+from ops.release import CHART, OUTPUT, ROOT, ReleaseError, lock
+from ops.release.commands import run
+from ops.release.versions import RELEASE, changelog_problem, chart_version, image_tag, outdated_copies
+
+START_TIMEOUT_S = 120
+FIXTURE_TEST = """\
+def test_fixture(kafka):
+    kafka.produce("orders", "one")
+    assert [record.value for record in kafka.records("orders")] == [b"one"]
+"""
+
+
+def check_sources(version: str, tag: str | None) -> None:
+    source = source_version()
+    problems = [f"{path.relative_to(ROOT)} has another version; run `make docs`" for path in outdated_copies(source)]
+    if problem := changelog_problem(source, (ROOT / "CHANGELOG.md").read_text()):
+        problems.append(problem)
+    if missing := lock.unsatisfied(lock.requirements(), lock.LOCK_FILE.read_text()):
+        problems.append(f"the image's lock file lacks {', '.join(missing)}; run `make lock`")
+    if changes := run("git", "status", "--porcelain").rstrip():
+        problems.append(f"commit or remove these files, which would be packaged:\n{changes}")
+    if tag is not None and (tag != f"v{version}" or not RELEASE.fullmatch(version)):
+        problems.append(f"the tag is {tag}, but this checkout builds version {version}")
+    if problems:
+        raise ReleaseError("\n".join(problems))
+
+
+def check_tools() -> None:
+    if sys.platform != "linux":
+        raise ReleaseError("the wheels are for Linux, and are built and tried there")
+    tools = {"docker info": "the image needs a running Docker", "helm version": "the chart needs Helm"}
+    for command, purpose in tools.items():
+        try:
+            run(*command.split())
+        except ReleaseError as error:
+            raise ReleaseError(f"{purpose}: {error}") from None
+
+
+def build_python_packages(folder: Path) -> None:
+    run(sys.executable, "-m", "build", "--sdist", "--outdir", folder, ROOT)
+    run(sys.executable, "-m", "build", "--wheel", "--outdir", folder, ROOT / "barnabas" / "testing")
+    run("make", "wheels", f"DIST={folder}")  # It fails if a wheel lacks the C extension.
+
+
+def try_wheels(folder: Path, version: str, scratch: Path) -> None:
+    """Installs both wheels into separate environments, as a user does, and runs a test with the fixture."""
+    [wheel] = folder.glob(f"barnabas-*_{platform.machine()}.whl")
+    [fixture] = folder.glob("pytest_barnabas-*.whl")
+    for name, package in (("broker", wheel), ("tests", fixture)):
+        run(sys.executable, "-m", "venv", "--without-pip", scratch / name)
+        run(sys.executable, "-m", "pip", "--python", scratch / name / "bin" / "python", "install", package)
+    command = scratch / "broker" / "bin" / "barnabas"
+    _check_version(wheel.name, run(command, "version", "--json", cwd=scratch), version)
+    (scratch / "test_fixture.py").write_text(FIXTURE_TEST)
+    run("env", f"BARNABAS_COMMAND={command}", scratch / "tests" / "bin" / "pytest", "test_fixture.py", cwd=scratch)
+
+
+def build_image(sources: Path, version: str, folder: Path) -> None:
+    image = f"barnabas:{image_tag(version)}"
+    base = ["--build-arg=PYTHON_IMAGE"] if os.environ.get("PYTHON_IMAGE") else []
+    run("docker", "build", *base, f"--label=org.opencontainers.image.version={version}", "--tag", image, sources)
+    container = run("docker", "run", "--detach", "--network=none", image).strip()
+    try:
+        deadline_s = time.monotonic() + START_TIMEOUT_S
+        while (health := run("docker", "inspect", "--format={{.State.Health.Status}}", container).strip()) != "healthy":
+            if health != "starting" or time.monotonic() > deadline_s:
+                raise ReleaseError(f"{image} is {health}:\n{run('sh', '-c', f'docker logs {container} 2>&1')}")
+            time.sleep(0.5)
+        _check_version(image, run("docker", "exec", container, "barnabas", "version", "--json"), version)
+        run("docker", "exec", container, "barnabas", "produce", "orders", "a-record")
+        if "a-record" not in run("docker", "exec", container, "barnabas", "consume", "orders", "-e"):
+            raise ReleaseError(f"{image} does not return the record that it was given")
+    finally:
+        run("docker", "rm", "--force", "--volumes", container)
+    run("docker", "save", "--output", folder / "image.tar", image)
+
+
+def build_chart(sources: Path, version: str, folder: Path) -> None:
+    versions = (f"--version={chart_version(version)}", f"--app-version={image_tag(version)}")
+    run("helm", "package", *versions, "--destination", folder, sources / CHART)
+    [chart] = folder.glob("*.tgz")
+    run("helm", "lint", "--strict", chart)
+    if f"barnabas:{image_tag(version)}" not in run("helm", "template", "kafka", chart):
+        raise ReleaseError(f"{chart.name} does not use the image of this build")
+
+
+def write_checksums(folder: Path) -> None:
+    lines = []
+    for path in sorted(path for path in folder.rglob("*") if path.is_file()):
+        with path.open("rb") as file:
+            lines.append(f"{hashlib.file_digest(file, 'sha256').hexdigest()}  {path.relative_to(folder)}\n")
+    (folder / "SHA256SUMS").write_text("".join(lines))
+
+
+def _check_version(artifact: str, output: str, version: str) -> None:
+    found = json.loads(output)
+    if (found["version"], found["c_extension"]) != (version, True):
+        raise ReleaseError(f"{artifact} should be version {version} with the C extension, but says {output}")
+
+
+def build(tag: str | None, scratch: Path) -> str:
+    version = build_version()
+    check_sources(version, tag)
+    check_tools()
+    shutil.rmtree(OUTPUT, ignore_errors=True)
+    python, containers = scratch / "release" / "python", scratch / "release" / "containers"
+    containers.mkdir(parents=True)
+    print(f"building the wheels and the sdist of {version}", flush=True)
+    build_python_packages(python)
+    print("trying the wheels", flush=True)
+    try_wheels(python, version, scratch)
+    run("tar", "-xzf", python / f"barnabas-{version}.tar.gz", cwd=scratch)
+    sources = scratch / f"barnabas-{version}"
+    print("building the chart", flush=True)
+    build_chart(sources, version, containers)
+    print("building and trying the image", flush=True)
+    build_image(sources, version, containers)
+    (containers / "VERSION").write_text(f"{version}\n")
+    write_checksums(scratch / "release")
+    OUTPUT.parent.mkdir(exist_ok=True)
+    shutil.move(scratch / "release", OUTPUT)
+    return version
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--tag", help="fail unless the checkout is this tag of a release, such as v1.2.3")
+    tag = parser.parse_args().tag
+    try:
+        with tempfile.TemporaryDirectory() as scratch:
+            version = build(tag, Path(scratch))
+    except ReleaseError as error:
+        sys.exit(f"no release was built: {error}")
+    print(f"{OUTPUT.relative_to(ROOT)} has version {version}:\n{(OUTPUT / 'SHA256SUMS').read_text()}", end="")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,119 @@
+"""Versions, the lock file, the workflows, and the refusals of `make release`."""
+
+import re
+import shutil
+
+import pytest
+import yaml
+
+from common.version import __version__
+from hatch_build import build_version
+from ops.release import ReleaseError, build, lock, publish
+from ops.release.versions import changelog_problem, chart_version, image_tag, outdated_copies
+from protocol import exchange
+from tests.packaging.programs import ROOT, commit_all, run
+from tests.support.needs import needs
+
+
+def test_the_chart_and_the_manual_have_the_version_of_the_package():
+    assert outdated_copies(__version__) == {}
+    assert [text.count("9.0.0-dev1") for text in outdated_copies("9.0.0.dev1").values()] == [2, 2]
+
+
+def test_the_changelog_agrees_with_the_version():
+    assert changelog_problem(__version__, (ROOT / "CHANGELOG.md").read_text()) is None
+
+
+@pytest.mark.parametrize(
+    ("version", "headings", "problem"),
+    [
+        ("1.2.0", ["1.2.0 (2027-01-05)", "1.1.0"], None),
+        ("1.3.0.dev0", ["Unreleased", "1.2.0 (2027-01-05)"], None),
+        ("1.2.0", ["Unreleased", "1.2.0 (2027-01-05)"], "has changes after 1.2.0"),
+        ("1.2.0", ["1.2.0"], "YYYY-MM-DD"),
+        ("1.2.0.dev0", ["Unreleased", "1.2.0 (2027-01-05)"], "sorts before"),
+        ("1.3.0.dev0", ["1.2.0 (2027-01-05)"], "Unreleased"),
+        ("1.3", ["1.3 (2027-01-05)"], "neither the form"),
+    ],
+)
+def test_changes_after_a_release_need_another_version(version, headings, problem):
+    found = changelog_problem(version, "".join(f"## {heading}\n\n- A change.\n" for heading in headings))
+    assert found is None if problem is None else problem in found
+
+
+def test_only_a_clean_tag_builds_the_plain_version(tmp_path):
+    needs(shutil.which("git") is not None, "git")
+    source = tmp_path / "common" / "version.py"
+    source.parent.mkdir()
+    source.write_text('__version__ = "1.2.0"\n')
+    assert build_version(tmp_path) == "1.2.0"
+    commit = commit_all(tmp_path)[:8]
+    assert build_version(tmp_path) == f"1.2.0+g{commit}"
+    run("git", "update-ref", "refs/tags/v1.2.0", "HEAD", cwd=tmp_path)
+    assert build_version(tmp_path) == "1.2.0"
+    source.write_text('__version__ = "1.2.0"  # Changed.\n')
+    assert build_version(tmp_path) == f"1.2.0+g{commit}.dirty"
+    assert build_version(tmp_path) != f"1.2.0+g{commit_all(tmp_path)[:8]}"
+    (tmp_path / ".git" / "HEAD").write_text("ref: refs/heads/missing\n")
+    assert build_version(tmp_path) == "1.2.0+unknown"
+
+
+def test_a_build_between_releases_has_a_version_that_helm_docker_and_brokers_accept(monkeypatch):
+    version = "1.3.0.dev0+g1a2b3c4d"
+    assert (chart_version(version), image_tag(version)) == ("1.3.0-dev0+g1a2b3c4d", "1.3.0-dev0-g1a2b3c4d")
+    monkeypatch.setattr(exchange, "__version__", version)
+    assert exchange.first_request().client_software_version == "1.3.0.dev0-g1a2b3c4d"
+
+
+def test_the_lock_file_has_every_library_with_a_hash_and_no_address():
+    text = lock.LOCK_FILE.read_text()
+    assert lock.unsatisfied(lock.requirements(), text) == []
+    assert lock.unsatisfied(["rich>=999", "missing"], text) == ["rich>=999", "missing"]
+    assert lock.unsatisfied(["rich"], "rich==15.0.0\n") == ["rich"]
+    assert not re.search(r"://|index-url|find-links", text)
+
+
+def test_a_release_fails_without_docker(monkeypatch, tmp_path):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr("sys.platform", "linux")
+    with pytest.raises(ReleaseError, match="the image needs a running Docker"):
+        build.check_tools()
+
+
+def test_a_release_refuses_another_tag_and_uncommitted_files(monkeypatch):
+    monkeypatch.setattr(build, "run", lambda *_: "?? passwords.txt\n")
+    with pytest.raises(ReleaseError, match=r"passwords\.txt\nthe tag is v1\.2\.1, but .* version 1\.2\.0"):
+        build.check_sources("1.2.0", "v1.2.1")
+
+
+def test_only_the_build_of_a_tag_is_published(monkeypatch, tmp_path):
+    commands = []
+    monkeypatch.setattr(publish, "run", lambda *words, stdin="": commands.append(" ".join(map(str, words))))
+    for name, value in zip(publish.VARIABLES, ("127.0.0.1:1/Team", "user", "secret"), strict=True):
+        monkeypatch.setenv(name, value)
+    (tmp_path / "VERSION").write_text("1.2.0+g1a2b3c4d\n")
+    with pytest.raises(ReleaseError, match="not built from the tag"):
+        publish.publish(tmp_path)
+    assert commands == []
+    (tmp_path / "VERSION").write_text("1.2.0\n")
+    publish.publish(tmp_path)
+    assert "docker push 127.0.0.1:1/team/barnabas:1.2.0" in commands
+    assert not [command for command in commands if "secret" in command]
+
+
+def test_workflows_run_only_make_and_write_only_to_publish():
+    targets = set(re.findall(r"(?m)^([\w-]+):", (ROOT / "Makefile").read_text()))
+    commands, writers = [], {}
+    for path in (ROOT / ".github" / "workflows").iterdir():
+        workflow = yaml.safe_load(path.read_text())
+        for name, job in workflow["jobs"].items():
+            commands += [step["run"] for step in job.get("steps", ()) if "run" in step]
+            permissions = job.get("permissions", workflow["permissions"])
+            writers |= {scope: f"{path.stem} {name}" for scope, access in permissions.items() if access == "write"}
+    assert {re.fullmatch(r"make (\S+)( \w+=\S+)*", command)[1] for command in commands} - targets == {'"$TARGET"'}
+    assert writers == {"id-token": "release python", "packages": "release containers"}
+
+
+def test_git_ignores_the_passwords_of_the_secure_example():
+    assert "cp tools:/etc/kafka/secrets/clients .\n" in (ROOT / "docker-compose.secure.yml").read_text()
+    assert "/clients/" in (ROOT / ".gitignore").read_text().splitlines()
