@@ -1,7 +1,11 @@
-"""The log directories whose disks are full, as a tagged field of BrokerHeartbeat.
+"""Full disks, as tagged fields.
 
-Apache Kafka has no such field, and its controller skips unknown tags. Kafka numbers its tags from 0, so this one is far
-above them. The value is the directory ids, one after the other. A broker without a full disk sends no field.
+Apache Kafka has no such fields, and skips unknown tags. Kafka numbers its tags from 0, so this one is far above them. A
+node without a full disk sends no field.
+
+- In BrokerHeartbeat, the value is the ids of the full log directories, one after the other.
+- An empty value marks a Fetch of the metadata log, and a replica in the response to DescribeQuorum, if the disk of that
+  log is full. Clients cannot ask a dedicated controller for its directories.
 """
 
 from __future__ import annotations
@@ -11,6 +15,8 @@ from typing import Final
 
 from protocol.ids import Uuid
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest
+from protocol.messages.describe_quorum import DescribeQuorumResponse
+from protocol.messages.fetch import FetchRequest
 
 TAG: Final = 10_000
 _ID_BYTES: Final = 16
@@ -24,3 +30,11 @@ def set_full_directories(request: BrokerHeartbeatRequest, directories: Collectio
 def read_full_directories(request: BrokerHeartbeatRequest) -> frozenset[Uuid]:
     data = (request.unknown_tagged_fields or {}).get(TAG, b"")
     return frozenset(Uuid(data[start : start + _ID_BYTES]) for start in range(0, len(data), _ID_BYTES))
+
+
+def mark_metadata_disk_full(message: FetchRequest | DescribeQuorumResponse.ReplicaState) -> None:
+    message.unknown_tagged_fields = {TAG: b""}
+
+
+def is_metadata_disk_full(message: FetchRequest | DescribeQuorumResponse.ReplicaState) -> bool:
+    return TAG in (message.unknown_tagged_fields or ())

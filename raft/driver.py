@@ -140,6 +140,7 @@ class RaftDriver:
         transport: Transport | None = None,
         append_linger_ms: float = 0,
         peer_errors: PeerErrorLog | None = None,
+        is_disk_full: Callable[[], bool] = lambda: False,
     ) -> None:
         self.config = config
         self._log = replicated_log
@@ -151,6 +152,7 @@ class RaftDriver:
         self._on_fault = on_fault
         self._transport: Transport = transport or NoTransport()
         self._peer_errors = peer_errors
+        self._is_disk_full = is_disk_full
         self._addresses = AddressBook()
         self._quorum: Quorum | None = None
         self._effects: deque[Effect] = deque()
@@ -475,6 +477,7 @@ class RaftDriver:
     def _step(self, event: Event) -> None:
         if self._fault is not None or self._quorum is None:
             return
+        self._quorum.is_disk_full = self._is_disk_full()
         try:
             effects = self._quorum.step(event, self._now())
         except Exception as fault:

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from protocol.errors import ErrorCode, error_code
 from protocol.exchange import first_request
+from protocol.full_directories import mark_metadata_disk_full
 from protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
 from protocol.messages.api_versions import ApiVersionsResponse
 from protocol.messages.describe_quorum import DescribeQuorumRequest, DescribeQuorumResponse
@@ -93,6 +94,8 @@ def _replica_state(
     )
     if version >= 2:
         state.replica_directory_id = progress.key.wire_directory_id
+    if quorum.is_disk_full if is_leader else progress.is_disk_full:
+        mark_metadata_disk_full(state)
     return state
 
 

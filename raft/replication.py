@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from protocol.errors import DecodeError, ErrorCode, error_code
+from protocol.full_directories import is_metadata_disk_full, mark_metadata_disk_full
 from protocol.ids import METADATA_TOPIC_ID, OffsetAndEpoch
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.fetch_snapshot import FetchSnapshotRequest, FetchSnapshotResponse
@@ -132,6 +133,7 @@ def _on_progress(quorum: Quorum, request: FetchRequest, partition: FetchRequest.
     duplicate_directories = leader.duplicate_directories(key)
     if duplicate_directories is not None:
         disagreements.on_duplicate_id(quorum, replica_id, duplicate_directories)
+    leader.progress(key).is_disk_full = is_metadata_disk_full(request)
     if leader.on_fetch(key, partition.fetch_offset, quorum.outline.end_offset, quorum.now):
         quorum.on_high_watermark(leader)
 
@@ -242,7 +244,7 @@ def _send_fetch(quorum: Quorum, node: Node) -> float:
     config = quorum.config
 
     def make() -> Message:
-        return rpc.fetch_request(
+        request = rpc.fetch_request(
             config.cluster_id,
             config.replica_key,
             max(quorum.epoch, quorum.duplicate_id_epoch),
@@ -251,6 +253,9 @@ def _send_fetch(quorum: Quorum, node: Node) -> float:
             max_bytes=config.fetch_max_bytes,
             max_wait_ms=config.fetch_max_wait_ms,
         )
+        if quorum.is_disk_full:
+            mark_metadata_disk_full(request)
+        return request
 
     return quorum.send(node, make)
 

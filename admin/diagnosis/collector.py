@@ -50,6 +50,7 @@ from client.settings import Settings
 from client.tiered_storage import tiered_partitions_of
 from client.topics import describe_topics
 from protocol.errors import ErrorCode
+from protocol.full_directories import is_metadata_disk_full
 from protocol.ids import TopicPartition
 from protocol.internal_topics import COORDINATOR_TOPICS, INTERNAL_TOPICS, REMOTE_LOG_METADATA_TOPIC
 from protocol.messages.describe_quorum import DescribeQuorumResponse
@@ -399,6 +400,7 @@ def _voters(replicas: Iterable[DescribeQuorumResponse.ReplicaState]) -> list[Vot
             log_end_offset=each.log_end_offset,
             last_fetch_ms=each.last_fetch_timestamp,
             caught_up_ms=each.last_caught_up_timestamp,
+            is_disk_full=is_metadata_disk_full(each),
         )
         for each in replicas
     ]

@@ -134,6 +134,8 @@ class Voter(Struct):
     last_fetch_ms: int = -1
     """This and the next field use the active controller's clock."""
     caught_up_ms: int = -1
+    is_disk_full: bool = False
+    """Whether the disk of its metadata log is full. Only Barnabas reports this."""
 
 
 class Quorum(Struct):

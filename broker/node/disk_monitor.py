@@ -21,7 +21,11 @@ LOG_INTERVAL_S: Final = 60.0
 
 
 class DiskMonitor:
-    def __init__(self, spaces: Collection[DiskSpace], clock: Clock, executor: Executor) -> None:
+    def __init__(
+        self, spaces: Collection[DiskSpace], clock: Clock, executor: Executor, log_dirs: Collection[str]
+    ) -> None:
+        """`log_dirs` are the directories with partitions. Any other has only the metadata log."""
+        self._log_dirs = log_dirs
         self._spaces = spaces
         self._clock = clock
         self._executor = executor
@@ -49,8 +53,14 @@ class DiskMonitor:
                 logger.info("the disk of %s has free space again", space.path)
         elif space.path not in self._logged_as_full and self._throttle.is_due(space.path, self._clock.monotonic()):
             self._logged_as_full.add(space.path)
-            logger.error(
-                "the disk of %s is full, so records are rejected. Free space with `barnabas topic delete`, "
-                "`barnabas topic trim` or a lower retention.ms",
-                space.path,
-            )
+            if space.path in self._log_dirs:
+                logger.error(
+                    "the disk of %s is full, so records are rejected. Free space with `barnabas topic delete`, "
+                    "`barnabas topic trim` or a lower retention.ms",
+                    space.path,
+                )
+            else:
+                logger.error(
+                    "the disk of %s is full, so the metadata log uses its reserve. Remove other files, or enlarge it",
+                    space.path,
+                )

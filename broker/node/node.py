@@ -150,7 +150,10 @@ class Node:
         self.directories, self._environment = self._logs.directories, self._logs.environment
         self._down.push_async_callback(self._close_logs)
         await self._logs.open(self._down)
-        disk_monitor = DiskMonitor(self._logs.spaces.values(), self._environment.clock, self._environment.executor)
+        log_dirs = self._config.log_dirs if self._config.is_broker else ()
+        disk_monitor = DiskMonitor(
+            self._logs.spaces.values(), self._environment.clock, self._environment.executor, log_dirs
+        )
         self._down.push_async_callback(disk_monitor.stop)
         await disk_monitor.start()
         self._down.callback(self.listeners.close)

@@ -171,6 +171,7 @@ class QuorumMember:
             transport=self._transport,
             append_linger_ms=_append_linger_ms(config),
             peer_errors=self.peer_errors,
+            is_disk_full=lambda: self._space.is_full,
         )
         self.majority = MajorityMonitor(
             config.node_id, lambda: self.raft.voters, config.controller_listener_names[0], _is_refused

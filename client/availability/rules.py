@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from client.cluster import observers_of
 from common.listing import some_of
+from protocol.full_directories import is_metadata_disk_full
 from protocol.messages.describe_quorum import DescribeQuorumResponse
 
 FETCH_WAIT_MS: Final = 500
@@ -61,6 +62,8 @@ class Liveness(NamedTuple):
     running: frozenset[int]
     is_verified: bool = True
     """False if the quorum reports no fetch times, so that all nodes are merely assumed to run."""
+    disk_full: frozenset[int] = frozenset()
+    """The running voters whose metadata log is on a full disk. They vote for as long as their reserve lasts."""
 
     def why_missing(self, voter: int) -> str:
         """Returns why a voter is not among the current ones."""
@@ -111,7 +114,8 @@ class LivenessMonitor:
             not 0 <= fetched_ms.get(node, -1) < now_ms - PATIENCE_MS for node in awaited
         ):
             return None
-        return Liveness(voters, frozenset(current), observers, frozenset(running))
+        full = running & {each.replica_id for each in quorum.current_voters if is_metadata_disk_full(each)}
+        return Liveness(voters, frozenset(current), observers, frozenset(running), disk_full=frozenset(full))
 
 
 def find_obstacles(

@@ -16,7 +16,9 @@ from confluent_kafka.cimpl import NewTopic
 from commands.clusters.operations.health import sentence
 from protocol.errors import ErrorCode
 from tests.support import wire
+from tests.support.cluster import BROKER, CONTROLLER, Cluster, running_cluster
 from tests.support.faulty_disk import FaultyDisk
+from tests.support.lines import run_line
 from tests.support.node import BarnabasNode, running_node
 
 
@@ -62,6 +64,18 @@ def test_health_and_doctor_report_a_disk_that_has_reached_its_reserve(tmp_path: 
     assert health.returncode == 1 and json.loads(health.stdout)["disk_full"] == [1]
     assert sentence(json.loads(health.stdout)).startswith("not healthy: broker 1 has a full disk (")
     assert doctor.returncode and "is full, so its partitions take no records" in " ".join(doctor.stdout.split())
+
+
+@pytest.mark.long
+def test_health_and_doctor_report_the_full_disks_of_dedicated_controllers(tmp_path: Path) -> None:
+    cluster = Cluster(tmp_path, (CONTROLLER, CONTROLLER, BROKER))
+    for node in cluster.controllers:  # One leads, and the other reports to it.
+        node.extra["barnabas.disk.reserved.bytes"] = str(1 << 60)
+    with running_cluster(cluster):
+        health, doctor = (run_line(words, cluster.bootstrap) for words in ("cluster health", "doctor"))
+    assert health.code == 1 and json.loads(health.out)["voters_disk_full"] == [1, 2]
+    assert "controller 2 has a full disk" in sentence(json.loads(health.out))
+    assert doctor.code == 1 and "metadata log on controller 1 is full" in " ".join(doctor.out.split())
 
 
 @pytest.mark.extended

@@ -6,7 +6,7 @@ import argparse
 from collections import defaultdict
 from collections.abc import Collection, Set
 from contextlib import suppress
-from typing import Any
+from typing import Any, Final
 
 from client.availability.admin_source import BROKER_TIMEOUT_S, MIN_ISR, needed_in_sync, observe_liveness
 from client.client import Client
@@ -21,6 +21,8 @@ from common.escaping import escape
 from common.exits import FAILED, OK
 from common.quantities import pluralize
 from protocol.ids import TopicPartition
+
+_VOTER_PROBLEMS: Final = ("voters_down", "voters_lagging", "voters_disk_full")
 
 
 def run(options: argparse.Namespace) -> int:
@@ -53,7 +55,7 @@ def health(client: Client) -> Row:
     quorum, running = _quorum(client, unreachable)
     # A broker that follows the metadata runs, even if its advertised address does not work from here.
     unresponsive = sorted(unreachable - running)
-    is_quorum_healthy = quorum["has_quorum"] is not False and not (quorum["voters_down"] or quorum["voters_lagging"])
+    is_quorum_healthy = quorum["has_quorum"] is not False and not any(quorum[key] for key in _VOTER_PROBLEMS)
     return {
         "is_healthy": is_quorum_healthy
         and not (fenced or unresponsive or disk_full or offline or any(counts.values())),
@@ -102,16 +104,17 @@ def _quorum(client: Client, expected: Set[int]) -> tuple[Row, Set[int]]:
     try:
         liveness = observe_liveness(client, expected)
     except UnreachableError:
-        return {"has_quorum": False, "voters_down": [], "voters_lagging": []}, set()
+        return {"has_quorum": False, **{key: [] for key in _VOTER_PROBLEMS}}, set()
     except RefusedError:
         liveness = None
     if liveness is None:
-        return {"has_quorum": None, "voters_down": [], "voters_lagging": []}, set()
+        return {"has_quorum": None, **{key: [] for key in _VOTER_PROBLEMS}}, set()
     missing = liveness.voters - liveness.current_voters
     return {
         "has_quorum": len(liveness.current_voters) > len(liveness.voters) // 2,
         "voters_down": sorted(missing - liveness.running),
         "voters_lagging": sorted(missing & liveness.running),
+        "voters_disk_full": sorted(liveness.disk_full),
     }, liveness.running if liveness.is_verified else set()
 
 
@@ -122,6 +125,11 @@ def sentence(row: Row) -> str:
     problems = ["the quorum has no majority"] if row["has_quorum"] is False else []
     problems += [f"controller {node} is down" for node in _list(row, "voters_down")]
     problems += [f"controller {node} lags or has lost its vote" for node in _list(row, "voters_lagging")]
+    problems += [
+        f"controller {node} has a full disk"
+        for node in _list(row, "voters_disk_full")
+        if node not in _list(row, "disk_full")
+    ]
     problems += [f"broker {broker} is fenced" for broker in _list(row, "fenced")]
     problems += [f"broker {broker} does not respond" for broker in _list(row, "unresponsive")]
     problems += [f"broker {broker} has a full disk" for broker in _list(row, "disk_full")]
