@@ -429,6 +429,7 @@ class LogDirectories:
             raise self.corrupt[topic_partition]
         if directory is None:
             open_ones = [each for each in self.online if each.path not in self.cordoned] or self.online
+            open_ones = [each for each in open_ones if not each.space.is_full] or open_ones
             entry = log_name(topic_partition)
             directory = min(open_ones, key=lambda each: (each.file(entry) in self.foreign_folders, each.logs_count))
         directory.logs_count += 1

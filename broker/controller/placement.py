@@ -11,12 +11,15 @@ replicas of a partition share a host only if no other broker of their rack is le
 listeners in its registration, so the metadata log has nothing that is not Kafka's. With one broker on each host, or all
 on one, replicas are placed as by Apache Kafka.
 
+Brokers whose disks are full take no replicas if the others span as many racks and hosts as a partition can use. An
+assignment outlasts a full disk, so otherwise they take their share, but not as the preferred leader.
+
 Counterpart: StripedReplicaPlacer.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from itertools import zip_longest
 from typing import NamedTuple, TypeVar
 
@@ -36,11 +39,13 @@ T = TypeVar("T")
 class ReplicaPlacer:
     """Places the partitions of one request. One placer serves all its topics, so that their load spreads, too."""
 
-    def __init__(self, cluster: ClusterImage, random: Random) -> None:
+    def __init__(self, cluster: ClusterImage, random: Random, full_brokers: Collection[int] = ()) -> None:
         self._usable = [broker for broker in cluster.brokers.values() if _is_usable(broker)]
         self._racks: _Racks | None = None
         if any(not broker.fenced for broker in self._usable):
             self._racks = _Racks(self._usable, random)
+        self._writable = {each.id: each for each in self._usable if not each.fenced and each.id not in full_brokers}
+        self._writable_racks = _Racks([*self._writable.values()], random) if full_brokers and self._writable else None
 
     def place(self, partition_count: int, replication_factor: int) -> Iterator[list[int]]:
         """Returns the replicas of new partitions, preferred leader first, which are placed one by one. Raises
@@ -61,7 +66,20 @@ class ReplicaPlacer:
                 f"The replication factor {replication_factor} is more than the {len(self._usable)} broker(s) that are "
                 "registered and take replicas.",
             )
-        return (racks.place(replication_factor) for _ in range(partition_count))
+        if self._writable_racks is None:
+            return (racks.place(replication_factor) for _ in range(partition_count))
+        if _spread(self._writable.values(), replication_factor) == _spread(self._usable, replication_factor):
+            racks = self._writable_racks
+        return (
+            sorted(racks.place(replication_factor), key=lambda broker: broker not in self._writable)
+            for _ in range(partition_count)
+        )
+
+
+def _spread(brokers: Collection[BrokerRegistration], replication_factor: int) -> list[int]:
+    """Returns over how many of these brokers, of their hosts and of their racks one partition can spread."""
+    groups = (brokers, {_broker(each).host for each in brokers}, {each.rack or "" for each in brokers})
+    return [min(len(each), replication_factor) for each in groups]
 
 
 def default_directory(cluster: ClusterImage, broker_id: int, *, has_directory_ids: bool) -> Uuid:

@@ -51,7 +51,7 @@ def create_topics(
     view: ControllerView, request: CreateTopicsRequest, random: Random, version: int, charge: Charge = NO_CHARGE
 ) -> Steps[ControllerResult[CreateTopicsResponse]]:
     _check_partition_total(view, request)
-    placer, told = ReplicaPlacer(view.image.cluster, random), _ResponseConfigs(view)
+    placer, told = ReplicaPlacer(view.image.cluster, random, view.full_brokers()), _ResponseConfigs(view)
     counts = Counter(topic.name for topic in request.topics)
     folders = {name.lower(): name for name in view.image.topics.by_name} if view.settings.ignores_letter_case else None
     records: list[VersionedRecord] = []
@@ -378,7 +378,7 @@ def create_partitions(
     _check_total(
         sum(max(0, each.count - len(present[each.name].partitions)) for each in request.topics if each.name in present)
     )
-    placer = ReplicaPlacer(view.image.cluster, random)
+    placer = ReplicaPlacer(view.image.cluster, random, view.full_brokers())
     counts = Counter(topic.name for topic in request.topics)
     records: list[VersionedRecord] = []
     response = CreatePartitionsResponse()

@@ -18,6 +18,7 @@ from broker.metadata.dynamic_config import MIN_INSYNC_REPLICAS
 from broker.metadata.image import ConfigResource, MetadataImage
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import PartitionRegistration
+from broker.metadata.registrations import UNASSIGNED_DIRECTORY
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import Uuid
 from raft.records import DataBatch
@@ -108,6 +109,10 @@ class ControllerView(NamedTuple):
         """Whether the broker's replica is on a full disk."""
         full = self.full_directories.get(broker_id)
         return full is not None and partition.directory(broker_id) in full
+
+    def full_brokers(self) -> set[int]:
+        """Returns the brokers that have no space in any log directory."""
+        return {broker for broker, full in self.full_directories.items() if UNASSIGNED_DIRECTORY in full}
 
     def topic_value(self, topic_name: str, key: str) -> str:
         configs = self.image.configs

@@ -7,6 +7,7 @@ import asyncio
 import pytest
 
 from protocol.errors import ErrorCode
+from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from protocol.messages.elect_leaders import ElectLeadersRequest, ElectLeadersResponse
 from tests.support import requests_in_memory as requests
 from tests.support.virtual_cluster import DATA
@@ -148,5 +149,19 @@ def test_only_the_partitions_in_the_full_directory_move():
         moved, kept = (cluster.partition(TOPIC, numbers[path]) for path in ("/second", DATA))
         assert (moved.leader, set(moved.isr)) == (2, {2, 3})
         assert (kept.leader, kept.partition_epoch < moved.partition_epoch, len(kept.isr)) == (1, True, 3)
+
+    cluster.run(test)
+
+
+def test_a_new_topic_avoids_the_full_broker():
+    cluster = new_cluster()
+
+    async def test():
+        fill(cluster.nodes[2], leaving=1000)
+        await asyncio.sleep(8)
+        topic = CreateTopicsRequest.CreatableTopic(name=TOPIC, num_partitions=6, replication_factor=1)
+        await cluster.ask(CreateTopicsRequest(topics=[topic]), 7, CreateTopicsResponse)
+        await asyncio.sleep(1)
+        assert {cluster.partition(TOPIC, number).leader for number in range(6)} == {1, 3}
 
     cluster.run(test)

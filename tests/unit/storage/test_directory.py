@@ -149,6 +149,11 @@ class TestLogs:
         made.cordoned = frozenset({A, B})
         assert create(made, T2).log_dir == A
 
+    def test_a_full_directory_gets_no_new_ones(self) -> None:
+        made = directories(MemoryFiles(), A, B)
+        made.directories[A].space.is_full = True
+        assert [create(made, each).log_dir for each in (T0, T1)] == [B, B]
+
     @pytest.mark.parametrize("clean", [True, False])
     def test_loaded_again(self, clean: bool) -> None:
         files = MemoryFiles()

@@ -146,3 +146,21 @@ def test_a_broker_fenced_after_its_shutdown_counts_again() -> None:
 def test_one_unfenced_broker_leads_everything() -> None:
     cluster = cluster_of(broker_record(1), broker_record(2, fenced=True))
     assert list(ReplicaPlacer(cluster, SeededRandom()).place(5, 2)) == [[1, 2]] * 5
+
+
+@pytest.mark.parametrize(
+    ("racks", "full", "factor", "used", "leaders"),
+    [
+        ("aaa", {0}, 1, {1, 2}, {1, 2}),
+        ("abc", {0}, 2, {1, 2}, {1, 2}),
+        ("aaa", {0}, 3, {0, 1, 2}, {1, 2}),
+        ("abb", {0}, 2, {0, 1, 2}, {1, 2}),
+        ("aaa", {0, 1, 2}, 1, {0, 1, 2}, {0, 1, 2}),
+    ],
+)
+def test_full_brokers_get_replicas_only_where_the_spread_needs_them(racks, full, factor, used, leaders):
+    cluster = cluster_of(*(broker_record(number, rack=rack) for number, rack in enumerate(racks)))
+    placements = list(ReplicaPlacer(cluster, SeededRandom(), full).place(30, factor))
+    assert {broker for replicas in placements for broker in replicas} == used
+    assert {replicas[0] for replicas in placements} == leaders
+    assert {len({racks[broker] for broker in replicas}) for replicas in placements} == {min(factor, len(set(racks)))}
