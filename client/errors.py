@@ -15,6 +15,9 @@ class ClientError(Exception):
 class UnreachableError(ClientError):
     """No node responded in time."""
 
+    unanswered: object = None
+    """The request that was sent without a response, and so may have had its effect."""
+
 
 class WrongAddressError(UnreachableError):
     """The cluster responds, but one of its nodes is unreachable at its advertised address."""

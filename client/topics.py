@@ -3,20 +3,23 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
 from client.client import CONTROLLER, Client, ClusterMetadata
-from client.errors import RefusedError, UnsupportedApiError, check
+from client.errors import RefusedError, UnreachableError, UnsupportedApiError, check
 from protocol.errors import ErrorCode
 from protocol.ids import Uuid
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
+from protocol.schema import Message
 from protocol.topic_names import topic_name_problem
 
 if TYPE_CHECKING:
     from protocol.messages.create_topics import CreateTopicsResponse
+
+M = TypeVar("M", bound=Message)
 
 CLUSTER_DEFAULT: Final = -1
 """Stands for the cluster's default number of partitions or replicas."""
@@ -60,6 +63,21 @@ class NewTopic(NamedTuple):
     configs: Mapping[str, str] = {}
 
 
+class _Sender:
+    """Sends the attempts of one change. One without a response may have made it, so that the next is refused."""
+
+    def __init__(self, client: Client) -> None:
+        self.client = client
+        self.has_lost_response = False
+
+    def ask(self, request: Message, response_type: type[M], newest: int | None = None) -> M:
+        try:
+            return self.client.ask(request, response_type, CONTROLLER, newest=newest)
+        except UnreachableError as error:
+            self.has_lost_response |= error.unanswered is request
+            raise
+
+
 def topic_names(client: Client) -> list[str]:
     """Returns the names of all topics, in order."""
 
@@ -75,6 +93,16 @@ def all_topics(client: Client) -> list[Topic]:
     """Returns all topics with their partitions, in order, by one request."""
     topics = client.retry(lambda: _describe_by_metadata(client, None))
     return sorted(topics, key=lambda topic: topic.name)
+
+
+def find_hidden_topics(client: Client, names: Collection[str]) -> list[str]:
+    """Returns those of the topics that the user may not describe."""
+    if not names:
+        return []
+    wanted = [MetadataRequest.MetadataRequestTopic(name=name) for name in sorted(names)]
+    request = MetadataRequest(topics=wanted, allow_auto_topic_creation=False)
+    topics = client.retry(lambda: client.ask(request, MetadataResponse)).topics
+    return [each.name for each in topics if each.name and each.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED]
 
 
 def everything(client: Client) -> tuple[ClusterMetadata, list[Topic]]:
@@ -196,9 +224,10 @@ def partitions_to_write(client: Client, topic: str) -> tuple[int, bool]:
 
 def create_topic(client: Client, topic: NewTopic, *, validate_only: bool = False) -> tuple[int, int]:
     """Returns the topic's numbers of partitions and of replicas; -1 where the user may not see its settings."""
+    sender = _Sender(client)
 
     def attempt() -> tuple[int, int]:
-        (result,) = _create(client, [topic], validate_only)
+        (result,) = _create(sender, [topic], validate_only)
         check(result.error_code, result.error_message, "create", topic=result.name)
         return result.num_partitions, result.replication_factor
 
@@ -210,8 +239,8 @@ def create_topics(
 ) -> dict[str, RefusedError]:
     """Creates topics in batches, and returns the refusals by name."""
 
-    def attempt(batch: Sequence[NewTopic]) -> dict[str, RefusedError]:
-        results = [each for each in _create(client, batch, validate_only) if each.error_code]
+    def attempt(sender: _Sender, batch: Sequence[NewTopic]) -> dict[str, RefusedError]:
+        results = [each for each in _create(sender, batch, validate_only) if each.error_code]
         errors = {
             each.name: RefusedError(each.error_code, each.error_message, "create", topic=each.name) for each in results
         }
@@ -222,7 +251,7 @@ def create_topics(
 
     refused: dict[str, RefusedError] = {}
     for batch in _batches(topics):
-        refused |= client.retry(partial(attempt, batch))
+        refused |= client.retry(partial(attempt, _Sender(client), batch))
     return refused
 
 
@@ -242,10 +271,11 @@ def _batches(topics: Sequence[NewTopic]) -> Iterator[list[NewTopic]]:
 
 
 def _create(
-    client: Client, topics: Sequence[NewTopic], validate_only: bool
+    sender: _Sender, topics: Sequence[NewTopic], validate_only: bool
 ) -> list[CreateTopicsResponse.CreatableTopicResult]:
     from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 
+    client = sender.client
     creatable = [
         CreateTopicsRequest.CreatableTopic(
             name=topic.name,
@@ -263,7 +293,40 @@ def _create(
         for topic in topics
     ]
     request = CreateTopicsRequest(topics=creatable, timeout_ms=client.request_timeout_ms, validate_only=validate_only)
-    return client.ask(request, CreateTopicsResponse, CONTROLLER).topics
+    results = sender.ask(request, CreateTopicsResponse).topics
+    if sender.has_lost_response and not validate_only:
+        wanted = {topic.name: topic for topic in topics}
+        for result in results:
+            if result.error_code == ErrorCode.TOPIC_ALREADY_EXISTS and (
+                found := _find_equal(client, wanted[result.name])
+            ):
+                client.warn(f"a response was lost, so {found.name} may have existed before. It is as requested")
+                result.error_code = ErrorCode.NONE
+                result.num_partitions = len(found.partitions)
+                result.replication_factor = len(found.partitions[0].replicas)
+    return results
+
+
+def _find_equal(client: Client, wanted: NewTopic) -> Topic | None:
+    """Returns the existing topic if it has the requested partitions, replicas and settings."""
+    from client.configs import TOPIC, Resource, describe_configs
+
+    resource = Resource(TOPIC, wanted.name)
+    try:
+        (found,) = _describe_by_metadata(client, [wanted.name])
+        entries = describe_configs(client, [resource])[resource] if wanted.configs else []
+    except RefusedError as error:
+        if error.is_retriable or error.code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            raise UnreachableError(f"the brokers do not know {wanted.name} yet") from error
+        return None
+    assignment = [each.replicas for each in found.partitions]
+    is_equal = (
+        wanted.partitions in (CLUSTER_DEFAULT, len(assignment))
+        and all(wanted.replication_factor in (CLUSTER_DEFAULT, len(each)) for each in assignment)
+        and (not wanted.assignment or assignment == [list(each) for each in wanted.assignment])
+        and wanted.configs.items() <= {each.name: each.value for each in entries}.items()
+    )
+    return found if is_equal else None
 
 
 def add_partitions(
@@ -285,10 +348,22 @@ def add_partitions(
         for name, count in totals.items()
     ]
     request = CreatePartitionsRequest(topics=topics, timeout_ms=client.request_timeout_ms, validate_only=validate_only)
+    sender = _Sender(client)
+
+    def is_done(name: str) -> bool:
+        (found,) = _describe_by_metadata(client, [name])
+        if len(found.partitions) < totals[name]:
+            raise UnreachableError(f"the brokers do not know the new partitions of {name} yet")
+        replicas = [each.replicas for each in found.partitions]
+        return len(replicas) == totals[name] and (
+            not assignment or replicas[-len(assignment) :] == [list(each) for each in assignment]
+        )
 
     def attempt() -> None:
-        for result in client.ask(request, CreatePartitionsResponse, CONTROLLER).results:
-            check(result.error_code, result.error_message, "alter", topic=result.name)
+        for result in sender.ask(request, CreatePartitionsResponse).results:
+            may_be_done = sender.has_lost_response and result.error_code == ErrorCode.INVALID_PARTITIONS
+            if validate_only or not (may_be_done and is_done(result.name)):
+                check(result.error_code, result.error_message, "alter", topic=result.name)
 
     client.retry(attempt)
 
@@ -300,10 +375,12 @@ def delete_topics(client: Client, names: Sequence[str]) -> None:
         topic_names=list(names),
         timeout_ms=client.request_timeout_ms,
     )
+    sender = _Sender(client)
 
     def attempt() -> None:
-        for result in client.ask(request, DeleteTopicsResponse, CONTROLLER, newest=5).responses:
-            check(result.error_code, result.error_message, "delete", topic=result.name)
+        for result in sender.ask(request, DeleteTopicsResponse, newest=5).responses:
+            if not (sender.has_lost_response and result.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION):
+                check(result.error_code, result.error_message, "delete", topic=result.name)
 
     client.retry(attempt)
 
