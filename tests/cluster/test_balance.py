@@ -12,7 +12,6 @@ from unittest import mock
 import pytest
 from confluent_kafka import Producer
 
-from admin.balance.layout import Move
 from client.addresses import parse_addresses
 from client.client import Client
 from client.cluster import describe_quorum
@@ -121,16 +120,13 @@ def test_a_move_to_a_full_disk_is_explained_and_does_not_block_its_decommission(
     with running_cluster(cluster):
         bootstrap = cluster.nodes[1].bootstrap
         rows_of(bootstrap, "topic create orders -p 2 -r 1")
-        (topic,) = ask(bootstrap, all_topics)
-        number = next(each.number for each in topic.partitions if each.replicas == [1])
         producer = Producer({"bootstrap.servers": bootstrap})
-        producer.produce("orders", b"value", partition=number)
+        producer.produce("orders", b"value", partition=0)
         assert producer.flush(60) == 0
-        assert not ask(bootstrap, lambda client: start_moves(client, {TopicPartition("orders", number): [2]}))
-        moves = {TopicPartition("orders", number): Move([1], [2], 0)}
-        with mock.patch.object(monitor, "say", side_effect=InterruptedError) as say, pytest.raises(InterruptedError):
-            ask(bootstrap, lambda client: monitor.wait(client, moves))
-        assert "broker 2, whose disk is full" in say.call_args.args[0]
+        assert not ask(bootstrap, lambda client: start_moves(client, {TopicPartition("orders", 0): [2]}))
+        with mock.patch.object(monitor, "FULL_DISK_S", 0.1):
+            done = run_line("cluster rebalance -y", bootstrap)
+        assert done.code == 1 and "The disk of broker 2 is full" in done.errors and "reassign --cancel" in done.errors
         assert "will be cancelled" in succeed(bootstrap, "decommission 2").errors
         assert replica_counts(bootstrap) == {1: 2, 2: 0}
 
@@ -231,7 +227,8 @@ def test_interrupted_runs_other_tools_and_watch(tmp_path):
         # The moves to a broker that has died are cancelled by its decommission.
         cluster.nodes[2].kill()
         await_brokers(bootstrap, {1, 3})
-        assert "will be cancelled" in succeed(bootstrap, "decommission 2").errors
+        errors = succeed(bootstrap, "decommission 2").errors
+        assert "will be cancelled" in errors and "Broker 2 is down, so it cannot be cordoned" in errors
         assert not moving()
         rows_of(bootstrap, "cluster unregister 2 -y")
 

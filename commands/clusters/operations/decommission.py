@@ -182,7 +182,13 @@ class _Decommission:
     def _cordon(self, layout: Layout) -> None:
         for node in self._nodes:
             broker = layout.brokers.get(node)
-            if broker is None or not broker.is_alive or broker.is_cordoned:
+            if broker is None or broker.is_cordoned:
+                continue
+            if not broker.is_alive:  # Only the broker itself accepts this setting.
+                say(
+                    f"WARN Broker {node} is down, so it cannot be cordoned. If it returns, it gets new partitions: run "
+                    "this again then."
+                )
                 continue
             paths = [path for path, each in broker.directories.items() if each.is_cordoned or path == self._directory]
             try:

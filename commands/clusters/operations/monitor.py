@@ -9,7 +9,7 @@ from collections.abc import Collection
 from typing import Final
 
 from admin.balance import throttle
-from admin.balance.executor import POLL_S, Executor, Reporter, missing_brokers, retry
+from admin.balance.executor import POLL_S, Executor, MoveError, Reporter, missing_brokers, retry
 from admin.balance.layout import Moves
 from client.advice import command
 from client.client import Client
@@ -24,6 +24,8 @@ from common.quantities import pluralize, size_text
 FIRST_POLL_S: Final = 0.05
 REPORT_S: Final = 60.0
 BROKER_TIMEOUT_S: Final = 5.0
+FULL_DISK_S: Final = 30.0
+"""How long to wait without progress for a full disk. Retention or deleted replicas may free space."""
 
 
 def say(text: str) -> None:
@@ -32,10 +34,14 @@ def say(text: str) -> None:
 
 
 def wait(client: Client, moves: Moves, *, skips_blocked: bool = False) -> None:
-    """Waits until the moves have ended. With `skips_blocked`, it does not wait for a broker that is down."""
+    """Waits until the moves have ended. With `skips_blocked`, it does not wait for a broker that is down.
+
+    Raises MoveError if they make no progress because a receiving disk stays full.
+    """
     total = sum(move.copied_bytes for move in moves.values())
     pause_s = FIRST_POLL_S
     reported_s, reported_bytes = time.monotonic(), total
+    stalled_since_s, last_left = reported_s, total
     reported_down: set[int] = set()
     reported_full: set[int] = set()
     with progress("moving", total or None) as tell:
@@ -52,11 +58,15 @@ def wait(client: Client, moves: Moves, *, skips_blocked: bool = False) -> None:
                 remove = command("cluster", "decommission", *map(str, sorted(down)))
                 say(f"Waiting for broker {some_of(sorted(down))}, which is down. If it is lost, run `{remove}`.")
             if full - reported_full:
-                say(
-                    f"Waiting for broker {some_of(sorted(full))}, whose disk is full. Free space there, or undo the "
-                    f"moves with `{command('cluster', 'reassign', '--cancel')}`."
+                say(f"Waiting up to {FULL_DISK_S:g} s for broker {some_of(sorted(full))}, whose disk is full.")
+            if not (full and reported_full) or left < last_left:
+                stalled_since_s = time.monotonic()
+            elif time.monotonic() - stalled_since_s >= FULL_DISK_S:
+                raise MoveError(
+                    f"The disk of broker {some_of(sorted(full))} is full, so the moves to it cannot end. They continue "
+                    f"once it has space. To undo them, run `{command('cluster', 'reassign', '--cancel')}`"
                 )
-            reported_down, reported_full = down, full
+            reported_down, reported_full, last_left = down, full, left
             if time.monotonic() - reported_s >= REPORT_S:
                 _report(moves, left, is_stalled=left >= reported_bytes and not (down or full))
                 reported_s, reported_bytes = time.monotonic(), left
@@ -106,6 +116,9 @@ def _unfinished(client: Client, moves: Moves, alive: Collection[int]) -> tuple[M
         for name, move in unfinished.items()
         if name in each.future_sizes or (each.broker in move.added and name in each.sizes)
     }
+    # A broker without any space may not even have created its replica.
+    without_space = responding - {each.broker for each in directories if not (each.is_full or each.error)}
+    full |= without_space & {broker for move in unfinished.values() for broker in move.added}
     return unfinished, left, full
 
 
