@@ -48,7 +48,8 @@ from client.offsets import MAX_TIMESTAMP, offsets_from, unusable_logs
 from client.partial_reader import PartialReader
 from client.settings import Settings
 from client.tiered_storage import tiered_partitions_of
-from client.topics import describe_topics
+from client.topics import describe_topics, find_hidden_topics
+from common.quantities import pluralize
 from protocol.errors import ErrorCode
 from protocol.full_directories import is_metadata_disk_full
 from protocol.ids import TopicPartition
@@ -208,6 +209,9 @@ class SnapshotCollector:
                     is_cordoned=each.is_cordoned,
                 )
             )
+        unlisted = {each.topic for each in sizes} - {topic.name for topic in self.snapshot.topics}
+        if hidden := find_hidden_topics(client, unlisted):
+            self.snapshot.unknown[pluralize(len(hidden), "topic")] = "this user lacks the permission to describe"
         for error in failures.values():
             raise error
 

@@ -9,7 +9,9 @@ from pathlib import Path
 import pytest
 
 from tests.support.kafka_commands import DEADLINE_S, words
+from tests.support.lines import run_line
 from tests.support.node import ROOT, BarnabasNode, running_node
+from tests.support.waiting import wait_until
 
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"
 PROPERTIES = {
@@ -90,3 +92,19 @@ def test_the_missing_permission_is_named(guarded: BarnabasNode, line: str, right
 
 def test_producing_to_an_invalid_topic_name_is_reported(guarded: BarnabasNode) -> None:
     assert "The topic name 'my/orders' has characters other than" in run(guarded, "alice", "produce my/orders x")
+
+
+def test_health_and_doctor_say_that_topics_are_hidden(tmp_path):
+    properties = {
+        "authorizer.class.name": PROPERTIES["authorizer.class.name"],
+        "allow.everyone.if.no.acl.found": "true",
+    }
+    with running_node(tmp_path, properties) as node:
+        assert run_line("topic create open secret", node.bootstrap).code == 0
+        wait_until(lambda: '"partitions": 2' in run_line("cluster dirs", node.bootstrap).out, "the logs")
+        assert '"hidden_topics": 0' in run_line("cluster health", node.bootstrap).out
+        assert run_line("acl allow User:alice read topic secret", node.bootstrap).code == 0
+        wait_until(lambda: "secret" not in run_line("topic list", node.bootstrap).out, "the ACL")
+        health, doctor = (run_line(words, node.bootstrap) for words in ("cluster health --table", "doctor"))
+    assert health.code == 0 and "not checked: 1 topic that this user may not describe" in health.out
+    assert "1 topic could not be checked" in doctor.out

@@ -14,7 +14,7 @@ from client.cluster import brokers
 from client.errors import RefusedError, UnreachableError
 from client.log_dirs import Directory, describe_log_dirs
 from client.offsets import unusable_logs
-from client.topics import Topic, all_topics
+from client.topics import Topic, all_topics, find_hidden_topics
 from commands.clusters.arguments import client_of, output_format
 from commands.terminal.rows import OutputMode, Row, show
 from common.escaping import escape
@@ -52,6 +52,7 @@ def health(client: Client) -> Row:
     }
     disk_full = sorted({each.broker for each in directories if each.is_full})
     offline = [{"broker": each.broker, "directory": each.path} for each in directories if each.error]
+    unlisted = {name.topic for each in directories for name in each.sizes} - {topic.name for topic in topics}
     quorum, running = _quorum(client, unreachable)
     # A broker that follows the metadata runs, even if its advertised address does not work from here.
     unresponsive = sorted(unreachable - running)
@@ -64,6 +65,7 @@ def health(client: Client) -> Row:
         "unresponsive": unresponsive,
         "disk_full": disk_full,
         "topics": len(topics),
+        "hidden_topics": len(find_hidden_topics(client, unlisted)) if directories else None,
         "partitions": len(partitions),
         **counts,
         "offline_directories": offline,
@@ -77,7 +79,7 @@ def _directories(client: Client, nodes: Collection[int]) -> tuple[list[Directory
     unreachable = set()
     for broker in nodes:
         with client.timeout(BROKER_TIMEOUT_S):
-            directories, failures = describe_log_dirs(client, [broker], ())
+            directories, failures = describe_log_dirs(client, [broker])
         found += directories
         if isinstance(failures.get(broker), UnreachableError):
             unreachable.add(broker)
@@ -121,7 +123,7 @@ def _quorum(client: Client, expected: Set[int]) -> tuple[Row, Set[int]]:
 def sentence(row: Row) -> str:
     there = ", ".join(pluralize(_count(row, f"{thing}s"), thing) for thing in ("broker", "topic", "partition"))
     if row["is_healthy"]:
-        return f"healthy: {there}, every replica in sync"
+        return f"healthy: {there}, every replica in sync{_unchecked(row)}"
     problems = ["the quorum has no majority"] if row["has_quorum"] is False else []
     problems += [f"controller {node} is down" for node in _list(row, "voters_down")]
     problems += [f"controller {node} lags or has lost its vote" for node in _list(row, "voters_lagging")]
@@ -147,7 +149,14 @@ def sentence(row: Row) -> str:
         )
         if row[key]
     ]
-    return f"not healthy: {', '.join(problems)} ({there})"
+    return f"not healthy: {', '.join(problems)} ({there}){_unchecked(row)}"
+
+
+def _unchecked(row: Row) -> str:
+    if row["hidden_topics"] is None:
+        return "; not checked: the disks, and any topic that this user may not describe"
+    count = _count(row, "hidden_topics")
+    return f"; not checked: {pluralize(count, 'topic')} that this user may not describe" if count else ""
 
 
 def _list(row: Row, key: str) -> list[Any]:

@@ -426,3 +426,24 @@ def test_every_internal_topic_with_too_few_replicas_is_named(name):
     snapshot.topics = [*(each for each in snapshot.topics if each.name != name), single]
     (found,) = [each for each in findings(snapshot) if each.kind == "internal-topic-replicas"]
     assert found.text.startswith(f"{name} has 1 replica") and name in found.remedy
+
+
+def remedy_of(snapshot, kind):
+    (remedy,) = (each.remedy for each in findings(snapshot) if each.kind == kind)
+    return remedy
+
+
+def test_a_lost_broker_with_replicas_is_decommissioned_and_not_unregistered():
+    snapshot = healthy()
+    fenced(snapshot)
+    assert "cluster unregister 4" in remedy_of(snapshot, "broker-fenced")
+    snapshot.topics[2].partitions[0].replicas = [1, 2, 4]
+    assert "cluster decommission 4" in remedy_of(snapshot, "broker-fenced")
+
+
+def test_no_election_is_advised_for_a_partition_with_one_replica():
+    snapshot = healthy()
+    offline(snapshot)
+    snapshot.topics[2].partitions[0].replicas = [3]
+    remedy = remedy_of(snapshot, "partition-offline")
+    assert "no other replica" in remedy and "elect" not in remedy
