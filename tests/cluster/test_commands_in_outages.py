@@ -9,7 +9,12 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from confluent_kafka import Producer
 
+from client.addresses import parse_addresses
+from client.settings import Settings
+from gateway.console.serving import console_of
 from tests.cluster.test_administration import rows_of
+from tests.rest.proxy import proxy_here
+from tests.support.asgi import ask
 from tests.support.cluster import BROKER, COMBINED, Cluster, running_cluster
 from tests.support.lines import run_line
 from tests.support.node import ROOT
@@ -95,6 +100,15 @@ def test_groups_and_transactions_without_a_coordinator_are_not_taken_for_missing
         assert run_line(f"txn describe {json.loads(done.out)['id']}", bootstrap).code == 0
         available = json.loads(run_line("group list", bootstrap).out)["group"]
         assert len(rows_of(bootstrap, f"group export {available}")) == 1
+
+        done = run_line("cluster dirs", bootstrap)
+        assert (done.code, json.loads(done.out)["broker"]) == (1, 1) and "broker 2: It is down" in done.errors
+        console = console_of(parse_addresses(bootstrap), Settings())
+        for page, topic in ("/transactions", "__transaction_state"), ("/groups", "__consumer_offsets"):
+            assert f"incomplete: there is no coordinator for {topic}-" in ask(console, page).text
+        with proxy_here(bootstrap, {"client.default.api.timeout.ms": "1000"}) as (proxy, _):
+            answer = proxy.ask("GET", f"{proxy.cluster()}/consumer-groups")
+        assert answer.json["error_code"] == 50003 and "there is no coordinator" in answer.json["message"]
 
 
 @pytest.mark.extended

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import argparse
 
-from client.errors import name_of
+from client.cluster import brokers
+from client.errors import UnreachableError, name_of
 from client.log_dirs import describe_log_dirs
 from commands.clusters.arguments import client_of, output_format
 from commands.clusters.attempts import Attempts
@@ -26,7 +27,11 @@ _COLUMNS = (
 def run(options: argparse.Namespace) -> int:
     attempts = Attempts()
     with client_of(options) as client:
-        directories, failures = describe_log_dirs(client, known_brokers(client, options.brokers))
+        running = known_brokers(client, options.brokers)
+        directories, failures = describe_log_dirs(client, running)
+        for each in () if options.brokers else brokers(client):
+            if each.broker_id not in running:
+                failures[each.broker_id] = UnreachableError("It is down, so its directories are not known")
     for broker, error in failures.items():
         attempts.fail(f"broker {broker}", error)
     rows = [

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
+from client.coordinators import list_completely
 from client.errors import RefusedError
 from client.groups import CLASSIC, CONSUMER, DEAD, Group, describe_group, list_groups
 from client.lag import describe_lag
@@ -13,6 +14,7 @@ from gateway.http.api import ApiError
 from gateway.rest.callers import Call
 from gateway.rest.errors import NOT_FOUND
 from gateway.rest.v3.resources import Cluster, Handler, Resource, listed, one_of
+from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
 from protocol.errors import ErrorCode
 
 GROUPS: Final = "consumer-groups"
@@ -53,7 +55,8 @@ def _group(cluster: Cluster, group: Group) -> Resource:
 
 
 def _groups(call: Call, cluster: Cluster) -> Iterator[Resource]:
-    found = (_find_group(call, each.id) for each in list_groups(call.client))
+    groups = list_completely(call.client, GROUP_METADATA_TOPIC, lambda: list_groups(call.client))
+    found = (_find_group(call, each.id) for each in groups)
     return (_group(cluster, group) for group in found if group is not None)
 
 
