@@ -133,6 +133,18 @@ def test_the_values_of_the_first_release_suffice():
     assert json.loads(manifests["ConfigMap", "kafka"]["data"]["restore.json"]) == {}
 
 
+def test_pod_annotations_replace_the_defaults_without_a_duplicate_key():
+    done = helm("template", "kafka", CHART, r"--set=metrics.annotations=true,podAnnotations.prometheus\.io/port=own")
+    assert [line.split()[1] for line in done.stdout.splitlines() if "prometheus.io/port:" in line] == ["own"]
+
+
+@pytest.mark.parametrize("value", ["true", "null"])
+def test_the_hook_allows_min_isr_equal_to_replicas_only_on_request(value):
+    pod = render(f"restart.allowMinIsrEqualsReplicas={value}")["StatefulSet", "kafka"]["spec"]["template"]["spec"]
+    command = pod["containers"][0]["lifecycle"]["preStop"]["exec"]["command"]
+    assert ("--allow-min-isr-equals-replicas" in command) == (value == "true")
+
+
 def test_common_values_reach_their_objects():
     digest = "sha256:" + "ab" * 32
     volumes = "extraVolumes[0].name=backup,extraVolumeMounts[0].name=backup,extraVolumeMounts[0].mountPath=/backup"
@@ -197,6 +209,7 @@ def test_only_a_url_that_is_known_to_have_no_backup_allows_a_new_cluster(script,
         ("external.enabled=true,external.type=LoadBalancer,external.host=one.example", "a name of its own"),
         ("commonLabels.barnabas/node=x", "the chart sets it"),
         (r"podLabels.app\.kubernetes\.io/name=x", "the chart sets it"),
+        ("podAnnotations.checksum/settings=x", "the chart sets it"),
         ("image.digest=latest", "digest"),
         ("config.node\\.id=1", "the chart sets it"),
     ],
@@ -246,6 +259,9 @@ def test_the_hook_announces_its_intent_and_then_asks_about_all_stopping_nodes(sc
         monkeypatch.setattr(pre_stop, name, value)
     assert pre_stop.why_wait("kafka-0", {}, allows_single_replica=True) == "no"
     assert paths[-1] == "/can-stop?nodes=0,1&allow-single-replica=true"
+    paths.clear()
+    pre_stop.why_wait("kafka-0", {}, allows_single_replica=False, allows_min_isr_equals_replicas=True)
+    assert paths[-1].endswith("&allow-single-replica=false&allow-min-isr-equals-replicas=true")
 
 
 @pytest.mark.parametrize(("is_broker_stopping", "asked"), [(True, "broker"), (False, "127.0.0.1")])

@@ -78,6 +78,8 @@ restart:
   waitSeconds: 300
   # Whether it stops although partitions with one replica go offline.
   allowSingleReplica: true
+  # Whether it stops although topics whose min.insync.replicas equals their replicas reject writes with acks=all.
+  allowMinIsrEqualsReplicas: false
   # The additional time for the shutdown itself.
   shutdownSeconds: 60
 
@@ -105,6 +107,7 @@ external:
   # With NodePort, the default is the IP address of the pod's host.
   host: ""
   # With NodePort, each broker has this port plus its ordinal. With LoadBalancer, the port is 9094.
+  # All must be in the cluster's range of node ports, by default 30000 to 32767.
   firstNodePort: 31090
   # Of the services. {ordinal} is replaced here too.
   annotations: {}

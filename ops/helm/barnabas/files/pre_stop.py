@@ -30,12 +30,18 @@ def main() -> None:
     parser = argparse.ArgumentParser()
     parser.add_argument("--timeout", type=float, required=True)
     parser.add_argument("--allow-single-replica", action="store_true")
+    parser.add_argument("--allow-min-isr-equals-replicas", action="store_true")
     options = parser.parse_args()
     pod, settings = os.environ["POD_NAME"], read_settings()
     deadline = time.monotonic() + options.timeout
     reported = None
     while not _is_uninstalled(settings):
-        reason = why_wait(pod, settings, allows_single_replica=options.allow_single_replica)
+        reason = why_wait(
+            pod,
+            settings,
+            allows_single_replica=options.allow_single_replica,
+            allows_min_isr_equals_replicas=options.allow_min_isr_equals_replicas,
+        )
         if reason is None:
             return
         if time.monotonic() + PAUSE_S[1] >= deadline:
@@ -48,7 +54,9 @@ def main() -> None:
         time.sleep(random.uniform(*PAUSE_S))
 
 
-def why_wait(pod: str, settings: dict[str, Any], *, allows_single_replica: bool) -> str | None:
+def why_wait(
+    pod: str, settings: dict[str, Any], *, allows_single_replica: bool, allows_min_isr_equals_replicas: bool = False
+) -> str | None:
     """Announces the intent to stop, and returns None if the node may do so."""
     status, text = get(LOCAL, f"/stop-intent?seconds={INTENT_S}", CHECK_TIMEOUT_S)
     if status != 200:
@@ -67,6 +75,8 @@ def why_wait(pod: str, settings: dict[str, Any], *, allows_single_replica: bool)
         _log("no node is ready, so waiting would protect nothing")
         return None
     query = f"nodes={','.join(map(str, stopping))}&allow-single-replica={str(allows_single_replica).lower()}"
+    if allows_min_isr_equals_replicas:  # Nodes of the first release do not know this parameter.
+        query += "&allow-min-isr-equals-replicas=true"
     status, text = get(ready, f"/can-stop?{query}", CHECK_TIMEOUT_S)
     if status == 200:
         _log(text)

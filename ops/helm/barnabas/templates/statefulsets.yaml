@@ -27,13 +27,13 @@ spec:
         app.kubernetes.io/component: {{ $role }}
         barnabas/node: "true"
       annotations:
-        kubectl.kubernetes.io/default-container: node
         checksum/settings: {{ print (omit (include "barnabas.settings" . | fromJson) "replication_factor" | toJson) (.Files.Glob "files/*.{py,sh}").AsConfig | sha256sum | quote }}
+        {{- $annotations := dict "kubectl.kubernetes.io/default-container" "node" }}
         {{- if .Values.metrics.annotations }}
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "9404"
+        {{- $annotations = merge $annotations (dict "prometheus.io/scrape" "true" "prometheus.io/port" "9404") }}
         {{- end }}
-        {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
+        {{- range $key, $value := .Values.podAnnotations }}{{ $_ := set $annotations $key $value }}{{ end }}
+        {{- toYaml $annotations | nindent 8 }}
     spec:
       {{- include "barnabas.podSpec" . | nindent 6 }}
       serviceAccountName: {{ include "barnabas.name" . }}
@@ -109,6 +109,9 @@ spec:
                   - --timeout={{ $waitSeconds }}
                   {{- if .Values.restart.allowSingleReplica }}
                   - --allow-single-replica
+                  {{- end }}
+                  {{- if .Values.restart.allowMinIsrEqualsReplicas }}
+                  - --allow-min-isr-equals-replicas
                   {{- end }}
           {{- end }}
           terminationMessagePolicy: FallbackToLogsOnError

@@ -33,6 +33,9 @@
 {{- fail (printf "podLabels cannot change %s, because the chart sets it" $key) }}
 {{- end }}
 {{- end }}
+{{- if hasKey (.Values.podAnnotations | default dict) "checksum/settings" }}
+{{- fail "podAnnotations cannot have checksum/settings, because the chart sets it to restart the pods when settings change" }}
+{{- end }}
 
 {{- /* `lookup` finds nothing under `helm template`. */}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
