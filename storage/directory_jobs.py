@@ -17,7 +17,7 @@ from storage import checkpoints
 from storage.checkpoints import MetaProperties
 from storage.directory_names import DirectoryKind, DirectoryName, log_name
 from storage.disk_space import DiskSpace
-from storage.failures import CorruptLogError, ForeignFolderError, storage_error
+from storage.failures import CorruptLogError, ForeignFolderError, TransientStorageError, storage_error
 from storage.files import Files, Lock
 from storage.log import Log, remove_files
 from storage.log_config import LogConfig
@@ -230,8 +230,12 @@ class LoadJob:
             self.failure = storage_error(self.directory.path, e, f"opening {self._path}")
         except (StorageError, ApiError) as e:
             self.failure = e
-        if self.failure is not None and self.name.kind is DirectoryKind.FUTURE:
-            # The next attempt uses another name, and a restart would find both.
+        is_failed_copy = self.failure is not None and self.name.kind is DirectoryKind.FUTURE
+        is_retried = isinstance(self.failure, TransientStorageError) and not isinstance(
+            self.failure, ForeignFolderError
+        )
+        if is_failed_copy or is_retried:
+            # The next attempt may use another name or log directory, and a restart would find both.
             with suppress(OSError):
                 self._remove_half_made()
 

@@ -662,6 +662,18 @@ class TestFailures:
         again = directories(files, A, B)
         assert list(again.logs) == list(again.future_logs) == [T0]
 
+    @pytest.mark.parametrize("nth", [1, 2, 3])
+    def test_a_full_disk_leaves_nothing_of_a_log_that_is_then_created_elsewhere(self, nth: int) -> None:
+        files = MemoryFiles()
+        made = directories(files, A, B)
+        files.fail("create", errno.ENOSPC, nth=nth)
+        with pytest.raises(DiskFullError):
+            create(made)
+        made.directories[A].space.is_full = True
+        assert create(made).log_dir == B
+        files.kill()
+        assert directories(files, A, B).logs[T0].log_dir == B
+
     def test_no_descriptors_at_start(self) -> None:
         files = MemoryFiles()
         append(create(directories(files)))

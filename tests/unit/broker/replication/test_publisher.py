@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import errno
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
@@ -179,7 +180,7 @@ async def test_a_log_that_went_and_came_back_is_not_created_again(
 async def test_leftovers_of_a_failed_creation_do_not_block_the_next(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """There was space for the topic's id, but not for the log. Then the topic was deleted and recreated."""
+    """There was space for the topic id, but not for the log or cleanup. Then the topic was deleted and recreated."""
     opened = DiskFiles.open
 
     def has_no_room(self: DiskFiles, path: str, *, create: bool = False, exclusive: bool = False) -> File:
@@ -190,6 +191,7 @@ async def test_leftovers_of_a_failed_creation_do_not_block_the_next(
     async with mini_node(tmp_path) as node, connected(node) as client:
         with monkeypatch.context() as full:
             full.setattr(DiskFiles, "open", has_no_room)
+            full.setattr(DiskFiles, "remove_tree", mock.Mock(side_effect=OSError(errno.ENOSPC, "a test")))
             await node.create_topic("t")
             assert [each.name for each in (tmp_path / "data-0" / "t-0").iterdir()] == ["partition.metadata"]
         await node.delete_topic("t")
