@@ -43,7 +43,7 @@ public class BenchClient {
     static final long DEADLINE_S = 300;
     private static final Map<Integer, byte[][]> PAYLOADS_BY_SIZE = new HashMap<>();
     private static final AtomicReference<Throwable> SEND_FAILURE = new AtomicReference<>();
-    private static WordCount wordCount;
+    private static final Map<String, StreamsPipeline> PIPELINES = new HashMap<>();
     /** What clients of an address need to know of its security. */
     private static final Map<String, Map<String, String>> SECURITY = new HashMap<>();
 
@@ -91,11 +91,11 @@ public class BenchClient {
             case "topics": return topics(bootstrap, words[2], Integer.parseInt(words[3]));
             case "metadata": return metadata(bootstrap, Integer.parseInt(words[2]));
             case "offsets": return offsets(bootstrap, words[2]);
-            case "start word count":
-                wordCount = new WordCount(bootstrap, words[2], Short.parseShort(words[3]));
+            case "start pipeline":
+                PIPELINES.put(bootstrap, new StreamsPipeline(bootstrap, words[2], Short.parseShort(words[3])));
                 return "";
-            case "count words": return wordCount.count(Long.parseLong(words[2]));
-            case "remove word count": return wordCount.remove();
+            case "run pipeline": return PIPELINES.get(bootstrap).run(Integer.parseInt(words[2]), Integer.parseInt(words[3]));
+            case "stop pipeline": return PIPELINES.remove(bootstrap).close();
             default: throw new IllegalArgumentException(words[0]);
         }
     }
@@ -203,14 +203,6 @@ public class BenchClient {
                     .all().get(DEADLINE_S, TimeUnit.SECONDS);
         }
         return "";
-    }
-
-    /** All topics whose names begin so. */
-    static String deleteAll(String bootstrap, String prefix) throws Exception {
-        try (Admin admin = admin(bootstrap)) {
-            return delete(bootstrap, admin.listTopics().names().get(DEADLINE_S, TimeUnit.SECONDS).stream()
-                .filter(name -> name.startsWith(prefix)).collect(Collectors.toList()));
-        }
     }
 
     /** `producers` connections take turns; the time runs from the first send, with metadata known, to the last answer. */

@@ -6,13 +6,14 @@ import shutil
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from bench.servers import LASTING_COMPILERS
 from tests.support import cluster
 from tests.support.apache_kafka import MEASURED
 from tests.support.kafka_peer import kafka_libs
 from tests.support.launcher import ServerProcess, is_listening
 from tests.support.netns import Network
 
-JVM = ("-Xms512m", "-Xmx512m", *MEASURED)
+JVM = ("-Xms512m", "-Xmx512m", *MEASURED, LASTING_COMPILERS)
 SERVERS = ("barnabas", "kafka")
 PROPERTIES = {
     "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT",

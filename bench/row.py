@@ -50,6 +50,7 @@ class Row:
     figures: Mapping[str, Figure]
     measure: Callable[[Job], Figures]
     prepare: Callable[[Job], None] | None = None
+    finish: Callable[[Job], None] | None = None
     shared: bool = True
     servers: Servers = Servers.NODES
     warm_up_rounds: int = 1

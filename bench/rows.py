@@ -10,6 +10,7 @@ from bench.clusters import Cluster
 from bench.compaction_rows import compaction_rows
 from bench.row import Figure, Figures, Job, Row, Servers, timed
 from bench.servers import cpu_seconds, resident_megabytes, wait_until_answering
+from bench.streams_row import STREAMS
 
 KILOBYTE_RECORDS: Final = 100_000
 """A round of 1 KB records: 100 MB."""
@@ -24,9 +25,6 @@ METADATA_TIMES: Final = 10
 RESTART_PARTITIONS: Final = 200
 RESTART_GIGABYTES: Final = 5
 IDLE_S: Final = 5.0
-LINES: Final = 30_000
-"""A round of counting words: 100 B each, some fifteen words."""
-
 
 TRANSACTIONS: Final = {1: 2000, 10: 2000, 1000: 400}
 """Maps the records per transaction (100 B each) to the transactions per round."""
@@ -188,22 +186,6 @@ def _transactions_rows() -> Iterator[Row]:
     )
 
 
-def _word_count(job: Job) -> Figures:
-    """Kafka Streams with exactly_once_v2; its start and the making of its topics do not count."""
-    do, bootstrap = job.client.do, job.server.bootstrap
-    do("start word count", bootstrap, f"t-{time.monotonic_ns()}", job.server.replicas)
-    before = cpu_seconds(job.server)
-    found = do("count words", bootstrap, int(LINES * job.scale))
-    cpu = cpu_seconds(job.server) - before
-    do("remove word count", bootstrap)
-    return {"rate": found["words"] / found["seconds"], "CPU": cpu / found["words"] * 1e6}
-
-
-def _word_count_row(name: str, servers: Servers) -> Row:
-    figures = {"rate": Figure("words/s", higher_is_better=True), "CPU": Figure("µs per word")}
-    return Row(name, figures, _word_count, servers=servers, warm_up_rounds=2)
-
-
 def _topics(job: Job) -> Figures:
     prefix, bootstrap = f"t-{time.monotonic_ns()}-", job.server.bootstrap
     count = int(TOPICS * job.scale)
@@ -317,7 +299,7 @@ def _cluster_rows() -> Iterator[Row]:
         servers=Servers.CLUSTERS,
     )
     yield _transactions_row(10, Servers.CLUSTERS)
-    yield _word_count_row("three nodes, RF 3: Streams counts words exactly once", Servers.CLUSTERS)
+    yield STREAMS
     yield Row(
         "three nodes: from nothing to the first acknowledged record",
         {"start": Figure("s")},
@@ -345,7 +327,6 @@ def rows() -> Iterator[Row]:
     yield _single_row(1)
     yield _single_row(50)
     yield from _transactions_rows()
-    yield _word_count_row("Streams counts words exactly once", Servers.NODES)
     yield Row(
         "2,000 topics",
         {

@@ -85,6 +85,9 @@ def measure(
             if number >= row.warm_up_rounds:
                 for name, value in figures.items():
                     measured[server.name][name].append(value)
+    if row.finish is not None:
+        for server in servers:
+            row.finish(Job(client, server, 0, scale))
     for name in row.figures:
         ours, theirs = measured["barnabas"][name], measured["kafka"][name]
         say(f"{row.name}: {name}: {median_and_spread(ours)} beside {median_and_spread(theirs)}")

@@ -9,6 +9,7 @@ import socket
 import struct
 import time
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Protocol
 
@@ -21,6 +22,8 @@ from tests.support.node import BarnabasNode
 
 # For a fair comparison: internal topics get the same number of partitions, and all else has its default.
 INTERNAL_TOPICS = {"offsets.topic.num.partitions": "3", "group.initial.rebalance.delay.ms": "0"}
+LASTING_COMPILERS = "-XX:-UseDynamicNumberOfCompilerThreads"
+"""The compiler threads of a JVM must not exit, or their CPU time could not be told from the rest."""
 
 
 class Server(Protocol):
@@ -105,6 +108,24 @@ def cpu_seconds(server: Server) -> float:
 def cpu_clock_s(pid: int) -> float:
     # Uses the clock that clock_getcpuclockid(3) returns for a pid: the whole process, including exited threads.
     return time.clock_gettime(~pid << 3 | 2)
+
+
+def threads_of(pid: int) -> list[Path]:
+    return list(Path(f"/proc/{pid}/task").iterdir())
+
+
+def is_compiler(thread: Path) -> bool:
+    return "CompilerThre" in (thread / "comm").read_text()
+
+
+def compiler_cpu_s(pid: int) -> float:
+    """Returns the part of the CPU time that a JVM's just-in-time compilers used. The JVM needs LASTING_COMPILERS."""
+    nanoseconds = 0
+    for thread in threads_of(pid):
+        with suppress(FileNotFoundError, ProcessLookupError):
+            if is_compiler(thread):
+                nanoseconds += int((thread / "schedstat").read_text().split()[0])
+    return nanoseconds / 1e9
 
 
 def resident_megabytes(server: Server) -> float:

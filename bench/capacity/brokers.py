@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from bench.servers import answers, cpu_clock_s
+from bench.servers import LASTING_COMPILERS, answers, compiler_cpu_s, cpu_clock_s, is_compiler, threads_of
 from tests.support.apache_kafka import LOGS_ERRORS, MEASURED
 from tests.support.certificates import Authority
 from tests.support.kafka_peer import QUICK, kafka_libs, logger_jar
@@ -40,32 +40,19 @@ PROPERTIES: Final = {
 }
 
 
-def _is_compiler(thread: Path) -> bool:
-    return "CompilerThre" in (thread / "comm").read_text()
-
-
 class Process(ServerProcess):
     """A server process, with its CPU time and its cores."""
 
-    def _threads(self) -> list[Path]:
-        return list(Path(f"/proc/{self.pid}/task").iterdir())
-
     def pin(self, cores: Set[int], compiler_cores: Set[int]) -> None:
-        for thread in self._threads():
+        for thread in threads_of(self.pid):
             with suppress(FileNotFoundError, ProcessLookupError):
-                os.sched_setaffinity(int(thread.name), compiler_cores if _is_compiler(thread) else cores)
+                os.sched_setaffinity(int(thread.name), compiler_cores if is_compiler(thread) else cores)
 
     def cpu_s(self) -> float:
         return cpu_clock_s(self.pid)
 
     def compiler_cpu_s(self) -> float:
-        """Returns the part of the CPU time that a JVM's just-in-time compilers used."""
-        nanoseconds = 0
-        for thread in self._threads():
-            with suppress(FileNotFoundError, ProcessLookupError):
-                if _is_compiler(thread):
-                    nanoseconds += int((thread / "schedstat").read_text().split()[0])
-        return nanoseconds / 1e9
+        return compiler_cpu_s(self.pid)
 
 
 class _Node(Process):
@@ -78,8 +65,7 @@ class _Node(Process):
         if checkout is None:
             class_path = ["-cp", f"{logger_jar()}:{kafka_libs()}/*"]
             self.storage_tool = ["java", *QUICK, *class_path, "kafka.tools.StorageTool"]
-            # The compiler threads must not exit, or their CPU time could not be told from the rest.
-            options = ["-Xms1g", "-Xmx1g", *MEASURED, *LOGS_ERRORS, "-XX:-UseDynamicNumberOfCompilerThreads"]
+            options = ["-Xms1g", "-Xmx1g", *MEASURED, *LOGS_ERRORS, LASTING_COMPILERS]
             self._serve = ["java", *options, *class_path, "kafka.Kafka"]
         else:
             self.checkout, self.storage_tool = checkout, BARNABAS

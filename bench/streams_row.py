@@ -1,0 +1,59 @@
+"""The benchmark row for Kafka Streams with exactly-once on three nodes, at a fixed rate (StreamsPipeline.java)."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from bench.row import Figure, Figures, Job, Row, Servers
+from bench.servers import compiler_cpu_s, cpu_seconds, resident_megabytes
+
+PER_SECOND: Final = 2000
+ROUND_S: Final = 10
+WARM_UP_TRANSACTIONS: Final = 1500
+WARM_UP_ROUNDS: Final = 4
+
+
+def _start(job: Job) -> None:
+    """At the application's twenty commits per second, a JVM would need many minutes to compile its code for
+    transactions. So a producer first commits as fast as it can."""
+    do, bootstrap = job.client.do, job.server.bootstrap
+    do("create", bootstrap, "warm-up", 6, job.server.replicas)
+    do("transactions", bootstrap, "warm-up", int(WARM_UP_TRANSACTIONS * job.scale), 10, 0)
+    do("delete", bootstrap, "warm-up")
+    do("start pipeline", bootstrap, "pipeline", job.server.replicas)
+
+
+def _measure(job: Job) -> Figures:
+    def cpu_s() -> float:
+        return cpu_seconds(job.server) - sum(map(compiler_cpu_s, job.server.pids))
+
+    events = int(PER_SECOND * ROUND_S * job.scale)
+    before_s = cpu_s()
+    found = job.client.do("run pipeline", job.server.bootstrap, events, PER_SECOND)
+    return {
+        "CPU": (cpu_s() - before_s) / events * 1e6,
+        "memory": resident_megabytes(job.server),
+        "p50": found["p50_ms"],
+        "p99": found["p99_ms"],
+    }
+
+
+def _stop(job: Job) -> None:
+    job.client.do("stop pipeline", job.server.bootstrap)
+
+
+STREAMS: Final = Row(
+    f"three nodes, RF 3: Kafka Streams with exactly-once at {PER_SECOND:,} records/s",
+    {
+        "CPU": Figure("µs per record, all nodes"),
+        "memory": Figure("MB, all nodes"),
+        "p50": Figure("ms"),
+        "p99": Figure("ms"),
+    },
+    _measure,
+    prepare=_start,
+    finish=_stop,
+    shared=False,
+    servers=Servers.CLUSTERS,
+    warm_up_rounds=WARM_UP_ROUNDS,
+)
