@@ -13,18 +13,15 @@ from typing import Final
 
 from broker.coordinator.runtime.partition_writer import HighWatermarkListener
 from broker.environment.environment import Clock, Executor
-from broker.replication.directories.slow_directories import SLOW_WRITE_S
 from broker.replication.replica import ACKS_ALL, Replica
 from broker.replication.replica_manager import ReplicaManager
 from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.ids import TopicPartition
-from protocol.records.batch import ATTRIBUTES_POSITION, NO_PRODUCER_ID
-from protocol.records.builder import COVERED
 from protocol.schema import Buffer
 from storage.log import Log
 from storage.producer_entry import TRANSACTION_VERSION_UNKNOWN, VerificationGuard
 from storage.transaction_index import AbortedTransaction
-from storage.validation import CREATE_TIME, AppendOrigin, prepare_append
+from storage.validation import AppendOrigin, prepare_append
 
 ACKS_LEADER: Final = 1
 
@@ -66,7 +63,7 @@ class CoordinatorLog:
         transaction_version: int = TRANSACTION_VERSION_UNKNOWN,
     ) -> int:
         replica = self._leader_replica(topic_partition, leader_epoch)
-        if (last_offset := self._append_unchanged(replica, batch)) >= 0:
+        if (last_offset := replica.append_own(batch)) >= 0:
             return last_offset
         assert not replica.is_writing, "operations wait while they are held up"
         now_ms = self._clock.wall_ms()
@@ -74,31 +71,6 @@ class CoordinatorLog:
         return replica.append(
             prepared, self._required_acks, now_ms, AppendOrigin.COORDINATOR, guard, transaction_version
         ).last_offset
-
-    def _append_unchanged(self, replica: Replica, batch: bytes) -> int:
-        """The fast path, for an uncompressed batch without a producer that the topic stores as it is. The coordinator
-        has only just encoded and timestamped its records, so they are not read again. Returns the last offset, or -1
-        without any effect."""
-        attributes, _, _, timestamp, producer_id, epoch, sequence, count = COVERED.unpack_from(
-            batch, ATTRIBUTES_POSITION
-        )
-        rules, size = replica.settings.rules, len(batch)
-        if (
-            attributes  # Compressed, transactional or a control batch.
-            or producer_id != NO_PRODUCER_ID
-            or size > rules.max_message_bytes
-            or rules.compression
-            or rules.timestamp_type != CREATE_TIME
-            or replica.writes is not None  # The batch must not overtake queued appends.
-            or replica.is_stopped
-            or not replica.state.has_enough_in_sync
-        ):
-            return -1
-        begun_s = self._clock.monotonic()
-        first_offset = replica.append_next(batch, (0, size, count, producer_id, epoch, sequence, timestamp, False))
-        if self._clock.monotonic() - begun_s > SLOW_WRITE_S:
-            self._replicas.slow_directories.after_write(replica.log.log_dir, (begun_s, -1.0))
-        return first_offset + count - 1 if first_offset >= 0 else -1
 
     def delete_records(
         self, topic_partition: TopicPartition, leader_epoch: int, offset: int, synced_offset: int

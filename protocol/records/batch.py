@@ -45,6 +45,8 @@ TIMESTAMP_TYPE_FLAG: Final = 0x08
 TRANSACTIONAL_FLAG: Final = 0x10
 CONTROL_FLAG: Final = 0x20
 DELETE_HORIZON_FLAG: Final = 0x40
+MARKER_ATTRIBUTES: Final = TRANSACTIONAL_FLAG | CONTROL_FLAG
+"""The attributes of a transaction marker as a coordinator writes it."""
 
 _PREFIX = Struct(">qiib")
 
@@ -227,7 +229,8 @@ def read_batch(view: memoryview, position: int, end: int) -> RecordBatch | None:
         _check_partial(view, position, end)
         return None
     _, length, _, magic = _PREFIX.unpack_from(view, position)
-    _check_length(length, position)
+    if length < MESSAGE_BYTES_MIN:
+        _check_length(length, position)
     if not 0 <= magic <= CURRENT_MAGIC:
         raise DecodeError(f"unknown magic {magic} of the batch at position {position}")
     batch_end = position + LOG_OVERHEAD_BYTES + length

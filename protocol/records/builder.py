@@ -9,6 +9,7 @@ MemoryRecords.with...; KIP-98, KIP-595, KIP-630.
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import lru_cache
 from struct import Struct
 from typing import Final
 
@@ -18,6 +19,7 @@ from protocol.records.batch import (
     DELETE_HORIZON_FLAG,
     HEADER_BYTES,
     LOG_OVERHEAD_BYTES,
+    MARKER_ATTRIBUTES,
     NO_PARTITION_LEADER_EPOCH,
     NO_PRODUCER_EPOCH,
     NO_PRODUCER_ID,
@@ -212,13 +214,11 @@ def build_end_transaction_marker(
     partition_leader_epoch: int = NO_PARTITION_LEADER_EPOCH,
 ) -> bytes:
     """The batch that ends a producer's transaction in a partition."""
-    builder = RecordsBuilder(
-        base_offset,
-        producer_id=producer_id,
-        producer_epoch=producer_epoch,
-        is_transactional=True,
-        is_control=True,
-        partition_leader_epoch=partition_leader_epoch,
-    )
-    builder.append(timestamp, *encode_end_transaction_marker(marker))
-    return builder.build()
+    record = _marker_record(marker)
+    covered = COVERED.pack(MARKER_ATTRIBUTES, 0, timestamp, timestamp, producer_id, producer_epoch, NO_SEQUENCE, 1)
+    return seal(base_offset, partition_leader_epoch, covered, record) + covered + record
+
+
+@lru_cache(maxsize=256)
+def _marker_record(marker: EndTransactionMarker) -> bytes:
+    return encode_record(0, 0, *encode_end_transaction_marker(marker), [])

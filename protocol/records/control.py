@@ -12,6 +12,7 @@ EndTransactionMarker do.
 from __future__ import annotations
 
 from enum import IntEnum
+from functools import lru_cache
 from struct import Struct
 from typing import Final, NamedTuple
 
@@ -19,6 +20,9 @@ from protocol.errors import DecodeError
 
 _KEY: Final = Struct(">hh")
 _MARKER_VALUE: Final = Struct(">hi")
+_USUAL_MARKER: Final = Struct(">7sh3sib")
+"""A whole record: all before the type, the type, all before the coordinator's epoch, the epoch, the header count."""
+USUAL_MARKER_BYTES: Final = _USUAL_MARKER.size
 
 
 class ControlRecordType(IntEnum):
@@ -62,6 +66,18 @@ def encode_end_transaction_marker(marker: EndTransactionMarker) -> tuple[bytes, 
     """(key, value)"""
     record_type = ControlRecordType.COMMIT if marker.is_commit else ControlRecordType.ABORT
     return encode_control_key(record_type), _MARKER_VALUE.pack(0, marker.coordinator_epoch)
+
+
+@lru_cache(maxsize=256)
+def decode_usual_marker(records: bytes) -> EndTransactionMarker | None:
+    """Decodes the records of a batch if they are one marker as coordinators write it, with the batch's timestamp. A
+    follower decodes a marker for every transaction, and few of them differ."""
+    if len(records) != _USUAL_MARKER.size:
+        return None
+    head, record_type, middle, coordinator_epoch, headers = _USUAL_MARKER.unpack(records)
+    if (head, middle, headers) != (b"\x20\0\0\0\x08\0\0", b"\x0c\0\0", 0) or record_type not in (0, 1):
+        return None
+    return EndTransactionMarker(record_type == ControlRecordType.COMMIT, coordinator_epoch)
 
 
 def decode_end_transaction_marker(key: bytes | None, value: bytes | None) -> EndTransactionMarker:

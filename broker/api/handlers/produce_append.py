@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 from typing import Any, Final
 
+from broker.coordinator.transactions.transaction_verification import SupportedOperation
 from broker.replication.directories.slow_writes import AppendResult
 from broker.replication.leader.delayed import OffsetQueue
 from broker.replication.partition import NO_EPOCH
@@ -22,6 +23,8 @@ from storage.validation import RecordValidationError, ValidatedAppend, prepare_a
 
 PartitionResponse = ProduceResponse.PartitionProduceResponse
 
+ABORTABLE_VERSION: Final = 11
+ADDING_VERSION: Final = 12
 _REFUSED_BY_THE_LOG: Final = frozenset(
     {
         ErrorCode.INVALID_RECORD,
@@ -46,6 +49,12 @@ _MAGIC: Final = 16
 _ATTRIBUTES_LOW_BYTE: Final = 22
 _TRANSACTIONAL: Final = 0x10
 _COMPRESSION: Final = 0x07
+
+
+def operation_of(api_version: int) -> SupportedOperation:
+    if api_version >= ADDING_VERSION:
+        return SupportedOperation.ADD
+    return SupportedOperation.VERIFY_ABORTABLE if api_version >= ABORTABLE_VERSION else SupportedOperation.VERIFY
 
 
 def has_transaction(records: Any) -> bool:

@@ -43,8 +43,8 @@ class CoordinatorConnection(Protocol):
     def close(self) -> None: ...
 
 
-LocalCoordinator = Callable[[AddPartitionsToTxnRequest], ResultOrFuture[AddPartitionsToTxnResponse]]
-"""This broker's transaction coordinator, with the same request and response as a remote one."""
+LocalCoordinator = Callable[[ProducerTransaction, Collection[TopicPartition], bool], ResultOrFuture[Errors]]
+"""This broker's transaction coordinator. The flag is `verify_only`, and the result has a code for each partition."""
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -98,25 +98,26 @@ class AddPartitionsToTxnManager:
         self, transaction: ProducerTransaction, partitions: Collection[TopicPartition], operation: SupportedOperation
     ) -> ResultOrFuture[Errors]:
         """Asks the coordinator. The response has the errors of partitions, in terms that producers know."""
-        pending = _PendingRequest(transaction, partitions, operation)
+
+        def for_producer(errors: Errors) -> Errors:
+            failed = {each: _error_for_producer(code, operation) for each, code in errors.items() if code}
+            self.failures += len(failed)
+            return failed
+
         broker_id = self._coordinator_of(transaction.transactional_id)
         endpoint = None if broker_id is None else self._endpoint_of(broker_id)
         if broker_id is None or endpoint is None or self._is_closed:
-            pending.fail(ErrorCode.COORDINATOR_NOT_AVAILABLE)
-        elif broker_id == self._node_id:
-            self._ask_here(pending)
-        else:
-            broker = self._brokers.get(broker_id)
-            if broker is None or broker.endpoint != endpoint:
-                if broker is not None:
-                    broker.close()
-                broker = self._brokers[broker_id] = _BrokerQueue(endpoint, self._connect(endpoint))
-            broker.ask(pending)
-        return map_result(result_or_future(pending.deferred), self._count_failures)
-
-    def _count_failures(self, errors: Errors) -> Errors:
-        self.failures += len(errors)
-        return errors
+            return for_producer(dict.fromkeys(partitions, ErrorCode.COORDINATOR_NOT_AVAILABLE))
+        if broker_id == self._node_id:
+            return map_result(self.local(transaction, partitions, not operation.supports_epoch_bump), for_producer)
+        broker = self._brokers.get(broker_id)
+        if broker is None or broker.endpoint != endpoint:
+            if broker is not None:
+                broker.close()
+            broker = self._brokers[broker_id] = _BrokerQueue(endpoint, self._connect(endpoint))
+        pending = _PendingRequest(transaction, partitions, operation)
+        broker.ask(pending)
+        return map_result(result_or_future(pending.deferred), for_producer)
 
     def _coordinator_of(self, transactional_id: str) -> int | None:
         topic = self._image().topics.by_name.get(TRANSACTION_STATE_TOPIC)
@@ -124,23 +125,6 @@ class AddPartitionsToTxnManager:
             return None
         partition = topic.partitions.get(partition_for(transactional_id, len(topic.partitions)))
         return None if partition is None or partition.leader < 0 else partition.leader
-
-    def _ask_here(self, pending: _PendingRequest) -> None:
-        def on_response(response: AddPartitionsToTxnResponse) -> None:
-            _complete_requests(response, {pending.transaction.transactional_id: pending})
-            pending.fail(ErrorCode.NETWORK_EXCEPTION)  # Only if it has no response yet.
-
-        def done(later: asyncio.Future[AddPartitionsToTxnResponse]) -> None:
-            try:
-                on_response(later.result())
-            finally:
-                pending.fail(ErrorCode.NETWORK_EXCEPTION)
-
-        deferred = self.local(AddPartitionsToTxnRequest(transactions=[pending.request()]))
-        if isinstance(deferred, asyncio.Future):
-            deferred.add_done_callback(done)
-        else:
-            on_response(deferred)
 
     def close(self) -> None:
         """Fails all pending requests."""
@@ -225,9 +209,7 @@ def _complete_requests(response: AddPartitionsToTxnResponse, requests: Mapping[s
         if requested is not None:
             requested.deferred.give(
                 {
-                    TopicPartition(topic.name, each.partition_index): _error_for_producer(
-                        each.partition_error_code, requested.operation
-                    )
+                    TopicPartition(topic.name, each.partition_index): ErrorCode(each.partition_error_code)
                     for topic in result.topic_results
                     for each in topic.results_by_partition
                     if each.partition_error_code
@@ -235,10 +217,10 @@ def _complete_requests(response: AddPartitionsToTxnResponse, requests: Mapping[s
             )
 
 
-def _error_for_producer(code: int, operation: SupportedOperation) -> ErrorCode:
+def _error_for_producer(code: ErrorCode, operation: SupportedOperation) -> ErrorCode:
     """Returns the error that the producer knows for this one."""
     if code == ErrorCode.PRODUCER_FENCED:
         return ErrorCode.INVALID_PRODUCER_EPOCH
     if code == ErrorCode.TRANSACTION_ABORTABLE and operation is SupportedOperation.VERIFY:
         return ErrorCode.INVALID_TXN_STATE
-    return ErrorCode(code)
+    return code

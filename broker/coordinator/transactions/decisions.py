@@ -88,8 +88,9 @@ def _may_be(transaction: Transaction, expected: ProducerIdAndEpoch) -> bool:
 def _is_next(transaction: Transaction, producer: ProducerIdAndEpoch) -> bool:
     """Whether the producer already uses the id and epoch that it got with the end of the transaction, while the markers
     are still being written. It has to wait then. After the last epoch of its id it has another id."""
-    is_same = (producer.producer_id, producer.epoch) == identity_when_complete(transaction)
-    return transaction.state.is_prepared and is_same
+    return transaction.state.is_prepared and (producer.producer_id, producer.epoch) == identity_when_complete(
+        transaction
+    )
 
 
 def add_partitions(

@@ -21,13 +21,15 @@ import logging
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from enum import Enum
+from itertools import repeat
 from typing import TYPE_CHECKING, Final, Protocol
 
 from broker.coordinator.runtime.results import ResultOrFuture
+from broker.coordinator.runtime.shard import TransactionMarker
 from broker.coordinator.runtime.timers import Alarm, AlarmClock
-from broker.coordinator.transactions.pending_markers import PendingMarkers
+from broker.coordinator.transactions.pending_markers import MarkerErrors, PartitionMarker, PendingMarkers
 from broker.environment.environment import Clock
-from broker.environment.time_slicing import group_by, slices
+from broker.environment.time_slicing import group_by
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import MetadataImage
 from broker.metadata.publishers import LoaderManifest
@@ -63,11 +65,7 @@ _STATUS_BY_ERROR: Final = {
     ErrorCode.INVALID_PRODUCER_EPOCH: MarkerStatus.REFUSED,
     ErrorCode.TRANSACTION_COORDINATOR_FENCED: MarkerStatus.REFUSED,
 }
-
-
-def marker_status(error: ErrorCode) -> MarkerStatus:
-    """Classifies an error. Unexpected errors, which are fatal in Kafka, are retried here."""
-    return _STATUS_BY_ERROR.get(error, MarkerStatus.RETRY)
+"""Other errors, which are fatal in Kafka, are retried here."""
 
 
 class MarkerEntry:
@@ -101,8 +99,18 @@ def request_of(entries: Iterable[MarkerEntry]) -> WriteTxnMarkersRequest:
     )
 
 
-def errors_of(response: WriteTxnMarkersResponse) -> dict[tuple[int, TopicPartition], ErrorCode]:
-    """Returns the errors by producer id and partition. A producer has one transaction at a time."""
+def _markers_of(entries: Iterable[MarkerEntry]) -> list[PartitionMarker]:
+    markers: list[PartitionMarker] = []
+    for entry in entries:
+        pending = entry.pending
+        marker = TransactionMarker(
+            pending.producer_id, pending.epoch, entry.coordinator_epoch, pending.is_commit, pending.transaction_version
+        )
+        markers += zip(repeat(marker), entry.partitions)
+    return markers
+
+
+def errors_of(response: WriteTxnMarkersResponse) -> MarkerErrors:
     return {
         (marker.producer_id, TopicPartition(topic.name, partition.partition_index)): _code(partition.error_code)
         for marker in response.markers
@@ -121,10 +129,9 @@ def _code(number: int) -> ErrorCode:
 class LocalMarkers(Protocol):
     """The partitions that this broker leads."""
 
-    def write(self, request: WriteTxnMarkersRequest) -> ResultOrFuture[WriteTxnMarkersResponse]:
-        """Handles WriteTxnMarkers locally, without a connection. Every marker is appended by the time this returns or
-        soon after, and the response follows once it is replicated. It never raises; each partition has an error code.
-        """
+    def write_markers(self, markers: Sequence[PartitionMarker]) -> ResultOrFuture[MarkerErrors]:
+        """Every marker is appended by the time this returns or soon after, and the result follows once it is
+        replicated. It never raises; each partition has an error code."""
         ...
 
 
@@ -150,7 +157,7 @@ class MarkerSender:
         self._clock = clock
         self._queues: dict[int, _MarkerQueue] = {}
         self._local_entries: list[MarkerEntry] = []
-        self._local_responses: set[asyncio.Future[WriteTxnMarkersResponse]] = set()
+        self._local_responses: set[asyncio.Future[MarkerErrors]] = set()
         self._waiting: list[MarkerEntry] = []
         """Markers that are grouped by leader again after a pause."""
         self._alarm: Alarm | None = None
@@ -162,8 +169,9 @@ class MarkerSender:
         return len(self._waiting)
 
     def send(self, pending: PendingMarkers) -> None:
-        for partitions in slices(sorted(pending.remaining), PARTITIONS_OF_REQUEST):
-            self._send_to_leaders(MarkerEntry(pending, partitions))
+        partitions = sorted(pending.remaining)
+        for start in range(0, len(partitions), PARTITIONS_OF_REQUEST):
+            self._send_to_leaders(pending, partitions[start : start + PARTITIONS_OF_REQUEST])
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
         if delta.topics_delta is not None or delta.cluster_delta is not None:
@@ -175,7 +183,7 @@ class MarkerSender:
         for broker_id, queue in list(self._queues.items()):
             entries += queue.take_if(lambda entry, of=broker_id: self._is_elsewhere(entry, of))  # type: ignore[misc]
         for entry in entries:
-            self._send_to_leaders(entry)
+            self._send_to_leaders(entry.pending, entry.partitions)
 
     async def close(self) -> None:
         self._is_closed = True
@@ -200,23 +208,20 @@ class MarkerSender:
     def _is_elsewhere(self, entry: MarkerEntry, broker_id: int) -> bool:
         return any(self._leader_of(partition) != broker_id for partition in entry.partitions)
 
-    def _send_to_leaders(self, entry: MarkerEntry) -> None:
-        if entry.pending.is_cancelled or self._is_closed:
+    def _send_to_leaders(self, pending: PendingMarkers, partitions: Sequence[TopicPartition]) -> None:
+        if pending.is_cancelled or self._is_closed:
             return
-        by_leader = group_by(entry.partitions, self._leader_of)
+        by_leader = group_by(partitions, self._leader_of)
         gone = by_leader.pop(None, None)
-        for leader, partitions in by_leader.items():
+        for leader, of_leader in by_leader.items():
             assert leader is not None
-            self._send_to(leader, MarkerEntry(entry.pending, partitions))
+            self._send_to(leader, MarkerEntry(pending, of_leader))
         if gone:
             logger.info(
-                "%s needs no markers in %d partitions that are deleted, such as %s",
-                entry.pending,
-                len(gone),
-                gone[0],
+                "%s needs no markers in %d partitions that are deleted, such as %s", pending, len(gone), gone[0]
             )
             # This is not called within `send`, whose caller is not ready for it.
-            asyncio.get_running_loop().call_soon(entry.pending.written, set(gone))
+            asyncio.get_running_loop().call_soon(pending.written, set(gone))
 
     def _send_to(self, leader: int, entry: MarkerEntry) -> None:
         if leader == self._broker_id:
@@ -246,7 +251,7 @@ class MarkerSender:
         self._alarm = None
         entries, self._waiting = self._waiting, []
         for entry in entries:
-            self._send_to_leaders(entry)
+            self._send_to_leaders(entry.pending, entry.partitions)
 
     # ---- results
 
@@ -254,12 +259,12 @@ class MarkerSender:
         entries, self._local_entries = self.ready(self._local_entries), []
         if not entries:
             return
-        local_response = self._local.write(request_of(entries))
+        local_response = self._local.write_markers(_markers_of(entries))
         if not isinstance(local_response, asyncio.Future):
             self.on_response(entries, local_response)
             return
 
-        def on_done(done: asyncio.Future[WriteTxnMarkersResponse]) -> None:
+        def on_done(done: asyncio.Future[MarkerErrors]) -> None:
             self._local_responses.discard(done)
             error = None if done.cancelled() else done.exception()
             if error is not None:
@@ -282,20 +287,19 @@ class MarkerSender:
                 wanted.append(entry)
         return wanted
 
-    def on_response(self, entries: Iterable[MarkerEntry], response: WriteTxnMarkersResponse) -> None:
-        errors = errors_of(response)
+    def on_response(self, entries: Iterable[MarkerEntry], errors: MarkerErrors) -> None:
         for entry in entries:
             if not entry.pending.is_cancelled:
                 self._handle_errors(entry, errors)
 
-    def _handle_errors(self, entry: MarkerEntry, errors: dict[tuple[int, TopicPartition], ErrorCode]) -> None:
+    def _handle_errors(self, entry: MarkerEntry, errors: MarkerErrors) -> None:
         pending = entry.pending
         written: set[TopicPartition] = set()
         again: list[TopicPartition] = []
         for partition in entry.partitions:
             # If the response leaves out a partition, its marker is sent again.
             error = errors.get((pending.producer_id, partition), ErrorCode.UNKNOWN_SERVER_ERROR)
-            outcome = marker_status(error)
+            outcome = _STATUS_BY_ERROR.get(error, MarkerStatus.RETRY)
             if outcome is MarkerStatus.REFUSED and not self._is_of_earlier_epoch(entry):
                 logger.error("%s is refused by %s: %s; it is not sent again", pending, partition, error.name)
                 pending.cancel()
@@ -393,4 +397,4 @@ class _MarkerQueue:
             self._sender.failed(entries)
         else:
             assert isinstance(response, WriteTxnMarkersResponse)
-            self._sender.on_response(entries, response)
+            self._sender.on_response(entries, errors_of(response))

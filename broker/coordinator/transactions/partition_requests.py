@@ -13,6 +13,7 @@ from typing import Final, TypeAlias
 from broker.coordinator.runtime.results import ResultOrFuture, gather_results, map_result
 from broker.coordinator.transactions.transaction import ProducerIdAndEpoch
 from broker.coordinator.transactions.transaction_coordinator import TransactionCoordinator
+from broker.coordinator.transactions.transaction_verification import ProducerTransaction
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.add_partitions_to_txn import AddPartitionsToTxnRequest, AddPartitionsToTxnResponse
@@ -54,24 +55,35 @@ class PartitionRequests:
                 ]
             )
 
-        outcomes = [self._add(transaction, version, refused) for transaction in request.transactions]
+        outcomes = [
+            self.add(
+                ProducerTransaction(each.transactional_id, each.producer_id, each.producer_epoch),
+                [TopicPartition(topic.name, index) for topic in each.topics for index in topic.partitions],
+                each.verify_only,
+                version,
+                refused,
+            )
+            for each in request.transactions
+        ]
         return map_result(gather_results(outcomes), respond)
 
-    def _add(
+    def add(
         self,
-        transaction: AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction,
-        version: int,
-        refused: Collection[str],
+        transaction: ProducerTransaction,
+        partitions: Collection[TopicPartition],
+        verify_only: bool,
+        version: int = NEWEST_VERSION,
+        refused: Collection[str] = (),
     ) -> ResultOrFuture[Errors]:
-        partitions = [TopicPartition(topic.name, index) for topic in transaction.topics for index in topic.partitions]
-        problems = {each: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION for each in partitions if not self._exists(each)}
-        if refused:
+        """Handles one transaction, and returns a code for each partition."""
+        if refused or not all(map(self._exists, partitions)):
+            problems = {each: ErrorCode.UNKNOWN_TOPIC_OR_PARTITION for each in partitions if not self._exists(each)}
             problems |= {each: ErrorCode.TOPIC_AUTHORIZATION_FAILED for each in partitions if each.topic in refused}
-        if problems:
-            return {each: problems.get(each, ErrorCode.OPERATION_NOT_ATTEMPTED) for each in partitions}
-        producer = ProducerIdAndEpoch(transaction.producer_id, transaction.producer_epoch)
-        transactional_id, requested = transaction.transactional_id, frozenset(partitions)
-        if transaction.verify_only:
+            if problems:
+                return {each: problems.get(each, ErrorCode.OPERATION_NOT_ATTEMPTED) for each in partitions}
+        transactional_id, producer_id, epoch = transaction
+        producer, requested = ProducerIdAndEpoch(producer_id, epoch), frozenset(partitions)
+        if verify_only:
             return map_result(
                 self._coordinator.verify_partitions(transactional_id, producer, requested),
                 lambda errors: {each: errors[each] for each in partitions},
@@ -80,7 +92,7 @@ class PartitionRequests:
         client_version = BROKER_TRANSACTION_VERSION if is_of_broker else CLIENT_TRANSACTION_VERSION
 
         def respond(error: ErrorCode) -> Errors:
-            if error == ErrorCode.PRODUCER_FENCED and version < FENCED_VERSION:
+            if version < FENCED_VERSION and error == ErrorCode.PRODUCER_FENCED:
                 error = ErrorCode.INVALID_PRODUCER_EPOCH
             return dict.fromkeys(partitions, error)
 

@@ -42,20 +42,17 @@ class TransactionState(IntEnum):
     COMPLETE_COMMIT = 4
     COMPLETE_ABORT = 5
 
+    def __init__(self, _: int) -> None:
+        # These are attributes, because every transaction reads them some twenty times.
+        self.is_prepared = self.name.startswith("PREPARE")
+        """Whether the end of the transaction is decided, and its markers are being written."""
+        self.is_at_rest = self.name == "EMPTY" or self.name.startswith("COMPLETE")
+        """Whether there is no transaction."""
+
     @property
     def title(self) -> str:
         """The name that Kafka's APIs have for the state."""
         return self.name.title().replace("_", "")
-
-    @property
-    def is_prepared(self) -> bool:
-        """Whether the end of the transaction is decided, and its markers are being written."""
-        return self in (TransactionState.PREPARE_COMMIT, TransactionState.PREPARE_ABORT)
-
-    @property
-    def is_at_rest(self) -> bool:
-        """Whether there is no transaction."""
-        return self in (TransactionState.EMPTY, TransactionState.COMPLETE_COMMIT, TransactionState.COMPLETE_ABORT)
 
 
 STATES_BY_TITLE: Final = {state.title: state for state in TransactionState}

@@ -6,19 +6,20 @@ producer epoch must not be older than the last one (from transaction version 2 o
 coordinator may have replaced the one that sends it. It counts when the high watermark covers it. The group coordinator
 writes the markers of `__consumer_offsets`, because they change its state.
 
-The transaction coordinator of this same broker calls `write` as well, without a connection. Counterpart:
+The transaction coordinator of this same broker calls `write_markers`, without a request. Counterpart:
 KafkaApis.handleWriteTxnMarkersRequest; KIP-98, KIP-890, KIP-1228.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
 from broker.coordinator.groups.group_coordinator import GroupCoordinator
-from broker.coordinator.runtime.results import ResultOrFuture
+from broker.coordinator.runtime.results import ResultOrFuture, map_result
 from broker.coordinator.runtime.shard import TransactionMarker
+from broker.coordinator.transactions.pending_markers import MarkerErrors, PartitionMarker
 from broker.environment.environment import Clock
 from broker.replication.directories.slow_writes import AppendResult
 from broker.replication.leader.delayed import DelayedProduce, OnOutcome
@@ -31,8 +32,7 @@ from protocol.messages.write_txn_markers import WriteTxnMarkersRequest, WriteTxn
 from protocol.records.batch import NO_PRODUCER_EPOCH
 from protocol.records.builder import build_end_transaction_marker
 from protocol.records.control import EndTransactionMarker
-from storage.log import AppendInfo
-from storage.producer_entry import TRANSACTION_VERSION_UNKNOWN
+from storage.producer_entry import TRANSACTION_VERSION_UNKNOWN, CommitMarker
 from storage.validation import AppendOrigin, prepare_append
 
 APPENDS_PER_SLICE: Final = 64
@@ -58,28 +58,27 @@ class TransactionMarkers:
         self._timeout_ms = timeout_ms
 
     def write(self, request: WriteTxnMarkersRequest) -> ResultOrFuture[WriteTxnMarkersResponse]:
-        """Writes the markers of a request, in order within each partition. The response follows when all are committed
-        or have failed."""
-        count = sum(len(topic.partition_indexes) for each in request.markers for topic in each.topics)
-        writing = _MarkerWrites(self._timeout_ms() / 1000)
-        if count > APPENDS_PER_SLICE:
-            return asyncio.get_running_loop().create_task(self._write_in_slices(request, writing))
-        for marker, partition in _requested_markers(request):
-            self._write_one(marker, partition, writing)
-        return writing.response()
+        return map_result(self.write_markers(list(_requested_markers(request))), _response_of)
 
-    async def _write_in_slices(
-        self, request: WriteTxnMarkersRequest, writing: _MarkerWrites
-    ) -> WriteTxnMarkersResponse:
-        for number, (marker, partition) in enumerate(_requested_markers(request), 1):
+    def write_markers(self, markers: Sequence[PartitionMarker]) -> ResultOrFuture[MarkerErrors]:
+        """Writes markers, in order within each partition. The result follows when all are committed or have failed."""
+        writing = _MarkerWrites(self._timeout_ms)
+        if len(markers) > APPENDS_PER_SLICE:
+            return asyncio.get_running_loop().create_task(self._write_in_slices(markers, writing))
+        for marker, partition in markers:
+            self._write_one(marker, partition, writing)
+        return writing.result()
+
+    async def _write_in_slices(self, markers: Sequence[PartitionMarker], writing: _MarkerWrites) -> MarkerErrors:
+        for number, (marker, partition) in enumerate(markers, 1):
             self._write_one(marker, partition, writing)
             if number % APPENDS_PER_SLICE == 0:
                 await asyncio.sleep(0)
-        outcome = writing.response()
+        outcome = writing.result()
         return await outcome if isinstance(outcome, asyncio.Future) else outcome
 
     def _write_one(self, marker: TransactionMarker, partition: TopicPartition, writing: _MarkerWrites) -> None:
-        replica = self._replicas.find(*partition)
+        replica = self._replicas.by_name.get(partition)
         finish = writing.expect(marker.producer_id, partition)
         if replica is None:
             finish(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION)
@@ -114,6 +113,11 @@ class TransactionMarkers:
         )
         origin = AppendOrigin.COORDINATOR
         try:
+            if marker.is_commit and not self._replicas.slow_directories.slow:
+                offset = replica.append_own(batch, CommitMarker(marker.coordinator_epoch, marker.transaction_version))
+                if offset >= 0:
+                    writing.wait_for(replica, offset, finish)
+                    return
             prepared = prepare_append(batch, replica.settings.rules, now_ms=now_ms, origin=origin)
             info = replica.append_or_enqueue(
                 prepared, ACKS_ALL, now_ms, origin, transaction_version=marker.transaction_version
@@ -122,7 +126,7 @@ class TransactionMarkers:
             finish(_code(error))
             return
         if not isinstance(info, asyncio.Future):
-            writing.wait_for(replica, info, finish)
+            writing.wait_for(replica, info.last_offset, finish)
             return
 
         def appended(done: asyncio.Future[AppendResult]) -> None:
@@ -130,7 +134,7 @@ class TransactionMarkers:
             if error is not None:
                 finish(_code(error))
             elif replica.leads_in(done.result().leader_epoch):
-                writing.wait_for(replica, done.result().info, finish)
+                writing.wait_for(replica, done.result().info.last_offset, finish)
             else:  # Another leader's high watermark does not confirm records written here.
                 finish(ErrorCode.NOT_LEADER_OR_FOLLOWER)
 
@@ -140,52 +144,56 @@ class TransactionMarkers:
 class _MarkerWrites:
     """The markers of one request, and their results so far."""
 
-    def __init__(self, timeout_s: float) -> None:
-        self._timeout_s = timeout_s
-        self._results: dict[int, dict[TopicPartition, ErrorCode]] = {}
+    def __init__(self, timeout_ms: Callable[[], int]) -> None:
+        self._timeout_ms = timeout_ms
+        self._errors: MarkerErrors = {}
         self._open = 0
-        self._future: asyncio.Future[WriteTxnMarkersResponse] | None = None
+        self._future: asyncio.Future[MarkerErrors] | None = None
         self._delayed: DelayedProduce | None = None
 
     def expect(self, producer_id: int, partition: TopicPartition) -> OnOutcome:
         self._open += 1
 
         def finish(code: ErrorCode) -> None:
-            self._results.setdefault(producer_id, {})[partition] = code
+            self._errors[producer_id, partition] = code
             self._open -= 1
             if not self._open and self._future is not None and not self._future.done():
-                self._future.set_result(self._response())
+                self._future.set_result(self._errors)
 
         return finish
 
-    def wait_for(self, replica: Replica, info: AppendInfo, finish: OnOutcome) -> None:
+    def wait_for(self, replica: Replica, offset: int, finish: OnOutcome) -> None:
         """Finishes the marker once the high watermark covers it."""
-        end_offset = info.last_offset + 1
+        end_offset = offset + 1
         if replica.log.high_watermark >= end_offset:
             finish(replica.state.acknowledgement)
         elif not replica.state.is_leader or replica.is_stopped:
             finish(ErrorCode.NOT_LEADER_OR_FOLLOWER)
         else:
             if self._delayed is None or self._delayed.future.done():
-                self._delayed = DelayedProduce(asyncio.get_running_loop(), self._timeout_s)
+                self._delayed = DelayedProduce(asyncio.get_running_loop(), self._timeout_ms() / 1000)
             self._delayed.wait_for(replica.high_watermark_waiters, end_offset, finish)
 
-    def response(self) -> ResultOrFuture[WriteTxnMarkersResponse]:
+    def result(self) -> ResultOrFuture[MarkerErrors]:
         if not self._open:
-            return self._response()
+            return self._errors
         self._future = asyncio.get_running_loop().create_future()
         return self._future
 
-    def _response(self) -> WriteTxnMarkersResponse:
-        return WriteTxnMarkersResponse(
-            markers=[
-                WriteTxnMarkersResponse.WritableTxnMarkerResult(producer_id=producer_id, topics=_by_topic(errors))
-                for producer_id, errors in self._results.items()
-            ]
-        )
+
+def _response_of(errors: MarkerErrors) -> WriteTxnMarkersResponse:
+    by_producer: dict[int, dict[TopicPartition, ErrorCode]] = {}
+    for (producer_id, partition), error in errors.items():
+        by_producer.setdefault(producer_id, {})[partition] = error
+    return WriteTxnMarkersResponse(
+        markers=[
+            WriteTxnMarkersResponse.WritableTxnMarkerResult(producer_id=producer_id, topics=_by_topic(of_producer))
+            for producer_id, of_producer in by_producer.items()
+        ]
+    )
 
 
-def _requested_markers(request: WriteTxnMarkersRequest) -> Iterator[tuple[TransactionMarker, TopicPartition]]:
+def _requested_markers(request: WriteTxnMarkersRequest) -> Iterator[PartitionMarker]:
     for each in request.markers:
         marker = TransactionMarker(
             each.producer_id,

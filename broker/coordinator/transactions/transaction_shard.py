@@ -18,6 +18,7 @@ from __future__ import annotations
 import logging
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from functools import partial
 from typing import Any, Final, NamedTuple
 
 import msgspec
@@ -116,7 +117,7 @@ class TransactionShard:
         self._transaction_version = transaction_version
         self._coordinator_epoch = coordinator_epoch
         self._counters = counters
-        self._announced: dict[int, tuple[TransactionLogValue, Transaction]] = {}
+        self._announced: dict[int, tuple[object, Transaction]] = {}
         """The transactions whose records the last operation has returned, by id() of the value. They are replayed next,
         or never."""
 
@@ -276,10 +277,10 @@ class TransactionShard:
 
     def _records(self, *transactions: Transaction) -> list[CoordinatorRecord]:
         version = self._transaction_version()
-        records = [record_of(transaction, version) for transaction in transactions]
+        records = []
         self._announced = {}
-        for transaction, record in zip(transactions, records, strict=True):
-            assert isinstance(record.value, TransactionLogValue)
+        for transaction in transactions:
+            records.append(record := record_of(transaction, version))
             self._announced[id(record.value)] = record.value, transaction
         return records
 
@@ -321,10 +322,10 @@ class TransactionShard:
 
     def _on_written(self, pending: PendingMarkers) -> None:
         # This is done at once, because the producer has to repeat all its requests until then.
-        self._timers.run(_completion_key(pending), lambda now_ms: self._complete(pending, now_ms))
+        self._timers.run(_completion_key(pending), partial(self._complete, pending))
 
     def _schedule_completion(self, pending: PendingMarkers, delay_ms: int) -> None:
-        self._timers.schedule(_completion_key(pending), delay_ms, lambda now_ms: self._complete(pending, now_ms))
+        self._timers.schedule(_completion_key(pending), delay_ms, partial(self._complete, pending))
 
     def _complete(self, pending: PendingMarkers, now_ms: int) -> CoordinatorResult[None]:
         transactional_id = pending.transactional_id
@@ -471,8 +472,8 @@ def transaction_of(transactional_id: str, value: TransactionLogValue) -> Transac
 
 
 def _partitions_schema(transaction: Transaction) -> list[TransactionLogValue.PartitionsSchema] | None:
-    if transaction.state is TransactionState.EMPTY:
-        return None
+    if not transaction.partitions:
+        return None if transaction.state is TransactionState.EMPTY else []
     return [
         TransactionLogValue.PartitionsSchema(topic=topic, partition_ids=partitions)
         for topic, partitions in by_topic(transaction.partitions).items()

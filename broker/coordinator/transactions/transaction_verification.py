@@ -23,9 +23,8 @@ class SupportedOperation(Enum):
     ADD = "add"
     """The client leaves it to the broker to add the partition (transaction version 2)."""
 
-    @property
-    def supports_epoch_bump(self) -> bool:
-        return self is SupportedOperation.ADD
+    def __init__(self, _: str) -> None:
+        self.supports_epoch_bump = self.name == "ADD"
 
 
 class ProducerTransaction(NamedTuple):

@@ -57,7 +57,7 @@ class TransactionVerifier:
     ) -> Verifying:
         if not operation.supports_epoch_bump and not self._config().transaction_partition_verification_enable:
             return _NOTHING_TO_VERIFY
-        if any(self._is_written_to(each) for each in sequences):
+        if any(map(self._is_written_to, sequences)):
             return self._ask(transaction, sequences, operation, asks_again)
         begun = _PendingVerifications(transaction, operation)
         for partition, sequence in sequences.items():
@@ -72,8 +72,8 @@ class TransactionVerifier:
         return begun.verified(outcome)
 
     def _is_written_to(self, partition: TopicPartition) -> bool:
-        replica = self._replicas.find(*partition)
-        return replica is not None and replica.is_writing
+        replica = self._replicas.by_name.get(partition)
+        return replica is not None and replica.writes is not None and replica.is_writing
 
     async def _begin(
         self, transaction: ProducerTransaction, sequences: Mapping[TopicPartition, int], operation: SupportedOperation

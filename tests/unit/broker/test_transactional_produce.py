@@ -12,7 +12,6 @@ import pytest
 from broker.coordinator.transactions.transaction_verification import ProducerTransaction
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
-from protocol.messages.add_partitions_to_txn import AddPartitionsToTxnRequest, AddPartitionsToTxnResponse
 from protocol.messages.fetch import FetchResponse
 from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 from protocol.messages.produce import ProduceRequest, ProduceResponse
@@ -32,7 +31,6 @@ from tests.unit.broker.mini_node import (
     produce_request,
     values_of,
 )
-from tests.unit.broker.transactions import added
 
 PRODUCER = 7
 T0 = TopicPartition("t", 0)
@@ -49,20 +47,15 @@ class Coordinator:
         self.answers: list[ErrorCode] = []
         self.gate: asyncio.Event | None = None
 
-    def __call__(self, request: AddPartitionsToTxnRequest) -> asyncio.Future[AddPartitionsToTxnResponse]:
-        (asked,) = request.transactions
-        partitions = [TopicPartition(topic.name, index) for topic in asked.topics for index in topic.partitions]
-        transaction = ProducerTransaction(asked.transactional_id, asked.producer_id, asked.producer_epoch)
-        self.asked.append((transaction, sorted(partitions), asked.verify_only))
+    def __call__(self, transaction, partitions, verify_only):
+        self.asked.append((transaction, sorted(partitions), verify_only))
         error = self.answers.pop(0) if self.answers else ErrorCode.NONE
-        return asyncio.ensure_future(self._answer(asked, error))
+        return asyncio.ensure_future(self._answer(partitions, error))
 
-    async def _answer(
-        self, asked: AddPartitionsToTxnRequest.AddPartitionsToTxnTransaction, error: ErrorCode
-    ) -> AddPartitionsToTxnResponse:
+    async def _answer(self, partitions, error):
         if self.gate is not None:
             await self.gate.wait()
-        return added([asked], error)
+        return dict.fromkeys(partitions, error)
 
 
 node = node_fixture({"add.partitions.to.txn.retry.backoff.max.ms": "60000"}, topics={"t": 2, "__transaction_state": 3})

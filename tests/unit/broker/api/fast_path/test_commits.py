@@ -8,7 +8,7 @@ from random import Random
 import pytest
 
 from broker.environment.environment import SystemClock
-from broker.node.coordinator_log import CoordinatorLog
+from broker.replication.replica import Replica
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
 from protocol.errors import ErrorCode
 from protocol.ids import Uuid
@@ -73,7 +73,6 @@ async def history(directory, codec, use_general_path):
         (shard,) = groups.active_shards()
         if use_general_path:
             shard.offsets._commit_encoded = lambda *_: None
-            groups._writer._append_unchanged = lambda *_: -1
         for key, value in SETTINGS:
             for setting in value, None:
                 await node.publish(
@@ -93,14 +92,15 @@ async def history(directory, codec, use_general_path):
 async def test_random_commits(tmp_path, monkeypatch, codec):
     needs(native is not None, "the C extension (ops/build_native.py)")
     monkeypatch.setattr(SystemClock, "wall_ms", lambda _: 1_800_000_000_000)
-    offsets, append_unchanged = [], CoordinatorLog._append_unchanged
+    offsets, append_own = [], Replica.append_own
 
     def counted(*arguments):
-        offsets.append(append_unchanged(*arguments))
+        offsets.append(append_own(*arguments))
         return offsets[-1]
 
-    monkeypatch.setattr(CoordinatorLog, "_append_unchanged", counted)
+    monkeypatch.setattr(Replica, "append_own", counted)
     fast = await history(tmp_path / "fast", codec, use_general_path=False)
+    monkeypatch.setattr(Replica, "append_own", lambda *_: -1)
     assert fast == await history(tmp_path / "general", codec, use_general_path=True)
     assert (max(offsets) > 0) == (codec == "0")
     codes = {each.error_code for response in fast[0] for topic in response.topics for each in topic.partitions}

@@ -53,18 +53,14 @@ class Bench:
         self.image = image(leader)
         self.endpoint: Endpoint | None = Endpoint("PLAINTEXT", "two", 9092, 0)
         self.links: list[Link] = []
-        self.here = Link(self.endpoint)
+        self.asked_here = []
         self.manager = AddPartitionsToTxnManager(
             1, lambda: self.image, lambda _: self.endpoint, self._connect, self._ask_here
         )
 
-    def _ask_here(self, request: AddPartitionsToTxnRequest) -> AddPartitionsToTxnResponse:
-        self.here.requests.append(request)
-        self.here.answers.append(asyncio.get_running_loop().create_future())
-        self.here.answer(ErrorCode.PRODUCER_FENCED)
-        response = self.here.answers[-1].result()
-        assert isinstance(response, AddPartitionsToTxnResponse)
-        return response
+    def _ask_here(self, transaction, partitions, verify_only):
+        self.asked_here.append(transaction)
+        return dict.fromkeys(partitions, ErrorCode.PRODUCER_FENCED)
 
     def _connect(self, endpoint: Endpoint) -> Link:
         self.links.append(Link(endpoint))
@@ -216,7 +212,7 @@ async def test_without_a_coordinator() -> None:
 async def test_coordinator_of_this_broker_is_called() -> None:
     bench = Bench(leader=1)
     assert await (await bench.ask()) == {T0: ErrorCode.INVALID_PRODUCER_EPOCH}
-    assert bench.links == [] and len(bench.here.requests) == 1
+    assert bench.links == [] and len(bench.asked_here) == 1
 
 
 async def test_broker_that_moved_is_asked_at_its_new_place() -> None:

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from operator import itemgetter
 
-from broker.coordinator.transactions.marker_sender import RETRY_S, MarkerSender
+from broker.coordinator.transactions.marker_sender import RETRY_S, MarkerSender, errors_of
 from broker.coordinator.transactions.pending_markers import PendingMarkers
 from broker.coordinator.transactions.transaction import Transaction, TransactionState
+from broker.environment.deferred import then
+from broker.environment.time_slicing import group_by
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import EMPTY_IMAGE, MetadataImage, MetadataProvenance
 from broker.metadata.publishers import LoaderManifest
@@ -18,6 +21,7 @@ from protocol.messages.write_txn_markers import WriteTxnMarkersRequest, WriteTxn
 from protocol.metadata.topics import PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord
 from protocol.schema import Message
 from tests.support.coordinator_log import VirtualTime
+from tests.unit.broker import transactions
 
 OWN, OTHER, THIRD = 1, 2, 3
 TOPIC_ID = Uuid(b"t" * 16)
@@ -65,6 +69,16 @@ class Broker:
         future: asyncio.Future[WriteTxnMarkersResponse] = asyncio.get_running_loop().create_future()
         self.asked.append((request, future))
         return future
+
+    def write_markers(self, markers):
+        partitions = group_by(markers, itemgetter(0))
+        request = WriteTxnMarkersRequest(
+            markers=[
+                transactions.marker(*(each for _, each in of_marker), producer_id=marker.producer_id)
+                for marker, of_marker in partitions.items()
+            ]
+        )
+        return then(self.write(request), errors_of)
 
     async def send(self, request: WriteTxnMarkersRequest) -> Message:
         return await self.write(request)
