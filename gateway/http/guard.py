@@ -165,4 +165,4 @@ def _declared_bytes(headers: Mapping[str, str]) -> int:
     """Returns the declared body size. A request that declares none may be of any size."""
     if "transfer-encoding" in headers:
         return BODY_BYTES_MAX + 1
-    return int(headers.get("content-length", "0"))  # h11 lets nothing else through.
+    return int(headers.get("content-length", "0"))  # The parser lets nothing else through.
