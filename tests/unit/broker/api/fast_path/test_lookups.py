@@ -19,6 +19,7 @@ from protocol.metadata.brokers import RegisterBrokerRecord
 from protocol.metadata.configs import FeatureLevelRecord
 from protocol.metadata.security import AccessControlEntryRecord, RemoveAccessControlEntryRecord
 from protocol.metadata.topics import PartitionChangeRecord
+from protocol.schema import decode
 from tests.support.quotas import quota_record
 from tests.unit.broker.mini_node import batch, connected, node_fixture, produce
 
@@ -109,11 +110,12 @@ async def test_end_offsets(node, monkeypatch):
     await node.create_topic("plain", 3, leader_epoch=2)
     await node.create_topic("leaderless", 3, leader=-1, leader_epoch=2)
     behind = await node.create_topic("behind", 3, replicas=[1, 2], isr=[1, 2])
-    random, fast, end_offsets = Random(1), [], list_offsets._OffsetResults._end_offsets
+    random, fast, end_offsets = Random(1), [], list_offsets._end_offsets
 
-    def counted(results, topic):
-        fast.append(end_offsets(results, topic))
-        return fast[-1]
+    def counted(request, count, context):
+        if encoded := end_offsets(request, count, context):
+            fast.extend(decode(ListOffsetsResponse, context.api_version, encoded.body).topics)
+        return encoded
 
     def random_topic():
         partitions = [
@@ -134,14 +136,14 @@ async def test_end_offsets(node, monkeypatch):
         # The next leader epoch begins above the high watermark.
         await node.publish(PartitionChangeRecord(topic_id=behind, partition_id=0, leader=1))
         for _ in range(400):
-            version, topics = random.choice((2, 4, 7, 11)), [random_topic() for _ in range(random.choice((1, 1, 2)))]
+            version, topics = random.choice((2, 4, 5, 6, 11)), [random_topic() for _ in range(random.choice((1, 1, 2)))]
             replica_id = random.choice((-1, -1, -1, -2, 2))
             request = ListOffsetsRequest(replica_id=replica_id, isolation_level=random.randrange(2), topics=topics)
-            monkeypatch.setattr(list_offsets._OffsetResults, "_end_offsets", counted)
+            monkeypatch.setattr(list_offsets, "_end_offsets", counted)
             found = await client.ask(request, version, ListOffsetsResponse)
-            monkeypatch.setattr(list_offsets._OffsetResults, "_end_offsets", lambda *_: None)
+            monkeypatch.setattr(list_offsets, "_end_offsets", lambda *_: None)
             assert await client.ask(request, version, ListOffsetsResponse) == found
-    assert {each.offset for results in fast for each in results or ()} == {0, 1, 2}
+    assert {each.offset for topic in fast for each in topic.partitions} == {0, 1, 2}
 
 
 async def test_cached_api_versions_follow_features_and_quotas(node):
