@@ -1,6 +1,7 @@
 """Makes a backup point every interval in which something has changed. It runs on the active broker with the lowest id.
 
-1. Poll: if no broker reports a change, and the metadata has none, the store gets no request.
+1. Poll: if no broker reports a change, and the metadata has none, no point is made. The store is only asked now and
+   then whether a restore has taken the backup over.
 2. Cut: all brokers pause their high watermarks, and then all resume (participant.py).
 3. The metadata is brought up to date. A position counts only if its leader epoch is still the partition's.
 4. Each broker uploads the new records up to its positions.
@@ -39,6 +40,9 @@ PAUSE_MS: Final = 50
 """The limit of a pause. It doubles while it is too short for the cluster."""
 STALE_INTERVALS: Final = 2
 """How long partitions must be stale before an incomplete point is written."""
+IDLE_LISTING_INTERVALS: Final = 12
+IDLE_LISTING_S_MAX: Final = 60.0
+"""How often an idle cluster looks for points of another writer."""
 
 
 class Cut(NamedTuple):
@@ -71,6 +75,7 @@ class Coordinator:
         self._stale_since_s: float | None = None
         """When the current wait for stale partitions began; None if there is none."""
         self._expiry_s = self._clock.monotonic() + writer.expiry_period_s
+        self._listed_s = self._clock.monotonic()
         self._has_written = False
         self._erased_expiry_s = math.inf
         """When the points from before the last erasure leave the window, so that an extra expiry is due."""
@@ -95,7 +100,7 @@ class Coordinator:
             writer.doubt()
         is_expiry_due = now.monotonic_s >= min(self._expiry_s, self._erased_expiry_s)
         is_idle = _digests(polled) == self._digests and not is_expiry_due and not self._has_work(now)
-        if is_idle and await writer.has_metadata(image):
+        if is_idle and await writer.has_metadata(image) and not await self._finds_other_writer(now):
             self._note_current(now)
             return
         self._digests = {}  # If this attempt fails, the next must not find the cluster idle.
@@ -118,6 +123,16 @@ class Coordinator:
         writer, maintenance = self._writer, self._maintenance
         is_rewriting = maintenance.is_repairing or maintenance.is_erasing or self._is_erasure_due(now)
         return is_rewriting or writer.needs_full or writer.is_proof_deleted
+
+    async def _finds_other_writer(self, now: Instant) -> bool:
+        """A busy cluster notices a restore by the conditional write of its next point, but an idle one writes none."""
+        if now.monotonic_s - self._listed_s < min(
+            IDLE_LISTING_INTERVALS * self._context.interval_s, IDLE_LISTING_S_MAX
+        ):
+            return False
+        is_found = await self._writer.has_newer_point()
+        self._listed_s = now.monotonic_s
+        return is_found
 
     def _note_current(self, time: Instant) -> None:
         # An incomplete point may lack committed records of its stale partitions.

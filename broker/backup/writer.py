@@ -145,6 +145,13 @@ class PointWriter:
             self.is_owner = True
         self._in_sync_s = begun_s  # Another point may have appeared during the reads.
 
+    async def has_newer_point(self) -> bool:
+        """Whether another writer has added a point, so that a `sync` is due. Raises StoreError."""
+        if await self._store.run(ReadLatest(self.next_number - 1)) is None:
+            return False
+        self.doubt()
+        return True
+
     async def _check_ownership(self, header: PointHeader) -> None:
         context, image = self._context, self._context.image()
         try:

@@ -247,3 +247,16 @@ print([name for name in sys.modules if name.startswith(("broker.backup", "storag
 """
     done = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=True)
     assert done.stdout == "[]\n"
+
+
+@run()
+async def test_an_idle_cluster_notices_within_a_minute_that_its_backup_was_taken_over(cluster):
+    await cluster.create("orders")
+    await cluster.until_backed_up()
+    await asyncio.sleep(20)
+    state = cluster.chain.state(cluster.chain.latest().number)
+    header = replace(state.header, number=state.header.number + 1, generation="restored")
+    cluster.chain.append(full_point(replace(state, header=header)))
+    await asyncio.sleep(66)
+    assert cluster.status().state == "fenced"
+    assert "barnabas.backup.take.over=restored" in cluster.status().reason

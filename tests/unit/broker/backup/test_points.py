@@ -25,7 +25,7 @@ def check_intact(cluster):
 
 
 @run()
-async def test_a_point_has_the_records_and_an_idle_node_makes_no_requests(cluster):
+async def test_a_point_has_the_records_and_an_idle_node_makes_one_listing_per_minute(cluster):
     await cluster.create("orders")
     await cluster.produce("orders", b"one")
     await cluster.until_backed_up()
@@ -36,9 +36,9 @@ async def test_a_point_has_the_records_and_an_idle_node_makes_no_requests(cluste
     assert cluster.values("orders", number=first.number) == [b"one"]
     assert cluster.chain.latest().metadata_key == first.metadata_key
 
-    before = cluster.requests_count()
-    await asyncio.sleep(120)
-    assert cluster.requests_count() == before
+    cluster.store.counts.clear()
+    await asyncio.sleep(130)
+    assert cluster.requests_count() == cluster.store.counts["store list"] == 2
     assert cluster.running[0].node.broker.backup.age_s <= 5
 
 
