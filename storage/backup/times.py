@@ -2,7 +2,8 @@
 
 A point has the time of its writer's clock. If that is before the time of the previous point, one of the two is wrong,
 and all later headers list a `ClockStep`. At first the present clock counts as right: the earlier points were made while
-it was ahead. If the time then jumps forward past them, it was behind instead.
+it was ahead. If the time then jumps forward past them, it was behind instead. And if it
+steps back once more by about as much, it was ahead twice, as when one broker with a wrong clock writes now and then.
 
 Either way, a point with a wrong time counts as made at the next right one. So no restore to a time has records from
 after it, and no point expires early.
@@ -10,6 +11,7 @@ after it, and no point expires early.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -19,18 +21,38 @@ from storage.backup.points import ClockStep, PointHeader
 SKEW_MS: Final = 2000
 """Brokers' clocks differ a little. A point that is earlier by at most this gets the time of the previous one."""
 STEPS_MAX: Final = 100
+SAME_STEP_MS: Final = 3_600_000
+"""Two steps between the same two clocks differ by the pauses between points. This much of that is allowed for."""
 
 
 def time_of(header: PointHeader, latest: PointHeader) -> int:
     """Returns the time of a point as a later one knows it. It never decreases from one point to the next."""
     time_ms = header.time_ms
-    for step in latest.clock_steps:
+    for step in _valid_steps(latest.clock_steps):
         if not step.end:
             if header.number < step.number:
                 time_ms = min(time_ms, step.after_ms)
         elif step.number <= header.number < step.end:
             time_ms = step.end_ms
     return time_ms
+
+
+def _valid_steps(steps: Sequence[ClockStep]) -> list[ClockStep]:
+    """Removes the end of each step whose supposed correction has been undone by a later step."""
+    valid: list[ClockStep] = []
+    later = None
+    for step in reversed(steps):
+        if step.end and (later is None or not _undoes_correction(later, step)):
+            valid.append(step)
+        else:
+            later = replace(step, end=0, end_ms=0)
+            valid.append(later)
+    return valid[::-1]
+
+
+def _undoes_correction(later: ClockStep, step: ClockStep) -> bool:
+    size_ms, later_size_ms = step.before_ms - step.after_ms, later.before_ms - later.after_ms
+    return later.after_ms < step.end_ms and size_ms - later_size_ms <= min(size_ms // 2, SAME_STEP_MS)
 
 
 def with_next_time(previous: PointHeader, time_ms: int, *, may_have_jumped: bool = True) -> PointHeader:
@@ -44,6 +66,6 @@ def with_next_time(previous: PointHeader, time_ms: int, *, may_have_jumped: bool
     for index, step in enumerate(steps if may_have_jumped else ()):
         is_past_it = not step.end and before_ms < step.before_ms <= time_ms
         if is_past_it and 2 * (time_ms - before_ms) >= step.before_ms - step.after_ms:
-            steps[index:] = [replace(step, end=number, end_ms=time_ms)]
+            steps[index:] = [replace(each, end=number, end_ms=time_ms) for each in steps[index:]]
             break
     return replace(previous, time_ms=max(before_ms, time_ms), clock_steps=tuple(steps))

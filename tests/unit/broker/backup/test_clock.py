@@ -1,12 +1,17 @@
 """A clock that is wrong for a while misleads neither the choice of a point by time, nor expiry, nor the age."""
 
 import asyncio
+import itertools
 
 import pytest
+from msgspec.structs import replace
 
+from storage.backup.points import PointHeader
+from storage.backup.times import time_of, with_next_time
 from tests.simulation.loop import LifeClock
 from tests.unit.broker.backup.cluster import run
 
+HOUR_MS = 3_600_000
 MONTH_MS = 30 * 86_400_000
 
 
@@ -53,3 +58,32 @@ def test_a_wrong_clock_misleads_neither_restores_nor_expiry_nor_the_age(monkeypa
         assert cluster.chain.latest().oldest >= last
 
     scenario()
+
+
+def dated_points(times_ms):
+    """Returns the times that points count as made at, if their writers' clocks showed these."""
+    fields = {"cluster_id": "", "generation": "", "generation_start": 1, "metadata_key": ""}
+    headers = [PointHeader(number=1, base=1, time_ms=times_ms[0], **fields)]
+    for time_ms in times_ms[1:]:
+        headers.append(replace(with_next_time(headers[-1], time_ms), number=len(headers) + 1))
+    return [time_of(each, headers[-1]) for each in headers]
+
+
+@pytest.mark.parametrize("error_ms", [HOUR_MS, -HOUR_MS, MONTH_MS, -MONTH_MS])
+@pytest.mark.parametrize("writers", ["rrwrrrwrr", "rwwrrwwrrwr", "rwrwrwrwr"])
+def test_points_between_those_of_a_broker_with_a_wrong_clock_keep_their_times(writers, error_ms):
+    right_ms = [2 * MONTH_MS + 60_000 * number for number in range(len(writers))]
+    shown_ms = [time_ms + error_ms * (each == "w") for each, time_ms in zip(writers, right_ms, strict=True)]
+    assert dated_points(shown_ms) == [right_ms[writers.index("r", number)] for number in range(len(writers))]
+
+
+def test_a_small_step_back_does_not_revoke_the_correction_of_a_large_one():
+    now_ms = 2 * MONTH_MS
+    times_ms = dated_points([now_ms - HOUR_MS, MONTH_MS, now_ms, now_ms - 10_000])
+    assert times_ms == [now_ms - HOUR_MS, *[now_ms - 10_000] * 3]
+
+
+def test_the_times_of_points_never_decrease_however_the_clocks_step():
+    for errors_ms in itertools.product((0, HOUR_MS, -HOUR_MS, -MONTH_MS), repeat=6):
+        times_ms = dated_points([2 * MONTH_MS + 60_000 * number + each for number, each in enumerate(errors_ms)])
+        assert times_ms == sorted(times_ms), errors_ms
