@@ -113,9 +113,24 @@ class Planner:
     ) -> tuple[RestorePlan, BackupPoint, bool]:
         """Returns the plan, its point, and whether the plan is new. `interrupted` are the plans in the directories."""
         plan = self._plan_to_continue(next(iter(interrupted), None))
-        if plan is not None:
-            return plan, self._open_point(plan.point), False
+        if plan is not None and (number := self._source_of(plan)) is not None:
+            return plan, self._open_point(number), False
         return *self._new_plan(random.uuid(), now_ms), True
+
+    def _source_of(self, plan: RestorePlan) -> int | None:
+        """Returns the number of a point with the plan's records; None if all have expired.
+
+        The nodes that have started may expire an old point before the last node is restored. The restore's own copy of
+        it stays, because it is the last complete point for as long as a partition waits for that node."""
+        latest = self._latest
+        if plan.point >= latest.oldest:
+            return plan.point
+        if plan.generation != latest.generation:
+            return None
+        number = max(latest.generation_start, latest.oldest)
+        with suppress(BackupFormatError):  # A damaged old point must not prevent a new restore.
+            return number if self._chain.point(number).header.restore else None
+        return None
 
     def _plan_to_continue(self, interrupted: RestorePlan | None) -> RestorePlan | None:
         """Returns the plan of an interrupted restore, or of one that other nodes have begun, if it fits the options."""
@@ -141,7 +156,7 @@ class Planner:
 
     def _fits(self, plan: RestorePlan) -> bool:
         options = self._options
-        if plan.point < self._latest.oldest or (plan.mode, plan.fork_url) != (options.mode, options.fork_url):
+        if (plan.mode, plan.fork_url) != (options.mode, options.fork_url) or self._source_of(plan) is None:
             return False
         if plan.topics != self._wanted_topics():
             return False
@@ -237,7 +252,7 @@ class Planner:
         here = tuple(sorted(each.node_id for each in self._configs if each.is_broker))
         brokers = self._wanted_brokers()
         if brokers is None:
-            has_whole_quorum = is_single_node(self._configs[0]) or len(self._configs) > 1
+            has_whole_quorum = is_single_node(self._configs[0])
             brokers = here if here and has_whole_quorum else tuple(sorted(point.image.cluster.brokers))
         if not brokers or not set(here) <= set(brokers):
             raise RestoreError(

@@ -2,6 +2,9 @@
 
 A controller without metadata still votes, and follows a leader, so that one lost disk of a running cluster needs no
 restore. It starts an election only once it has seen that there is no backup.
+
+A node that is a whole cluster by itself and was formatted on purpose may start empty, and its backup is then fenced. It
+waits only for a backup that names several brokers, because its empty metadata would stop those that still run.
 """
 
 from __future__ import annotations
@@ -13,6 +16,8 @@ from broker.backup.jobs import ReadLatest
 from broker.environment.environment import Environment
 from broker.environment.errors import StartupError
 from broker.environment.store_clients import Lane, StoreClient
+from config.node_config import NodeConfig
+from config.single_node import is_single_node
 from storage.remote.errors import InvalidLocationError, StoreError
 from storage.remote.location import StoreLocation, parse_url
 
@@ -20,6 +25,8 @@ if TYPE_CHECKING:
     from broker.node.quorum_member import QuorumMember
 
 CHECK_INTERVAL_S: Final = 2.0
+ALONE_WAIT_S: Final = 10.0
+"""How long a store that hangs delays the first start of a single node."""
 _KEY: Final = "backup without data"
 _REMEDY: Final = (
     ". It joins the cluster if that still runs. If all disks are lost, stop the nodes, empty their directories, and "
@@ -27,7 +34,9 @@ _REMEDY: Final = (
 )
 
 
-async def allow_new_cluster_without_backup(url: str, quorum: QuorumMember, environment: Environment) -> None:
+async def allow_new_cluster_without_backup(
+    url: str, config: NodeConfig, quorum: QuorumMember, environment: Environment
+) -> None:
     """Runs until the node has metadata, or may create a cluster. Raises StartupError."""
     try:
         location = parse_url(url)
@@ -36,7 +45,7 @@ async def allow_new_cluster_without_backup(url: str, quorum: QuorumMember, envir
     client = environment.new_store_client(environment)
     try:
         while quorum.metadata_log.end_offset == 0:
-            obstacle = await _find_obstacle(client, location)
+            obstacle = await _find_obstacle(client, location, may_be_alone=config.is_broker and is_single_node(config))
             if obstacle is None:
                 quorum.raft.allow_new_cluster()
                 break
@@ -48,9 +57,12 @@ async def allow_new_cluster_without_backup(url: str, quorum: QuorumMember, envir
         await client.close()
 
 
-async def _find_obstacle(client: StoreClient, location: StoreLocation) -> str | None:
+async def _find_obstacle(client: StoreClient, location: StoreLocation, *, may_be_alone: bool) -> str | None:
     try:
-        latest = await client.run(location, ReadLatest(0), Lane.CONTROL)
-    except StoreError as error:
-        return f"{location} may have a backup, and cannot be read: {error}"
-    return None if latest is None else f"{location} has a backup for `barnabas restore`"
+        async with asyncio.timeout(ALONE_WAIT_S if may_be_alone else None):
+            latest = await client.run(location, ReadLatest(0), Lane.CONTROL)
+    except (StoreError, TimeoutError) as error:
+        return None if may_be_alone else f"{location} may have a backup, and cannot be read: {error}"
+    if latest is None or (may_be_alone and len(latest.incarnations) <= 1):
+        return None
+    return f"{location} has a backup for `barnabas restore`"

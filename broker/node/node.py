@@ -233,7 +233,7 @@ class Node:
         ):
             from broker.node.new_cluster import allow_new_cluster_without_backup  # only needed with a backup
 
-            self.keep_beside(allow_new_cluster_without_backup(url, quorum, self._environment))
+            self.keep_beside(allow_new_cluster_without_backup(url, self._config, quorum, self._environment))
 
     async def _serve_controller(self) -> None:
         requests = self.quorum.requests

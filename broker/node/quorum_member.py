@@ -40,7 +40,6 @@ from broker.node.generation import NodeGeneration, read_generation
 from broker.security.quotas.node_quotas import NodeQuotas
 from common.peer_errors import PeerErrorLog
 from config.node_config import NodeConfig
-from config.single_node import is_single_node
 from credentials.outgoing import Outgoing
 from protocol.features import supported_features
 from protocol.ids import Uuid
@@ -369,7 +368,7 @@ def _quorum_config(
         request_timeout_ms=config.controller_quorum_request_timeout_ms,
         retry_backoff_ms=config.controller_quorum_retry_backoff_ms,
         auto_join=config.controller_quorum_auto_join_enable,
-        may_create_cluster=not config.barnabas_backup_url or is_single_node(config),  # A single node restores itself.
+        may_create_cluster=not config.barnabas_backup_url,
     )
 
 

@@ -266,3 +266,48 @@ async def test_a_read_only_copy_deletes_nothing(cluster):
     await set_config(cluster, 2, "orders", "retention.ms", "1")
     await asyncio.sleep(60)
     assert await read_all(await cluster.connect(machine), "orders", 0) == [b"value"]
+
+
+@run(3, barnabas_backup_window_ms=100_000)
+async def test_a_late_broker_joins_a_restore_whose_point_has_expired(cluster):
+    first, second, third = cluster.machines
+    await cluster.create("orders", 3)
+    for partition in range(3):
+        await cluster.produce("orders", b"value", (partition,))
+    await cluster.until_backed_up()
+    point = cluster.chain.latest().number
+    await lose_disks(*cluster.machines, is_formatted=False)
+    plan = restore_machine(cluster, first, point=point)
+    restore_machine(cluster, second)
+    await cluster.start(first, second)
+    while cluster.chain.latest().oldest <= point:
+        await asyncio.sleep(25)
+    await asyncio.sleep(5)
+    assert restore_node(cluster.view, third.disk, third._config, point=point)[1] == plan
+    await cluster.start(third)
+    for partition in range(3):
+        await cluster.until(lambda partition=partition: cluster.leader("orders", partition))
+        client = await cluster.connect(cluster.leader("orders", partition))
+        assert await read_all(client, "orders", partition) == [b"value"]
+
+
+@pytest.mark.parametrize("is_dedicated", [True, False])
+def test_the_only_controller_of_other_brokers_creates_no_empty_cluster(is_dedicated):
+    cluster = BackupCluster(2)
+    controller, broker = cluster.machines
+    voters = {"controller.quorum.voters": "1@10.0.0.1:9093"}
+    roles = {"process.roles": "controller", "listeners": "CONTROLLER://10.0.0.1:9093"} if is_dedicated else {}
+    controller.reconfigure(roles | voters)
+    broker.reconfigure({"process.roles": "broker", "listeners": "PLAINTEXT://10.0.0.2:9092", **voters})
+
+    async def scenario():
+        await cluster.until_state("ok", broker)
+        await asyncio.sleep(10)
+        await lose_disks(controller)
+        controller.start()
+        await asyncio.sleep(8)
+        assert controller.node.quorum.metadata_log.end_offset == 0
+        assert "has a backup for `barnabas restore`" in controller.node.why_not_ready()
+        assert broker.is_started
+
+    cluster.run(scenario)

@@ -286,6 +286,14 @@ def test_nodes_on_different_machines_share_one_plan():
     assert len({files.read_bytes(snapshot) for files, _ in nodes.values()}) == 1
 
 
+def test_the_processes_of_one_host_do_not_replace_the_brokers_of_the_others():
+    backup = orders((1, 2, 3), 3)
+    nodes = [(member_config(each), MemoryFiles()) for each in (1, 2)]
+    plan = restore(backup.store, nodes, RestoreOptions(force=True), SeededRandom(2), START_MS + 3_600_000).plan
+    assert plan.brokers == (1, 2, 3)
+    assert restore_node(backup.store, config=member_config(3), force=True)[1] == plan
+
+
 def test_three_brokers_become_one():
     machine = Machine(1)
     restore_node(orders((1, 2, 3), 3).store, machine.disk, force=True)
