@@ -34,7 +34,7 @@ def build_native(root: Path, target: Path | None = None) -> Path | None:
         command += ["-undefined", "dynamic_lookup"]
     command += [f"-I{sysconfig.get_path('include')}", str(source), "-o", str(temporary)]
     try:
-        result = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
+        result = subprocess.run(command, capture_output=True, text=True, timeout=900, check=False)
         if result.returncode == 0:
             # A rename, so that a process that has the old library mapped is not disturbed.
             temporary.replace(target)
