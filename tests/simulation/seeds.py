@@ -108,7 +108,7 @@ CAUGHT_BY: Final = {
     "updates-forgotten": 1,
     "snapshots-pruned": 4,
     "deposed-leaders-write": 2,
-    "cut-without-pause": 6,
+    "cut-without-pause": 29,
     "compacted-range-alone": 32,
     "expired-within-the-window": 1,
     "live-objects-deleted": 1,
