@@ -779,7 +779,13 @@ class RaftDriver:
         records = found.read_nowait()
         if records is None:
             records = await self._executor.run(found.read)
-        assert len(records) > 0, f"nothing at offset {offset}, below the high watermark {self._high_watermark}"
+        if not len(records):
+            # The high watermark lies inside a batch. Controllers that were formatted again use the same epochs again.
+            raise QuorumInvariantError(
+                f"this node's metadata log differs from the quorum's at offset {offset}, although their epochs agree: "
+                "the controllers have probably lost their log. Restore the cluster from a backup, or start them on "
+                "their earlier directories"
+            )
         return records
 
     async def load_snapshot(self, snapshot_id: OffsetAndEpoch) -> LoadedSnapshot | None:

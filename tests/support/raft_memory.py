@@ -152,7 +152,8 @@ class MemoryLog:
                 break
             chosen.append(batch)
             size += batch.size
-        assert chosen, (start_offset, end_offset, self.end_offset)
+        if not chosen:
+            return MemoryRange(start_offset, b"")
         return MemoryRange(
             chosen[0].base_offset, b"".join(bytes(batch.buffer) for batch in chosen), self.reads_are_cold
         )

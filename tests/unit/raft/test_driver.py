@@ -25,7 +25,7 @@ from protocol.records.control import ControlRecordType
 from protocol.schema import Message
 from raft import rpc
 from raft.driver import NotLeaderError, RaftDriver
-from raft.events import QuorumConfig
+from raft.events import QuorumConfig, QuorumInvariantError
 from raft.listeners import CommittedBatch
 from raft.log import NoSpaceError
 from raft.records import BatchTooLargeError, DataBatch
@@ -331,6 +331,15 @@ async def test_snapshot_within_a_batch_is_an_internal_error() -> None:
         await until(lambda: node.driver.high_watermark == 5)
         with pytest.raises(AssertionError, match="within a batch"):
             node.driver.create_snapshot(OffsetAndEpoch(4, 1), 0)
+
+
+async def test_a_high_watermark_inside_a_batch_names_the_cause() -> None:
+    async with running() as node:
+        last_offset = node.driver.schedule_append(1, DataBatch([feature("a"), feature("b")]))
+        await until(lambda: node.driver.high_watermark == last_offset + 1)
+        node.driver._committed_offset = last_offset
+        with pytest.raises(QuorumInvariantError, match="controllers have probably lost their log"):
+            await node.driver.read_committed(last_offset - 1, 1000)
 
 
 async def test_cold_reads_go_to_the_executor() -> None:
