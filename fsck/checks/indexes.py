@@ -109,6 +109,8 @@ class TimeIndexCheck:
         self._index = index
         self.is_old = False
         """Whether the entries are correct but the largest timestamp is missing."""
+        self.is_torn = False
+        """Whether the first entry is older than the first batch, as it is if the file's first bytes are zeros."""
         self._slot = 0
         self._newest = NO_TIMESTAMP
 
@@ -116,6 +118,8 @@ class TimeIndexCheck:
         if batch.max_timestamp > self._newest:
             self._newest = batch.max_timestamp
         index = self._index
+        if batch.position == 0 and len(index):
+            self.is_torn = index.timestamps[0] < batch.max_timestamp
         while self._slot < len(index) and index.base_offset + index.relative_offsets[self._slot] <= batch.last_offset:
             timestamp = index.timestamps[self._slot]
             offset = index.base_offset + index.relative_offsets[self._slot]

@@ -111,6 +111,8 @@ class SegmentCheck:
             if times.is_old and self._is_completed:
                 missing = "the newest timestamps are missing; the next start adds them"
                 self._findings.add(FindingKind.REPAIR, self._index_path(TIME_INDEX), missing)
+            elif times.is_torn and self._is_completed:
+                self._report_made_anew(TIME_INDEX, "its first entry is torn")
             else:
                 self._report_wrong(TIME_INDEX, times.wrong)
         self._check_length(chain.next_offset)

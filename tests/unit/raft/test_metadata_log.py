@@ -357,7 +357,8 @@ def install(log: KafkaMetadataLog, snapshot_id: OffsetAndEpoch) -> None:
     log.truncate_to_snapshot(snapshot_id)
 
 
-def test_old_indexes_far_below_the_recovery_point_are_completed(on_disk: Fixture) -> None:
+@pytest.mark.parametrize("is_torn", [False, True])
+def test_old_indexes_far_below_the_recovery_point_are_completed(on_disk: Fixture, is_torn: bool) -> None:
     on_disk.append()
     on_disk.log.close()
     path = on_disk.directory / f"{0:020d}.timeindex"
@@ -371,7 +372,7 @@ def test_old_indexes_far_below_the_recovery_point_are_completed(on_disk: Fixture
     on_disk.append()
     on_disk.sync()
     complete = path.read_bytes()
-    path.write_bytes(old)
+    path.write_bytes(bytes(6) + complete[6:] if is_torn else old)
 
     def kinds():
         found = []
