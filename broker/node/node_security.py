@@ -34,6 +34,7 @@ from credentials.outgoing import OVER_SASL, PLAINTEXT, Outgoing
 
 if TYPE_CHECKING:
     from broker.security.sasl_config import SaslListenerConfig
+    from broker.security.tls_state import TlsState
     from credentials.sasl_login import Login
     from credentials.stores import Stores
 
@@ -57,19 +58,29 @@ class _SecuredListener:
         self.incoming: ListenerSecurity | None = None
         self.outgoing: Outgoing | None = None
         self.is_between_brokers = False
+        self.load_controller_state: Callable[[dict[str, str]], TlsState | None] | None = None
+        """Set if the node reaches other controllers by this listener. It stands in for a missing `incoming`."""
+        self.controller_state: TlsState | None = None
+        """The TLS state with which it reaches them."""
 
     def renew(self, properties: dict[str, str], *, only_check: bool = False) -> None:
         """Reloads the stores. On CredentialsError the old ones stay in use."""
-        tls_state = context = None
+        tls_state = context = controller_state = None
         with _about(self.name):
             if self.incoming is not None:
                 tls_state = self.incoming.prepared(properties)
                 self.incoming.check(tls_state, is_between_brokers=self.is_between_brokers)
             if self.outgoing is not None:
                 context = self.outgoing.prepared(properties, None if tls_state is None else tls_state.stores)
+            if self.load_controller_state is not None:
+                from broker.security.tls_state import check_to_controllers  # only needed with TLS
+
+                controller_state = tls_state or self.load_controller_state(properties)
+                if self.controller_state is not None and controller_state is not None:
+                    check_to_controllers(self.controller_state, controller_state)
         if only_check:
             return
-        self.properties = properties
+        self.properties, self.controller_state = properties, controller_state
         if self.incoming is not None:
             self.incoming.adopt(tls_state)
         if self.outgoing is not None:
@@ -109,6 +120,7 @@ class NodeSecurity:
             if config.is_broker:
                 self.to_brokers = self._to(config.inter_broker_listener_name, BROKER_MECHANISM)
             self._check_between_brokers()
+            self._guard_controller_listener()
         except CredentialsError as error:
             raise StartupError(str(error)) from None
 
@@ -122,6 +134,24 @@ class NodeSecurity:
         secured.is_between_brokers = True
         with _about(secured.name):
             secured.incoming.check(secured.incoming.tls_state, is_between_brokers=True)
+
+    def _guard_controller_listener(self) -> None:
+        """Makes renewals check that this node still reaches the controllers. Apache Kafka has no such check."""
+        if self.to_controllers.tls() is None or is_single_node(self._config):
+            return
+        secured = self._secured[self._config.controller_listener_names[0]]
+        secured.load_controller_state = self._state_as_server
+        incoming = secured.incoming
+        secured.controller_state = self._state_as_server(secured.properties) if incoming is None else incoming.tls_state
+
+    def _state_as_server(self, properties: dict[str, str]) -> TlsState | None:
+        """Returns None if the stores are only those of a client, such as a trust store without a key."""
+        from broker.security.tls_state import load_tls_state  # only needed with TLS
+
+        try:
+            return load_tls_state(properties, self._read, self._now_ms)
+        except CredentialsError:
+            return None
 
     def start(self) -> None:
         """Starts watching for file changes and expiring certificates."""

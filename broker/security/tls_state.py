@@ -158,12 +158,32 @@ def check_renewal(old: TlsState, new: TlsState) -> None:
 
 def check_inter_broker(old: TlsState, new: TlsState) -> None:
     """Raises CredentialsError unless brokers with the old and the new state accept each other."""
-    for client, server in ((old, new), (new, old)):
+    # An old state that rejects itself, such as one whose certificate has expired, must not prevent its own repair.
+    if problem := _handshake_problem(new if _handshake_problem(old, old) else old, new):
+        raise CredentialsError(f"brokers would not accept each other with these stores: {problem}")
+
+
+def check_to_controllers(old: TlsState, new: TlsState) -> None:
+    """Raises CredentialsError if the new state would cut a node off from controllers that have stores like its old ones.
+
+    Open connections would hide that until the next election. Old stores that reject themselves differ from those of the
+    controllers, so they allow no conclusion.
+    """
+    if not _handshake_problem(old, old) and (problem := _handshake_problem(old, new)):
+        raise CredentialsError(
+            f"this node and the controllers would not accept each other with these stores: {problem}"
+        )
+
+
+def _handshake_problem(one: TlsState, other: TlsState) -> str | None:
+    """Returns why nodes with these states cannot connect in both directions."""
+    for client, server in [(one, other)] if one is other else [(one, other), (other, one)]:
         nameless = client_context({**client.properties, IDENTIFICATION: ""}, client.stores)
         try:
             check_handshake(nameless, server.context)
         except CredentialsError as error:
-            raise CredentialsError(f"brokers would not accept each other with these stores: {error}") from None
+            return str(error)
+    return None
 
 
 def _is_true(properties: Properties, key: str) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import datetime
+import itertools
 import os
 import ssl
 from collections.abc import AsyncIterator, Mapping
@@ -18,6 +19,7 @@ from broker.metadata.image import MetadataImage
 from broker.node import node_security
 from broker.node.node_security import NodeSecurity
 from broker.security import listener_security
+from broker.security.tls_state import check_inter_broker, load_tls_state
 from config.definition import ConfigError
 from config.dynamic import ConfigLayers
 from config.node_config import NodeConfig
@@ -160,6 +162,64 @@ async def test_a_listener_cannot_change_its_identity(change: dict[str, str], mes
         new = {f"listener.name.ssl.{key}": text for key, text in change.items()}
         with pytest.raises(ConfigError, match=message):
             await security.check(layers.with_dynamic({}, new).effective)
+
+
+CONTROLLERS_OVER_TLS = [*CLUSTER, "listener.security.protocol.map=SSL:PLAINTEXT,CONTROLLER:SSL"]
+BROKER_ONLY = ["process.roles=broker", "node.id=3", "listeners=SSL://127.0.0.1:9092"]
+
+
+@pytest.mark.parametrize("role", [[], BROKER_ONLY], ids=["controller", "broker"])
+@pytest.mark.parametrize("store", ["key", "trust"])
+async def test_a_renewal_cannot_cut_a_node_off_from_the_controllers(
+    role: list[str], store: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr(node_security, "CHECK_INTERVAL_S", 0.01)
+    successor, files = Authority(), {name: tmp_path / f"{name}.pem" for name in ("key", "trust")}
+    old_ca, new_ca = (each.trust["ssl.truststore.certificates"] for each in (AUTHORITY, successor))
+    new_key = pem_file(successor.issue())
+    files["key"].write_text(pem_file(AUTHORITY.issue()))
+    files["trust"].write_text(old_ca)
+    stores = {f"ssl.{name}store.location": str(file) for name, file in files.items()}
+    stores |= {"ssl.keystore.type": "PEM", "ssl.truststore.type": "PEM", "ssl.client.auth": "required"}
+    times = itertools.count(1)
+
+    def write(name: str, text: str) -> None:
+        draft, modified = tmp_path / "draft", next(times)
+        draft.write_text(text)
+        os.utime(draft, (modified, modified))
+        draft.replace(files[name])
+
+    async with secured(stores, *CONTROLLERS_OVER_TLS, *role) as (security, _):
+
+        async def renew(name: str, text: str) -> None:
+            before = security.to_controllers.tls()
+            write(name, text)
+            await until(lambda: security.to_controllers.tls() is not before)
+
+        first, original = security.to_controllers.tls(), files[store].read_text()
+        write(store, new_key if store == "key" else new_ca)
+        await until(lambda: "this node and the controllers would not accept each other" in caplog.text)
+        assert security.to_controllers.tls() is first
+        for name, text in ((store, original), ("trust", old_ca + new_ca), ("key", new_key), ("trust", new_ca)):
+            await renew(name, text)
+
+
+async def test_a_controller_that_trusts_only_its_peers_starts_and_renews() -> None:
+    async with secured({**AUTHORITY.identity(), **Authority().trust}, *CONTROLLERS_OVER_TLS) as (security, layers):
+        new = {f"listener.name.controller.{key}": text for key, text in AUTHORITY.identity().items()}
+        await security.check(layers.with_dynamic({}, new).effective)
+
+
+def test_an_expired_certificate_does_not_prevent_its_renewal() -> None:
+    yesterday = datetime.datetime.now(datetime.UTC) - datetime.timedelta(days=1)
+    expired, valid, foreign = (
+        load_tls_state({**identity, **AUTHORITY.trust}, outgoing.read_file)
+        for identity in (AUTHORITY.identity(not_after=yesterday), AUTHORITY.identity(), Authority().identity())
+    )
+    check_inter_broker(expired, valid)
+    for old, new in ((expired, foreign), (expired, expired), (valid, expired)):
+        with pytest.raises(CredentialsError, match="brokers would not accept each other"):
+            check_inter_broker(old, new)
 
 
 async def test_an_upcoming_certificate_expiry_is_reported(caplog: pytest.LogCaptureFixture) -> None:
