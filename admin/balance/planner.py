@@ -290,9 +290,15 @@ class _Planner:
         others = [each for each in self._brokers if each not in old.replicas]
         if len(others) < len(sources):
             if (broker := next((each for each in sources if each in self._free), None)) is not None:
+                remedy = "Free or add disks, or add a broker"
+                if broker in self._degraded:
+                    remedy = (
+                        f"Broker {broker} has an offline directory: replace that disk or take it out of log.dirs, and "
+                        "restart the broker, which then copies its replicas from the others. Or add a broker"
+                    )
                 raise PlanError(
                     f"{name} ({size_text(old.size)}) cannot move to another directory of broker {broker}, and no other "
-                    f"broker can take it. {self._explain(partition)}Free or add disks, or add a broker"
+                    f"broker can take it. {self._explain(partition)}{remedy}"
                 )
             left = len(old.replicas) - len(sources) + len(others)
             raise PlanError(

@@ -242,6 +242,14 @@ def test_the_replicas_of_an_offline_directory_are_rebuilt_on_other_brokers():
     assert (move.before, sorted(move.after)) == ([2, 1], [2, 3])
 
 
+def test_an_offline_directory_without_a_spare_broker_needs_a_restart():
+    layout = cluster(2, ("a", 1, 2, 1))
+    layout.brokers[1].directories["/broken"] = LogDir(math.inf, is_offline=True)
+    del layout.partitions[TopicPartition("a", 0)].directories[1]
+    with pytest.raises(PlanError, match=r"take it out of log\.dirs, and restart the broker"):
+        plan_decommission(layout, [1], "/broken")
+
+
 def test_the_replicas_of_an_unregistered_broker_are_rebuilt():
     (move,) = plan_decommission(cluster(3, ("a", 1, 1, 8, 9)), [9]).values()
     assert sorted(move.after) == [1, 2, 3]
