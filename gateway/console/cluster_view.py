@@ -62,6 +62,8 @@ class ClusterView:
     def is_lag_whole(self) -> bool:
         """Whether the lag of all groups is known in all their partitions."""
         groups = self.rates.groups
+        if self.sample.silent:
+            return False  # Such a broker may coordinate groups that are not listed.
         return len(groups) == len(self.sample.states) and all(each.lag_is_whole for each in groups)
 
     def row_of(self, topic: Topic) -> TopicRow:
