@@ -17,7 +17,7 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from client.addresses import Address
-from credentials.errors import AuthenticationError
+from credentials.errors import AuthenticationError, HandshakeError
 from credentials.outgoing import OPEN, Outgoing, SaslClient
 from protocol.errors import DecodeError
 from protocol.exchange import (
@@ -172,7 +172,7 @@ class Connection:
         except TimeoutError:
             raise TimeoutError("it does not end the TLS handshake in time") from None
         except ssl.SSLError as error:
-            raise AuthenticationError(describe_handshake_error(error, is_server=False)) from None
+            raise HandshakeError(describe_handshake_error(error, is_server=False)) from None
 
     def _authenticate(self, client: SaslClient, until: float) -> None:
         from credentials.login import login
@@ -209,7 +209,7 @@ class Connection:
             # A server's rejection of our certificate only shows here.
             from credentials.handshakes import describe_handshake_error
 
-            raise AuthenticationError(describe_handshake_error(error, is_server=False)) from None
+            raise HandshakeError(describe_handshake_error(error, is_server=False)) from None
         except ConnectionError as error:
             if str(error) != _CLOSED or isinstance(self._socket, ssl.SSLSocket):
                 raise

@@ -23,6 +23,10 @@ class WrongAddressError(UnreachableError):
     """The cluster responds, but one of its nodes is unreachable at its advertised address."""
 
 
+class NodeTlsError(WrongAddressError):
+    """TLS fails with one node and works with another, so the cause is that node's certificate or trust store."""
+
+
 class NoBrokersError(UnreachableError):
     """A node responded, but knows no broker yet."""
 
@@ -91,6 +95,8 @@ def message_of(code: int) -> str:
 
 def with_remedy(error: ClientError) -> str:
     """Returns the error's message, with a remedy where the cluster's message gives none."""
+    if isinstance(error, NodeTlsError):
+        return f"{error}; TLS works with other nodes, so check this node's key store and trust store"
     if isinstance(error, WrongAddressError):
         return f"{error}; if it runs, name an address there that works from here (`{command('doctor')}` finds it)"
     if isinstance(error, UnreachableError):

@@ -11,5 +11,9 @@ class AuthenticationError(ConnectionError):
     """One side rejected the other's identity."""
 
 
+class HandshakeError(AuthenticationError):
+    """The TLS handshake failed, for example because one side does not trust the other's certificate."""
+
+
 class LoginError(AuthenticationError):
     """The server rejected the SASL login. TLS was not the cause."""

@@ -17,7 +17,7 @@ from admin.diagnosis.snapshot import Outcome, Probe
 from client.addresses import Address
 from client.connection import Connection
 from client.settings import Settings
-from credentials.errors import AuthenticationError
+from credentials.errors import AuthenticationError, HandshakeError
 from credentials.host_names import bare_host
 from credentials.outgoing import OPEN, OVER_SASL, OVER_TLS, Outgoing
 from protocol.apis import METADATA
@@ -94,6 +94,8 @@ def _outcome(address: Address, settings: Settings, attempt: _Attempt) -> tuple[O
     plain = _attempt(address, settings.client_id, _without_login(settings.security) if speaks_tls else OPEN)
     if protocol in OVER_TLS and not speaks_tls and plain.agreed:
         return Outcome.NO_TLS, said
+    if speaks_tls and isinstance(error, HandshakeError):
+        return Outcome.TLS_FAILS, said
     if protocol in OVER_SASL and isinstance(error, AuthenticationError | UnsupportedVersionError):
         # A listener without SASL serves anonymous clients and rejects the SASL handshake.
         return (Outcome.NO_LOGIN if plain.agreed and plain.error is None else Outcome.LOGIN_FAILS), said

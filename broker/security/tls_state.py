@@ -164,7 +164,7 @@ def check_inter_broker(old: TlsState, new: TlsState) -> None:
 
 
 def check_to_controllers(old: TlsState, new: TlsState) -> None:
-    """Raises CredentialsError if the new state would cut a node off from controllers that have stores like its old ones.
+    """Raises CredentialsError if the new state would cut a node off from controllers with stores like its old ones.
 
     Open connections would hide that until the next election. Old stores that reject themselves differ from those of the
     controllers, so they allow no conclusion.

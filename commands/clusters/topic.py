@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 from collections.abc import Collection, Iterator, Sequence
+from typing import TYPE_CHECKING
 
 from admin.settings import config_error_hints
 from client.client import Client
@@ -27,9 +28,13 @@ from commands.clusters.settings import ENTRY_COLUMNS, add_settings, entry_rows
 from commands.terminal.questions import confirm, describe_names
 from commands.terminal.rows import Column, Row, note, show, show_details, warn
 from common.exits import OK
+from common.listing import some_of
 from common.quantities import count_text, parse_timestamp, pluralize, size_text
 from protocol.errors import ErrorCode
 from protocol.ids import ZERO_UUID, TopicPartition, uuid_to_string
+
+if TYPE_CHECKING:
+    from client.configs import Entry
 from protocol.internal_topics import COORDINATOR_TOPICS, INTERNAL_TOPICS
 
 _NAMES = "a name, or a pattern such as 'order*'"
@@ -151,8 +156,28 @@ def _run_describe(options: argparse.Namespace) -> int:
     return OK
 
 
+def _readable_settings(client: Client, topics: Collection[str]) -> dict[str, list[Entry]]:
+    """Omits the topics whose settings the user may not read, with a warning."""
+    from client.configs import TOPIC, Resource, describe_configs
+
+    def describe(names: Collection[str]) -> dict[str, list[Entry]] | None:
+        try:
+            found = describe_configs(client, [Resource(TOPIC, name) for name in names])
+        except RefusedError as error:
+            if error.missing_permission is None:
+                raise
+            return None
+        return {resource.name: entries for resource, entries in found.items()}
+
+    if (readable := describe(topics)) is None:
+        readable = {name: found[name] for name in topics if (found := describe([name]))}
+        denied = [name for name in topics if name not in readable]
+        client.warn(f"the settings of {some_of(denied)} are not shown: this user lacks describe-configs")
+    return readable
+
+
 def _topic_rows(client: Client, topics: Collection[Topic]) -> Iterator[Row]:
-    from client.configs import DEFAULT, TOPIC, Resource, describe_configs
+    from client.configs import DEFAULT
     from client.log_dirs import leader_sizes
     from client.offsets import EARLIEST, LATEST
     from client.partial_reader import PartialReader
@@ -163,10 +188,10 @@ def _topic_rows(client: Client, topics: Collection[Topic]) -> Iterator[Row]:
     first, end = (reader.offsets(dict.fromkeys(leaders, place)) for place in (EARLIEST, LATEST))
     leaders = {key: leader for key, leader in leaders.items() if leader not in reader.failed_brokers}
     sizes = leader_sizes(client, leaders)
-    configs = describe_configs(client, [Resource(TOPIC, topic.name) for topic in topics])
+    configs = _readable_settings(client, [topic.name for topic in topics])
     tiered_topics = {
-        resource.name
-        for resource, entries in configs.items()
+        name
+        for name, entries in configs.items()
         if any(each.name == "remote.storage.enable" and each.value == "true" for each in entries)
     }
     tiered = tiered_partitions(client, (leader for key, leader in leaders.items() if key.topic in tiered_topics))
@@ -194,7 +219,7 @@ def _topic_rows(client: Client, topics: Collection[Topic]) -> Iterator[Row]:
 
     for topic in topics:
         keys = [TopicPartition(topic.name, each.number) for each in topic.partitions]
-        own = [entry for entry in configs[Resource(TOPIC, topic.name)] if entry.config_source != DEFAULT]
+        own = [entry for entry in configs.get(topic.name, ()) if entry.config_source != DEFAULT]
         is_known = all(key in first and key in end for key in keys)
         yield {
             "topic": topic.name,
@@ -202,7 +227,7 @@ def _topic_rows(client: Client, topics: Collection[Topic]) -> Iterator[Row]:
             "records": sum(end[key].offset - first[key].offset for key in keys) if is_known else None,
             "bytes": sum(sizes.get(key, 0) for key in keys) if is_known else None,
             **(remote_total(keys) if topic.name in tiered_topics else {}),
-            "settings": entry_rows(own),
+            "settings": entry_rows(own) if topic.name in configs else None,
             "partitions": [partition_row(topic.name, each) for each in topic.partitions],
         }
 

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from tests.support.cluster import BROKER, COMBINED, Cluster, running_cluster
 from tests.support.kafka_commands import DEADLINE_S, words
 from tests.support.lines import run_line
 from tests.support.node import ROOT, BarnabasNode, running_node
@@ -92,6 +94,29 @@ def test_the_missing_permission_is_named(guarded: BarnabasNode, line: str, right
 
 def test_producing_to_an_invalid_topic_name_is_reported(guarded: BarnabasNode) -> None:
     assert "The topic name 'my/orders' has characters other than" in run(guarded, "alice", "produce my/orders x")
+
+
+def test_a_consumer_can_describe_its_topic(guarded: BarnabasNode) -> None:
+    assert run(guarded, "bob", "topic describe orders other") == (
+        "WARN the settings of orders, other are not shown: this user lacks describe-configs\n"
+    )
+
+
+def test_health_reports_an_outage_to_a_user_who_may_not_read_settings(tmp_path):
+    properties = {
+        "authorizer.class.name": PROPERTIES["authorizer.class.name"],
+        "allow.everyone.if.no.acl.found": "true",
+    }
+    with running_cluster(Cluster(tmp_path, (COMBINED, BROKER), properties)) as cluster:
+        bootstrap = cluster.nodes[1].bootstrap
+        assert run_line("topic create orders -r 2", bootstrap).code == 0
+        cluster.nodes[2].stop()
+        assert run_line("acl allow User:ANONYMOUS read topic orders", bootstrap).code == 0
+        wait_until(lambda: run_line("config get topic orders", bootstrap).code == 1, "the ACL")
+        done = run_line("cluster health", bootstrap)
+    row = json.loads(done.out)
+    assert (done.code, row["fenced"], row["under_replicated"], row["under_min_isr"]) == (1, [2], 1, None)
+    assert "min.insync.replicas is not checked" in done.errors
 
 
 def test_health_and_doctor_say_that_topics_are_hidden(tmp_path):

@@ -11,7 +11,7 @@ from typing import Any, Final
 from client.availability.admin_source import BROKER_TIMEOUT_S, MIN_ISR, needed_in_sync, observe_liveness
 from client.client import Client
 from client.cluster import brokers
-from client.errors import RefusedError, UnreachableError
+from client.errors import NodeTlsError, RefusedError, UnreachableError
 from client.log_dirs import Directory, describe_log_dirs
 from client.offsets import unusable_logs
 from client.topics import Topic, all_topics, find_hidden_topics
@@ -38,15 +38,14 @@ def run(options: argparse.Namespace) -> int:
 
 def health(client: Client) -> Row:
     topics = all_topics(client)
-    lacking = [topic for topic in topics if any(len(each.isr) < len(each.replicas) for each in topic.partitions)]
-    needed = needed_in_sync(client, [topic.name for topic in lacking])
     partitions = [each for topic in topics for each in topic.partitions]
     fenced = sorted(each.broker_id for each in brokers(client) if each.is_fenced)
     nodes = client.retry(client.view).nodes
-    directories, unreachable = _directories(client, nodes)
+    directories, failures = _directories(client, nodes)
+    unreachable = set(failures)
     counts = {
         "without_leader": sum(each.leader is None for each in partitions),
-        "under_min_isr": sum(len(each.isr) < needed[topic.name] for topic in lacking for each in topic.partitions),
+        "under_min_isr": _count_under_min_isr(client, topics),
         "under_replicated": sum(len(each.isr) < len(each.replicas) for each in partitions),
         "unusable": _count_unusable(client, topics, unreachable),
     }
@@ -54,8 +53,11 @@ def health(client: Client) -> Row:
     offline = [{"broker": each.broker, "directory": each.path} for each in directories if each.error]
     unlisted = {name.topic for each in directories for name in each.sizes} - {topic.name for topic in topics}
     quorum, running = _quorum(client, unreachable)
-    # A broker that follows the metadata runs, even if its advertised address does not work from here.
-    unresponsive = sorted(unreachable - running)
+    # A broker that follows the metadata runs, even if its advertised address does not work from here. A bad
+    # certificate, however, is bad for all clients.
+    unresponsive = sorted(
+        each for each in unreachable if each not in running or isinstance(failures[each], NodeTlsError)
+    )
     is_quorum_healthy = quorum["has_quorum"] is not False and not any(quorum[key] for key in _VOTER_PROBLEMS)
     return {
         "is_healthy": is_quorum_healthy
@@ -73,17 +75,30 @@ def health(client: Client) -> Row:
     }
 
 
-def _directories(client: Client, nodes: Collection[int]) -> tuple[list[Directory], set[int]]:
+def _directories(client: Client, nodes: Collection[int]) -> tuple[list[Directory], dict[int, UnreachableError]]:
     """Also returns the brokers that do not respond. They stay in the ISR until their sessions expire."""
     found: list[Directory] = []
-    unreachable = set()
+    unreachable = {}
     for broker in nodes:
         with client.timeout(BROKER_TIMEOUT_S):
             directories, failures = describe_log_dirs(client, [broker])
         found += directories
-        if isinstance(failures.get(broker), UnreachableError):
-            unreachable.add(broker)
+        if isinstance(failure := failures.get(broker), UnreachableError):
+            unreachable[broker] = failure
     return found, unreachable
+
+
+def _count_under_min_isr(client: Client, topics: Collection[Topic]) -> int | None:
+    """Returns None if the user may not read the settings. These partitions count as out of sync in any case."""
+    lacking = [topic for topic in topics if any(len(each.isr) < len(each.replicas) for each in topic.partitions)]
+    try:
+        needed = needed_in_sync(client, [topic.name for topic in lacking])
+    except RefusedError as error:
+        if error.missing_permission is None:
+            raise
+        client.warn(f"{MIN_ISR} is not checked: {error}")
+        return None
+    return sum(len(each.isr) < needed[topic.name] for topic in lacking for each in topic.partitions)
 
 
 def _count_unusable(client: Client, topics: Collection[Topic], unreachable: Set[int]) -> int:
