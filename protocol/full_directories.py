@@ -33,7 +33,7 @@ def read_full_directories(request: BrokerHeartbeatRequest) -> frozenset[Uuid]:
 
 
 def mark_metadata_disk_full(message: FetchRequest | DescribeQuorumResponse.ReplicaState) -> None:
-    message.unknown_tagged_fields = {TAG: b""}
+    message.unknown_tagged_fields = {**(message.unknown_tagged_fields or {}), TAG: b""}
 
 
 def is_metadata_disk_full(message: FetchRequest | DescribeQuorumResponse.ReplicaState) -> bool:

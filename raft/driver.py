@@ -141,6 +141,7 @@ class RaftDriver:
         append_linger_ms: float = 0,
         peer_errors: PeerErrorLog | None = None,
         is_disk_full: Callable[[], bool] = lambda: False,
+        is_certificate_expired: Callable[[], bool] = lambda: False,
     ) -> None:
         self.config = config
         self._log = replicated_log
@@ -153,6 +154,7 @@ class RaftDriver:
         self._transport: Transport = transport or NoTransport()
         self._peer_errors = peer_errors
         self._is_disk_full = is_disk_full
+        self._is_certificate_expired = is_certificate_expired
         self._addresses = AddressBook()
         self._quorum: Quorum | None = None
         self._effects: deque[Effect] = deque()
@@ -478,6 +480,7 @@ class RaftDriver:
         if self._fault is not None or self._quorum is None:
             return
         self._quorum.is_disk_full = self._is_disk_full()
+        self._quorum.is_certificate_expired = self._is_certificate_expired()
         try:
             effects = self._quorum.step(event, self._now())
         except Exception as fault:

@@ -37,6 +37,7 @@ class ReplicaProgress:
     last_caught_up_timestamp: int = -1
     leader_end_at_last_fetch: int = -1
     is_disk_full: bool = False
+    is_certificate_expired: bool = False
 
     def on_fetch(self, fetch_offset: int, leader_end_offset: int, now: Now) -> None:
         if fetch_offset >= leader_end_offset:

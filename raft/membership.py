@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from protocol.errors import ErrorCode, error_code
 from protocol.exchange import first_request
+from protocol.expired_certificates import mark_certificate_expired
 from protocol.full_directories import mark_metadata_disk_full
 from protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
 from protocol.messages.api_versions import ApiVersionsResponse
@@ -96,6 +97,8 @@ def _replica_state(
         state.replica_directory_id = progress.key.wire_directory_id
     if quorum.is_disk_full if is_leader else progress.is_disk_full:
         mark_metadata_disk_full(state)
+    if quorum.is_certificate_expired if is_leader else progress.is_certificate_expired:
+        mark_certificate_expired(state)
     return state
 
 

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from protocol.errors import DecodeError, ErrorCode, error_code
+from protocol.expired_certificates import is_certificate_expired, mark_certificate_expired
 from protocol.full_directories import is_metadata_disk_full, mark_metadata_disk_full
 from protocol.ids import METADATA_TOPIC_ID, OffsetAndEpoch
 from protocol.messages.fetch import FetchRequest, FetchResponse
@@ -134,6 +135,7 @@ def _on_progress(quorum: Quorum, request: FetchRequest, partition: FetchRequest.
     if duplicate_directories is not None:
         disagreements.on_duplicate_id(quorum, replica_id, duplicate_directories)
     leader.progress(key).is_disk_full = is_metadata_disk_full(request)
+    leader.progress(key).is_certificate_expired = is_certificate_expired(request)
     if leader.on_fetch(key, partition.fetch_offset, quorum.outline.end_offset, quorum.now):
         quorum.on_high_watermark(leader)
 
@@ -255,6 +257,8 @@ def _send_fetch(quorum: Quorum, node: Node) -> float:
         )
         if quorum.is_disk_full:
             mark_metadata_disk_full(request)
+        if quorum.is_certificate_expired:
+            mark_certificate_expired(request)
         return request
 
     return quorum.send(node, make)

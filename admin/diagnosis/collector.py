@@ -51,6 +51,7 @@ from client.tiered_storage import tiered_partitions_of
 from client.topics import describe_topics, find_hidden_topics
 from common.quantities import pluralize
 from protocol.errors import ErrorCode
+from protocol.expired_certificates import is_certificate_expired
 from protocol.full_directories import is_metadata_disk_full
 from protocol.ids import TopicPartition
 from protocol.internal_topics import COORDINATOR_TOPICS, INTERNAL_TOPICS, REMOTE_LOG_METADATA_TOPIC
@@ -405,6 +406,7 @@ def _voters(replicas: Iterable[DescribeQuorumResponse.ReplicaState]) -> list[Vot
             last_fetch_ms=each.last_fetch_timestamp,
             caught_up_ms=each.last_caught_up_timestamp,
             is_disk_full=is_metadata_disk_full(each),
+            is_certificate_expired=is_certificate_expired(each),
         )
         for each in replicas
     ]

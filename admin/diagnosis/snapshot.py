@@ -136,6 +136,8 @@ class Voter(Struct):
     caught_up_ms: int = -1
     is_disk_full: bool = False
     """Whether the disk of its metadata log is full. Only Barnabas reports this."""
+    is_certificate_expired: bool = False
+    """Whether the certificate of its controller listener has expired. Only Barnabas reports this."""
 
 
 class Quorum(Struct):

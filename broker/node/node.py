@@ -176,6 +176,7 @@ class Node:
             self.security.to_controllers,
             new_authorizer(self._config),
             self._logs.spaces[self._config.metadata_log_dir],
+            self.security.is_controller_certificate_expired,
         )
         self._down.push_async_callback(self._stop_controller_server)
         self._down.push_async_callback(self.quorum.close)

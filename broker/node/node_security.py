@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+import math
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
@@ -62,6 +63,12 @@ class _SecuredListener:
         """Set if the node reaches other controllers by this listener. It stands in for a missing `incoming`."""
         self.controller_state: TlsState | None = None
         """The TLS state with which it reaches them."""
+        self.expires_ms = math.inf
+        """When the certificate of that state expires."""
+
+    def adopt_controller_state(self, state: TlsState | None) -> None:
+        self.controller_state = state
+        self.expires_ms = math.inf if state is None else state.certificate.expires.timestamp() * 1000
 
     def renew(self, properties: dict[str, str], *, only_check: bool = False) -> None:
         """Reloads the stores. On CredentialsError the old ones stay in use."""
@@ -80,7 +87,8 @@ class _SecuredListener:
                     check_to_controllers(self.controller_state, controller_state)
         if only_check:
             return
-        self.properties, self.controller_state = properties, controller_state
+        self.properties = properties
+        self.adopt_controller_state(controller_state)
         if self.incoming is not None:
             self.incoming.adopt(tls_state)
         if self.outgoing is not None:
@@ -107,6 +115,7 @@ class NodeSecurity:
         self._environment = environment
         self._now_ms = environment.clock.wall_ms
         self._secured: dict[str, _SecuredListener] = {}
+        self._controller_listener: _SecuredListener | None = None
         self._changed_ms: dict[str, int] = {}
         """When each file of keys or certificates was changed for the last time."""
         self._jobs = PeriodicJobs()
@@ -142,7 +151,12 @@ class NodeSecurity:
         secured = self._secured[self._config.controller_listener_names[0]]
         secured.load_controller_state = self._state_as_server
         incoming = secured.incoming
-        secured.controller_state = self._state_as_server(secured.properties) if incoming is None else incoming.tls_state
+        state = self._state_as_server(secured.properties) if incoming is None else incoming.tls_state
+        secured.adopt_controller_state(state)
+        self._controller_listener = secured
+
+    def is_controller_certificate_expired(self) -> bool:
+        return self._controller_listener is not None and self._controller_listener.expires_ms < self._now_ms()
 
     def _state_as_server(self, properties: dict[str, str]) -> TlsState | None:
         """Returns None if the stores are only those of a client, such as a trust store without a key."""

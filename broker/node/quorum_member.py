@@ -115,9 +115,11 @@ class QuorumMember:
         security: Outgoing,
         authorizer: Authorizer | None,
         space: DiskSpace,
+        is_certificate_expired: Callable[[], bool],
     ) -> None:
         """`security` is for connections to controllers. `space` is that of the metadata log's directory."""
         self._space = space
+        self._is_certificate_expired = is_certificate_expired
         self._security = security
         self.authorizer = authorizer
         self._config = config
@@ -171,6 +173,7 @@ class QuorumMember:
             append_linger_ms=_append_linger_ms(config),
             peer_errors=self.peer_errors,
             is_disk_full=lambda: self._space.is_full,
+            is_certificate_expired=self._is_certificate_expired,
         )
         self.majority = MajorityMonitor(
             config.node_id, lambda: self.raft.voters, config.controller_listener_names[0], _is_refused

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 
 from client.cluster import observers_of
 from common.listing import some_of
+from protocol.expired_certificates import is_certificate_expired
 from protocol.full_directories import is_metadata_disk_full
 from protocol.messages.describe_quorum import DescribeQuorumResponse
 
@@ -64,9 +65,18 @@ class Liveness(NamedTuple):
     """False if the quorum reports no fetch times, so that all nodes are merely assumed to run."""
     disk_full: frozenset[int] = frozenset()
     """The running voters whose metadata log is on a full disk. They vote for as long as their reserve lasts."""
+    certificate_expired: frozenset[int] = frozenset()
+    """The running voters whose certificate has expired. They vote only for as long as their connections stay open."""
+
+    @property
+    def reliable_voters(self) -> frozenset[int]:
+        """The voters that can take part in an election."""
+        return self.current_voters - self.certificate_expired
 
     def why_missing(self, voter: int) -> str:
-        """Returns why a voter is not among the current ones."""
+        """Returns why a voter is not among the reliable ones."""
+        if voter in self.certificate_expired:
+            return f"controller {voter} has an expired certificate"
         return f"controller {voter} {'lags or has lost its vote' if voter in self.running else 'is down'}"
 
 
@@ -115,7 +125,15 @@ class LivenessMonitor:
         ):
             return None
         full = running & {each.replica_id for each in quorum.current_voters if is_metadata_disk_full(each)}
-        return Liveness(voters, frozenset(current), observers, frozenset(running), disk_full=frozenset(full))
+        expired = running & {each.replica_id for each in quorum.current_voters if is_certificate_expired(each)}
+        return Liveness(
+            voters,
+            frozenset(current),
+            observers,
+            frozenset(running),
+            disk_full=frozenset(full),
+            certificate_expired=frozenset(expired),
+        )
 
 
 def find_obstacles(
@@ -143,10 +161,10 @@ def find_obstacles(
 
 def _check_quorum(stopping: Set[int], liveness: Liveness) -> Iterator[Obstacle]:
     voters = liveness.voters
-    left, needed = liveness.current_voters - stopping, len(voters) // 2 + 1
+    left, needed = liveness.reliable_voters - stopping, len(voters) // 2 + 1
     if len(left) < needed:
         reason = f"the quorum would have {len(left)} of {len(voters)} voters, and needs {needed}"
-        missing = map(liveness.why_missing, sorted(voters - liveness.current_voters - stopping))
+        missing = map(liveness.why_missing, sorted(voters - liveness.reliable_voters - stopping))
         yield Obstacle(QUORUM, "; ".join([reason, *missing]))
     elif not liveness.is_verified and not voters.isdisjoint(stopping):
         yield Obstacle(UNKNOWN, "the quorum does not report which voters are running; Kafka 3.3 and later do")

@@ -22,7 +22,7 @@ from common.exits import FAILED, OK
 from common.quantities import pluralize
 from protocol.ids import TopicPartition
 
-_VOTER_PROBLEMS: Final = ("voters_down", "voters_lagging", "voters_disk_full")
+_VOTER_PROBLEMS: Final = ("voters_down", "voters_lagging", "voters_disk_full", "voters_certificate_expired")
 
 
 def run(options: argparse.Namespace) -> int:
@@ -132,6 +132,7 @@ def _quorum(client: Client, expected: Set[int]) -> tuple[Row, Set[int]]:
         "voters_down": sorted(missing - liveness.running),
         "voters_lagging": sorted(missing & liveness.running),
         "voters_disk_full": sorted(liveness.disk_full),
+        "voters_certificate_expired": sorted(liveness.certificate_expired),
     }, liveness.running if liveness.is_verified else set()
 
 
@@ -147,6 +148,7 @@ def sentence(row: Row) -> str:
         for node in _list(row, "voters_disk_full")
         if node not in _list(row, "disk_full")
     ]
+    problems += [f"controller {node} has an expired certificate" for node in _list(row, "voters_certificate_expired")]
     problems += [f"broker {broker} is fenced" for broker in _list(row, "fenced")]
     problems += [f"broker {broker} does not respond" for broker in _list(row, "unresponsive")]
     problems += [f"broker {broker} has a full disk" for broker in _list(row, "disk_full")]

@@ -54,7 +54,7 @@ class VoterStatus(NamedTuple):
 
     @property
     def silent(self) -> set[int]:
-        """The voters that do not count, by the test of `can-stop`."""
+        """The voters that are down or lag, by the test of `can-stop`."""
         return self.voters.keys() - self.liveness.current_voters
 
     @property
@@ -71,13 +71,14 @@ class VoterStatus(NamedTuple):
         left = self.voters.keys() - {without}
         if not left:
             raise ClientError(f"Controller {without} is the only one that votes")
-        running = left - self.silent
+        running = left & self.liveness.reliable_voters
         if len(running) <= len(left) // 2:
             missing = sorted(left - running)
+            remedy = "start" if self.liveness.certificate_expired.isdisjoint(missing) else "repair"
             raise ClientError(
                 f"Without the vote of controller {without}, {len(running)} of "
                 f"{pluralize(len(left), 'voter')} would run, "
-                f"and more than half have to: start controller {some_of(missing)} first "
+                f"and more than half have to: {remedy} controller {some_of(missing)} first "
                 f"({'; '.join(map(self.liveness.why_missing, missing))})"
             )
 

@@ -244,3 +244,14 @@ async def test_sasl_clients_need_no_certificate_unless_the_listener_requires_one
         [endpoint] = layers.static.broker_listeners
         context = security.incoming(endpoint).tls()
         assert context is not None and context.verify_mode is mode
+
+
+@pytest.mark.parametrize("days", [-1, 1])
+async def test_an_expired_certificate_of_the_controller_listener_is_known_until_it_is_renewed(days: int) -> None:
+    end = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=days)
+    stores = {**AUTHORITY.identity(not_after=end), **AUTHORITY.trust}
+    async with secured(stores, *CONTROLLERS_OVER_TLS) as (security, layers):
+        assert security.is_controller_certificate_expired() is (days < 0)
+        new = {f"listener.name.controller.{key}": text for key, text in AUTHORITY.identity().items()}
+        security.reconfigure(layers.with_dynamic({}, new))
+        await until(lambda: not security.is_controller_certificate_expired())
