@@ -73,6 +73,7 @@ class Broker(Helpers):
             self.start()
             return
         process = self._member.process
+        process.deferred.clear()
         if self._was_ended or not process.is_running:
             # Its files may hold changed settings that a reset would mistake for the initial ones.
             process.remove()

@@ -238,12 +238,12 @@ class Helpers(ABC):
 
     def clear_faults(self) -> None:
         """Removes the faults of `fail`, `delay` and `disconnect`."""
-        for member in self._running:
-            member.process.ask(ClearFaults())
+        for member in self._all_members:
+            member.process.tell(ClearFaults())
 
     def _add(self, fault: Fault) -> None:
-        for member in self._running:
-            member.process.ask(fault)
+        for member in self._all_members or [self._first]:
+            member.process.tell(fault)
 
     # Reports for failed tests.
 
@@ -272,7 +272,8 @@ class Helpers(ABC):
         """Raises BrokerError if no node is available."""
         members = self._members
         if not members:
-            raise BrokerError("no node can be reached")
+            states = ", ".join(f"node {each.id} is {_describe_unreachable(each)}" for each in self._all_members)
+            raise BrokerError(f"no node can be reached: {states or 'none is started'}")
         return members[0]
 
     def _leaders(self, topic: str, *, creates: bool = False) -> dict[int, Member]:
@@ -361,6 +362,12 @@ class Helpers(ABC):
         if group not in (groups := self._groups()):
             return _describe_missing("group", group, groups)
         return f"group {group} has {rest} record(s) of {topic} left" if rest else None
+
+
+def _describe_unreachable(member: Member) -> str:
+    if not member.process.is_running:
+        return "not running"
+    return "paused" if member.process.is_paused else "cut off"
 
 
 def _describe_missing(kind: str, name: str, known: list[str]) -> str:

@@ -53,6 +53,8 @@ class NodeProcess:
         self._owner = os.getpid()
         """The process that has started the node."""
         self._log: Any = None
+        self.deferred: list[Request] = []
+        """What `tell` was given while the node was paused or down."""
 
     @property
     def is_running(self) -> bool:
@@ -96,7 +98,20 @@ class NodeProcess:
     def await_ready(self) -> list[str]:
         """Waits until the node is ready, and returns its client endpoints."""
         endpoints: list[str] = self._outcome(channel.receive, list[str], START_TIMEOUT_S, "start")
+        self._send_deferred()
         return endpoints
+
+    def tell(self, request: Request) -> None:
+        """Sends a request now, or else as soon as the node is resumed or restarted."""
+        if self.is_running and not self.is_paused:
+            self.ask(request)
+        else:
+            self.deferred.append(request)
+
+    def _send_deferred(self) -> None:
+        requests, self.deferred = self.deferred, []
+        for request in requests:
+            self.ask(request)
 
     def ask(self, request: Request, expected: Any = None, timeout_s: float = ANSWER_TIMEOUT_S) -> Any:
         """Returns the node's response as the expected type. Raises BrokerError."""
@@ -157,6 +172,7 @@ class NodeProcess:
     def resume(self) -> None:
         os.kill(self.pid, signal.SIGCONT)
         self.is_paused = False
+        self._send_deferred()
 
     def kill(self) -> None:
         """Kills the process, and keeps its data."""

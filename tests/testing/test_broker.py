@@ -168,6 +168,34 @@ def test_requests_fail_on_demand(broker: Broker) -> None:
             broker.fail(api, error)
 
 
+def test_faults_are_not_ignored_while_the_broker_is_paused_or_down(broker: Broker) -> None:
+    at = broker.bootstrap_servers
+    broker.create_topic("orders")
+    for interrupt, state, proceed in (
+        (broker.pause, "paused", broker.resume),
+        (broker.kill, "not running", broker.start),
+    ):
+        interrupt()
+        broker.fail("Produce", "POLICY_VIOLATION", times=None)
+        with pytest.raises(BrokerError, match=f"node 1 is {state}"):
+            broker.records("orders")
+        proceed()
+        broker.records("orders")  # It waits for the leader.
+        assert wire.produce(at, "orders", b"x") == ErrorCode.POLICY_VIOLATION
+        broker.pause()
+        broker.clear_faults()
+        broker.resume()
+        assert wire.produce(at, "orders", b"x") == ErrorCode.NONE
+
+    broker.kill()
+    broker.fail("Produce", "POLICY_VIOLATION")
+    broker.reset()
+    broker.create_topic("orders")
+    assert wire.produce(at, "orders", b"x") == ErrorCode.NONE
+    with pytest.raises(BrokerError, match="none is started"):
+        Broker().fail("Produce", "POLICY_VIOLATION")
+
+
 def test_continues_after_an_impossible_request(broker: Broker) -> None:
     pid = broker.pid
     for impossible in (
