@@ -299,6 +299,7 @@ class Planner:
             cluster_id=plan.cluster_id,
             generation=plan.generation,
             generation_start=number,
+            last_divergence=self._latest.last_divergence if state.header.number == self._latest.number else number,
             metadata_key=state.header.metadata_key,
             metadata_offset=plan.metadata_offset - 1,
             metadata_epoch=plan.raft_epoch,

@@ -25,6 +25,7 @@ from broker.backup.writer import PointWriter
 from common.backoff import Backoff
 from common.log_throttle import LogThrottle
 from protocol.ids import Uuid
+from storage.backup.times import dates_order_points
 from storage.remote.errors import StoreError
 
 RETRY_S: Final = 0.1
@@ -105,8 +106,9 @@ class BackupService:
         return status.state is not State.FENCED and (status.is_owner or status.state is not State.STARTING)
 
     def point_time_ms(self) -> int:
-        """Returns the time that a point would get now."""
-        return self._context.point_clock.wall_ms()
+        """Returns the time that a point would get now, by this broker's clock or, if later, by the coordinator's."""
+        status = self.status
+        return max(self._context.point_clock.wall_ms(), status.point_ms, status.current_ms + status.age_ms)
 
     def may_delete(self, segment_id: Uuid, time_ms: int) -> bool:
         """Whether no point needs a remote segment whose deletion began at this time. Whatever the clocks say, the
@@ -121,7 +123,7 @@ class BackupService:
 
     def is_expired(self, time_ms: int) -> bool:
         """Whether all points that can be restored are later than this time."""
-        return self.status.oldest_ms > time_ms + min(CLOCK_SKEW_MS, self._context.config.barnabas_backup_window_ms)
+        return self.status.oldest_ms > time_ms + _clock_margin_ms(self._context)
 
     async def handle(self, request: bytes) -> bytes:
         """Answers another broker."""
@@ -246,9 +248,8 @@ class BackupService:
             self._status = replace(self._status, proven_point=0 if proof is None else proof.point)
         if writer.latest is not None:
             header = writer.latest.header
-            self._status = replace(
-                self._status, point=header.number, point_ms=header.time_ms, oldest_ms=writer.oldest_ms
-            )
+            oldest_ms = writer.oldest_ms if dates_order_points(header, _clock_margin_ms(self._context)) else -1
+            self._status = replace(self._status, point=header.number, point_ms=header.time_ms, oldest_ms=oldest_ms)
         if state is State.OK:
             if before.state is not State.OK:
                 logger.info("The backup in %s is up to date, at point %d", location, self.status.point)
@@ -321,6 +322,10 @@ class BackupService:
         elif reason:
             logger.warning("The last point of the backup in %s is not checked: %s", context.store.location, reason)
         return not (checker.damage or reason)
+
+
+def _clock_margin_ms(context: BackupContext) -> int:
+    return min(CLOCK_SKEW_MS, context.config.barnabas_backup_window_ms)
 
 
 def _instant(now: Instant, time_ms: int, age_ms: int) -> Instant | None:

@@ -28,7 +28,8 @@ class BackupStatus(msgspec.Struct, frozen=True):
     """The backup has everything that was committed at this time. It advances without new points while nothing
     changes."""
     oldest_ms: int = -1
-    """The time of the oldest point that can be restored."""
+    """The time of the oldest point that can be restored. -1 while times do not tell which points need a remote
+    segment, so that none is deleted."""
     is_owner: bool = False
     """Whether the backup was found to be this cluster's."""
     proven_point: int = 0

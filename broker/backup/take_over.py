@@ -49,6 +49,7 @@ def adopt(state: BackupState, generation: str) -> BackupState:
         state.header,
         generation=generation,
         generation_start=state.header.number + 1,
+        last_divergence=state.header.number + 1,
         metadata_digest=b"",
         metadata_timestamp_ms=-1,
     )

@@ -302,7 +302,9 @@ class PointWriter:
         except CorruptObjectError as error:
             problem = f"no points expire, because an old one cannot be read: {error}"
         self._context.replicas.safeguards.update(Reason.BACKUP_EXPIRY_STOPPED, "the backup", problem)
-        return self._next_oldest is not None or not header.is_full
+        # Points with a wrong time count as made at the next one, which an idle cluster would never write.
+        has_new_step = any(self.next_number in (each.number, each.end) for each in header.clock_steps)
+        return self._next_oldest is not None or not header.is_full or has_new_step
 
     def _expiry_time_ms(self, now_ms: int) -> int:
         """A clock that is ahead at the start looks like a long downtime. So downtime counts only after a while."""

@@ -119,6 +119,9 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """The cluster id at first, and a new id after each restore."""
     generation_start: int
     """The number of the first point of this generation. Expiry keeps that point of the latest generation."""
+    last_divergence: int = 0
+    """The number of the latest point that does not continue the one before, because an earlier point was restored, or
+    a cluster took its backup back; 0 if there is none."""
     metadata_key: str
     metadata_digest: bytes = b""
     """Lets the writer skip the upload of equivalent metadata. It means nothing to a reader."""

@@ -37,6 +37,16 @@ def time_of(header: PointHeader, latest: PointHeader) -> int:
     return time_ms
 
 
+def dates_order_points(latest: PointHeader, tolerance_ms: int) -> bool:
+    """Whether each retained point that is later than the date of a change has that change. After a step back of the
+    clock, a change may be dated before points that it followed. After a divergence, the points of the other history
+    lack it whatever their time."""
+    steps = (each for each in latest.clock_steps if each.before_ms - each.after_ms > tolerance_ms)
+    return latest.last_divergence <= latest.oldest and all(
+        max(each.number, each.end) <= latest.oldest for each in steps
+    )
+
+
 def _valid_steps(steps: Sequence[ClockStep]) -> list[ClockStep]:
     """Removes the end of each step whose supposed correction has been undone by a later step."""
     valid: list[ClockStep] = []

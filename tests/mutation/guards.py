@@ -54,6 +54,7 @@ GUARDS = [
         [
             *_of("broker.backup.jobs", "DeleteExpired.run", "FindOldest.run"),
             *_of("broker.backup.participant", "_snapshots"),
+            *_of("storage.backup.times", "dates_order_points"),
             *_of("broker.backup.service", "BackupService.is_expired", "BackupService.may_change_tiered_storage"),
         ],
     ),

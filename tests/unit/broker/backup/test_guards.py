@@ -11,7 +11,8 @@ from broker.backup.jobs import DeleteExpired, FindOldest
 from broker.backup.service import BackupService
 from broker.backup.status import BackupStatus, State
 from storage.backup.chain import Chain
-from storage.backup.points import point_key
+from storage.backup.points import ClockStep, point_key
+from storage.backup.times import dates_order_points
 from tests.unit.restore.backups import START_MS, BackupBuilder, restore_node
 from tests.unit.restore.test_restoring import values
 
@@ -93,3 +94,26 @@ def test_a_remote_segment_outlives_the_points_by_a_margin_for_clocks(window_ms, 
     context = SimpleNamespace(config=SimpleNamespace(barnabas_backup_window_ms=window_ms))
     service = SimpleNamespace(status=BackupStatus(state=State.OK, oldest_ms=START_MS + age_ms), _context=context)
     assert BackupService.is_expired(service, START_MS) == is_expired
+
+
+def test_only_the_restore_of_an_earlier_point_delays_the_deletion_of_remote_segments():
+    backup, chain = backup_with((b"a", {}), (b"b", {}))
+    for point, divergence in ((2, 0), (1, 4), (4, 4)):
+        restore_node(backup.store, force=True, point=point)
+        assert chain.latest().last_divergence == divergence
+        assert dates_order_points(chain.latest(), 0) == (not divergence)
+    assert dates_order_points(replace(chain.latest(), oldest=4), 0)
+
+
+@pytest.mark.parametrize(
+    ("step", "is_ordered"),
+    [
+        (ClockStep(5, 100, 89), True),
+        (ClockStep(6, 100, 89), False),
+        (ClockStep(6, 100, 90), True),
+        (ClockStep(4, 100, 89, end=6), False),
+    ],
+)
+def test_a_step_of_the_clock_delays_the_deletion_of_remote_segments_while_points_precede_it(step, is_ordered):
+    _, chain = backup_with((b"a", {}))
+    assert dates_order_points(replace(chain.latest(), oldest=5, clock_steps=(step,)), 10) == is_ordered

@@ -3,7 +3,11 @@
 import asyncio
 from unittest.mock import patch
 
+import pytest
+from msgspec.structs import replace
+
 from broker.backup import check_jobs
+from storage.backup.state import full_point
 from storage.remote.location import parse_url
 from tests.simulation.loop import LifeClock
 from tests.support import requests_in_memory as requests
@@ -107,3 +111,70 @@ def test_a_broker_with_encrypted_tiered_storage_says_once_that_the_backup_is_not
 
     scenario()
     assert caplog.text.count("Tiered storage is encrypted, but the backup") == 1
+
+
+TIERED = {
+    "barnabas_tiered_url": "s3://bucket/tiered",
+    "barnabas_backup_window_ms": 30_000,
+    "remote_log_manager_task_interval_ms": 1000,
+    "log_initial_task_delay_ms": 0,
+    "rlmm_config_remote_log_metadata_topic_num_partitions": 1,
+}
+
+
+async def create_tiered(cluster):
+    await cluster.create("events", config=TOPIC)
+    for number in range(9):
+        await cluster.produce("events", b"value %d" % number)
+    await cluster.until(lambda: cluster.log("events").tiered_end_offset == 8)
+    await cluster.until_backed_up()
+
+
+async def check_segments_outlive(cluster, number):
+    tiered = cluster.store.view(parse_url("s3://bucket/tiered"))
+
+    def count():
+        return sum(each.key.endswith(".log") for each in tiered.list("events"))
+
+    await cluster.until(lambda: count() < 4 or cluster.chain.latest().oldest > number)
+    assert cluster.chain.latest().oldest > number
+    await cluster.until(lambda: not list(tiered.list("events")), 300)
+
+
+@pytest.mark.parametrize("size", [1, 2], ids=["coordinator", "other broker"])
+def test_a_clock_that_is_behind_at_the_start_deletes_no_segments_of_retained_points(size):
+    @run(size, **TIERED, rlmm_config_remote_log_metadata_topic_replication_factor=1)
+    async def scenario(cluster):
+        await create_tiered(cluster)
+        machine = cluster.leader("__remote_log_metadata")  # It dates the deletion.
+        assert machine is cluster.machines[-1]
+
+        def wall_ms(clock, right=LifeClock.wall_ms):
+            return right(clock) - (150_000 if clock._life.host == machine.host else 0)
+
+        await cluster.stop(*cluster.machines)
+        with patch.object(LifeClock, "wall_ms", wall_ms):
+            await cluster.start(*cluster.machines)
+            await cluster.until_state("ok", machine)
+            number = cluster.chain.latest().number
+            await requests.delete(await cluster.connect(machine), "events")
+            await asyncio.sleep(15)
+        # The cluster is idle from here on, and must still expire its points.
+        await check_segments_outlive(cluster, number)
+
+    scenario()
+
+
+@run(**TIERED, barnabas_backup_take_over="restored")
+async def test_a_cluster_that_takes_its_backup_back_keeps_the_segments_of_the_restore(cluster):
+    await create_tiered(cluster)
+    state = cluster.chain.state(cluster.chain.latest().number)
+    await requests.delete(await cluster.connect(cluster.machines[0]), "events")
+    await asyncio.sleep(55)
+    latest = cluster.chain.latest()
+    number = latest.number + 1
+    header = replace(
+        latest, number=number, generation="restored", generation_start=number, time_ms=cluster.clock.wall_ms()
+    )
+    cluster.chain.append(full_point(replace(state, header=header)))
+    await check_segments_outlive(cluster, number)
