@@ -17,19 +17,24 @@ from broker.backup.status import FencedError
 from broker.metadata.image import MetadataImage
 from config.restore_keys import GENERATION, TAKE_OVER
 from protocol.ids import Uuid
+from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from storage.backup.points import PointHeader
 
 _ADVICE: Final = "give this cluster another barnabas.backup.url, or restore it from this one"
+_TIERED_ADVICE: Final = (
+    "stop this cluster, or restore it from this backup. Do not give it another barnabas.backup.url while the other "
+    "cluster is in use: they share their tiered segments, and each would delete those of the other"
+)
 
 BatchAt = Callable[[int], Awaitable[tuple[int, int] | None]]
 """Returns the epoch and timestamp of the metadata batch with an offset; None if a snapshot has replaced it."""
 
 
 class TakenOverError(FencedError):
-    def __init__(self, generation: str) -> None:
+    def __init__(self, generation: str, advice: str) -> None:
         super().__init__(
             "another cluster was restored from it, and has taken it over. If that was a mistake, stop that cluster, "
-            f"and run `barnabas config set cluster {TAKE_OVER}={generation}` on this one. Otherwise {_ADVICE}"
+            f"and run `barnabas config set cluster {TAKE_OVER}={generation}` on this one. Otherwise {advice}"
         )
         self.generation = generation
 
@@ -44,18 +49,19 @@ async def check_ownership(
     """Raises FencedError. `image` must be newer than the point."""
     if latest.cluster_id != cluster_id:
         raise FencedError(f"it is the backup of cluster {latest.cluster_id}, and this is {cluster_id}: {_ADVICE}")
+    advice = _TIERED_ADVICE if REMOTE_LOG_METADATA_TOPIC in image.topics.by_name else _ADVICE
     if latest.generation != generation_of(image, cluster_id):
-        raise TakenOverError(latest.generation)
+        raise TakenOverError(latest.generation, advice)
     # A copy of the directories runs in another process, so it has another incarnation.
     if incarnation in latest.incarnations or latest.metadata_timestamp_ms < 0:
         return
     copy = f"point {latest.number} was written by another copy of this cluster"
     if latest.metadata_offset > image.offset:
-        raise FencedError(f"{copy}, or this one has lost data: {_ADVICE}")
+        raise FencedError(f"{copy}, or this one has lost data: {advice}")
     found = await batch_at(latest.metadata_offset)
     if found is None:
         running = {broker.incarnation_id for broker in image.cluster.brokers.values() if not broker.fenced}
         if running.isdisjoint(latest.incarnations):
-            raise FencedError(f"{copy}, or before the start of this one's metadata log: {_ADVICE}")
+            raise FencedError(f"{copy}, or before the start of this one's metadata log: {advice}")
     elif found != (latest.metadata_epoch, latest.metadata_timestamp_ms):
-        raise FencedError(f"{copy}, or this one has lost data: {_ADVICE}")
+        raise FencedError(f"{copy}, or this one has lost data: {advice}")

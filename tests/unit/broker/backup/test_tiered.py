@@ -178,3 +178,13 @@ async def test_a_cluster_that_takes_its_backup_back_keeps_the_segments_of_the_re
     )
     cluster.chain.append(full_point(replace(state, header=header)))
     await check_segments_outlive(cluster, number)
+
+
+@run(**TIERED)
+async def test_a_fenced_cluster_with_shared_segments_is_warned_against_another_url(cluster):
+    await create_tiered(cluster)
+    state = cluster.chain.state(cluster.chain.latest().number)
+    header = replace(state.header, number=state.header.number + 1, generation="restored")
+    cluster.chain.append(full_point(replace(state, header=header)))
+    reason = (await cluster.until_state("fenced")).reason
+    assert "share their tiered segments" in reason and "give this cluster another" not in reason
