@@ -29,11 +29,13 @@ from broker.backup.draft import is_final
 from broker.backup.maintenance import Maintenance
 from broker.backup.messages import Call, Pause, Poll, Position, Reply, Resume, Span, Task, Upload, Uploaded
 from broker.backup.participant import PAUSE_MS_MAX
+from broker.backup.planning import without_new_remote_segments
 from broker.backup.status import BackupError, RetryError
 from broker.backup.writer import PointWriter
 from broker.environment.time_slicing import compute_in_slices, group_by, in_slices
 from broker.metadata.image import MetadataImage
 from protocol.ids import Uuid
+from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from storage.backup.points import PartitionBackup, PartitionKey
 
 PAUSE_MS: Final = 50
@@ -163,6 +165,7 @@ class Coordinator:
         image = self._context.image()
         positions = await compute_in_slices(self._check_positions(cut, image), self._clock)
         self._wait_for_leaders(positions.stale, image)
+        await in_slices(self._keep_unlisted_records(positions, image), self._clock)
         await self._upload(cut, positions)
         known = {} if writer.latest is None else writer.latest.partitions
         partitions = {key: writer.draft.partitions[key] for key in positions.valid}
@@ -212,6 +215,14 @@ class Coordinator:
                     found.stale.append(key)
             yield
         return found
+
+    def _keep_unlisted_records(self, positions: _Positions, image: MetadataImage) -> Generator[None, None, None]:
+        """While the list of remote segments is stale, the point must not rely on new segments."""
+        topic = image.topics.by_name.get(REMOTE_LOG_METADATA_TOPIC)
+        if topic is not None and any(topic_id == topic.id for topic_id, _ in positions.stale):
+            for key, position in positions.valid.items():
+                positions.valid[key] = without_new_remote_segments(self._writer.draft.partitions.get(key), position)
+                yield
 
     def _wait_for_leaders(self, stale: list[PartitionKey], image: MetadataImage) -> None:
         """Raises RetryError unless there are no stale partitions, or there have been some for a while."""

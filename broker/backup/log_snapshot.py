@@ -68,7 +68,7 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
             with suppress(OSError, ApiError):
                 committed = self._bytes_before(self.end_offset) - self._bytes_before(local_start)
         offsets = start_offset, self.end_offset, tiered_end, clean_offset
-        return Position(self.key, self.leader_epoch, *offsets, size, committed)
+        return Position(self.key, self.leader_epoch, *offsets, size, committed, local_start if tiered_end >= 0 else -1)
 
     def _bytes_before(self, offset: int) -> int:
         """Raises BlockingIOError instead of waiting for the disk."""

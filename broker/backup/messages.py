@@ -29,6 +29,8 @@ class Position(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The size of a compacted log."""
     committed_bytes: int = -1
     """The size of its batches between the offsets; -1 if that is unknown."""
+    local_start_offset: int = -1
+    """The first offset on the disk of a tiered log; -1 for other logs, and from an earlier release."""
 
     @property
     def is_compacted(self) -> bool:

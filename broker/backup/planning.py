@@ -75,6 +75,16 @@ def plan(
     return Plan(target, Task(position.key, tuple(spans)) if spans else None)
 
 
+def without_new_remote_segments(old: PartitionBackup | None, position: Position) -> Position:
+    """For a point whose list of remote segments is older than the position, so that a restore would not find the
+    segments since `old`. Their records stay in the ranges, unless some are neither there nor on the disk."""
+    tiered_end = 0 if old is None else old.tiered_end_offset
+    uploaded_end = old.ranges[-1].end_offset if old is not None and old.ranges and not old.needs_upload else 0
+    if 0 <= position.local_start_offset <= max(tiered_end, uploaded_end, position.log_start_offset):
+        return replace(position, tiered_end_offset=min(tiered_end, position.tiered_end_offset))
+    return position
+
+
 def _whole_log(target: PartitionBackup, position: Position) -> Plan:
     target = replace(target, ranges=(), gaps=(), tiered_end_offset=max(position.tiered_end_offset, 0))
     whole = Span(target.start_offset, target.end_offset, is_divisible=not position.is_compacted)

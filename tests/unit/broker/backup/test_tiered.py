@@ -188,3 +188,28 @@ async def test_a_fenced_cluster_with_shared_segments_is_warned_against_another_u
     cluster.chain.append(full_point(replace(state, header=header)))
     reason = (await cluster.until_state("fenced")).reason
     assert "share their tiered segments" in reason and "give this cluster another" not in reason
+
+
+@run(
+    3,
+    **TIERED | {"barnabas_backup_window_ms": 3_600_000},
+    barnabas_backup_interval_ms=10_000,
+    rlmm_config_remote_log_metadata_topic_replication_factor=1,
+)
+async def test_a_point_with_an_older_list_of_remote_segments_keeps_the_records_that_were_tiered_since(cluster):
+    await cluster.create("events", partitions=3, config=TOPIC, replicas=1)
+    await cluster.until(lambda: cluster.leader("__remote_log_metadata"))
+    lost = cluster.leader("__remote_log_metadata")
+    partition = next(each for each in range(3) if cluster.leader("events", each) is not lost)
+    values = [b"value %d" % number for number in range(9)]
+    await cluster.produce("events", values[0], (partition,))
+    await cluster.until_backed_up()
+    for value in values[1:]:
+        await cluster.produce("events", value, (partition,))
+    await cluster.until(lambda: cluster.log("events", partition).tiered_end_offset == 8)
+    assert cluster.backup_of("events", partition).tiered_end_offset == 0
+    lost.end(with_power=True)
+    await cluster.until(lambda: cluster.chain.latest().stale)
+    assert cluster.values("events", partition) == values
+    await cluster.start(lost)
+    await cluster.until(lambda: cluster.backup_of("events", partition).tiered_end_offset == 8)
