@@ -71,6 +71,7 @@ class PointWriter:
         self._next_oldest: PointHeader | None = None
         """The point that the next one will name as the oldest. Earlier ones are deleted only after that."""
         self._deletion: asyncio.Task[None] | None = None
+        self._deletion_problem: str | None = None
         self._lost_metadata_key: str | None = None
         self._lost_generation_start = 0
         self._first_present = FIRST_NUMBER
@@ -295,7 +296,7 @@ class PointWriter:
         now_ms = self._context.point_clock.wall_ms()
         header = self._dated(self.latest.header, now_ms)
         since_ms = self._expiry_time_ms(now_ms) - self._context.config.barnabas_backup_window_ms
-        problem, self._next_oldest = None, None
+        problem, self._next_oldest = self._deletion_problem, None
         try:
             oldest = await self._store.run(FindOldest(header, since_ms))
             self._next_oldest = oldest if oldest.number > header.oldest else None
@@ -320,8 +321,11 @@ class PointWriter:
             count = await self._store.run(DeleteExpired(header))
         except StoreError as error:
             logger.warning("Expired objects of the backup stay until the next expiry: %s", error)
+            self._deletion_problem = f"expired objects, and the deleted records in them, stay in the store: {error}"
         else:
+            self._deletion_problem = None
             logger.info("Deleted %d expired objects of the backup; its oldest point is %d", count, header.oldest)
+        self._context.replicas.safeguards.update(Reason.BACKUP_EXPIRY_STOPPED, "the backup", self._deletion_problem)
 
     def close(self) -> None:
         self._context.replicas.safeguards.update(Reason.BACKUP_EXPIRY_STOPPED, "the backup", None)

@@ -69,7 +69,10 @@ def _correct_clock(case: Case) -> str:
 
 
 def _verify_backup(case: Case) -> str:
-    return "see which points can still be restored: barnabas backup verify URL --all"
+    return (
+        "if the store refuses deletions, allow them. Otherwise see which points can still be restored: barnabas backup "
+        "verify URL --all"
+    )
 
 
 def _repair_segment(case: Case) -> str:

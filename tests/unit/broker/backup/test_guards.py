@@ -13,6 +13,7 @@ from broker.backup.status import BackupStatus, State
 from storage.backup.chain import Chain
 from storage.backup.points import ClockStep, point_key
 from storage.backup.times import dates_order_points
+from storage.remote.errors import ObjectExistsError
 from tests.unit.restore.backups import START_MS, BackupBuilder, restore_node
 from tests.unit.restore.test_restoring import values
 
@@ -117,3 +118,10 @@ def test_only_the_restore_of_an_earlier_point_delays_the_deletion_of_remote_segm
 def test_a_step_of_the_clock_delays_the_deletion_of_remote_segments_while_points_precede_it(step, is_ordered):
     _, chain = backup_with((b"a", {}))
     assert dates_order_points(replace(chain.latest(), oldest=5, clock_steps=(step,)), 10) == is_ordered
+
+
+def test_a_conflict_with_a_write_that_has_not_landed_is_no_missing_point():
+    backup, chain = backup_with((b"a", {}))
+    conflict = patch.object(type(backup.store), "create", side_effect=ObjectExistsError("409"))
+    with conflict, pytest.raises(ObjectExistsError):
+        chain.append_encoded(2, b"point")

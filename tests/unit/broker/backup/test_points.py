@@ -312,6 +312,21 @@ async def test_a_damaged_old_point_stops_no_new_points(cluster):
     ]
 
 
+@run(barnabas_backup_window_ms=20_000)
+async def test_a_store_that_refuses_deletions_is_reported_until_one_succeeds(cluster):
+    listed = cluster.machines[0].node.broker.replicas.safeguards.listed
+    await cluster.create("orders")
+    await cluster.until_backed_up()
+    await cluster.produce("orders", b"value")
+    cluster.store.refuse("delete")
+    await cluster.until(listed)
+    for _ in range(30):
+        assert [each.reason for each in listed()] == ["backup-expiry-stopped"]
+        await asyncio.sleep(1)
+    cluster.store.refuse(None)
+    await cluster.until(lambda: not listed())
+
+
 @pytest.mark.parametrize("bytes_per_s", [20_000_000, 200_000])
 def test_consolidation_keeps_up_with_producers_on_every_partition(bytes_per_s):
     partitions = 100 if bytes_per_s > 1_000_000 else 10
