@@ -2,6 +2,7 @@
 
     cluster         docker-compose.yml: three nodes and Prometheus, one killed under load
     secure          docker-compose.secure.yml: its user gets in, and nobody else
+    restore         the loss of all volumes, and the manual's recipe for a restore
     discovery       brokers that find one another in ZooKeeper, under load: new addresses, lost disks, a lost ZooKeeper
     files           compose files written for Apache Kafka's images, with the name of the image changed
     testcontainers  the modules for Java and Python
@@ -17,7 +18,7 @@ import argparse
 import sys
 import time
 
-from tests.compose import cluster, discovery, files, secure, testcontainers
+from tests.compose import cluster, discovery, files, restore, secure, testcontainers
 from tests.compose.engine import IMAGE, Check, chosen, docker, say
 
 
@@ -32,6 +33,7 @@ def main() -> int:
     all_checks = [
         cluster.check(grafana=options.grafana, keep=options.keep),
         secure.check(keep=options.keep),
+        restore.check(keep=options.keep),
         discovery.check(keep=options.keep),
         *files.checks(keep=options.keep),
         *testcontainers.checks(),

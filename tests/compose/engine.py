@@ -45,7 +45,10 @@ def wait_for(condition: Callable[[], T | None], what: str, deadline_s: float = 2
 
 
 def docker(*arguments: str, variables: Mapping[str, str] | None = None, stdin: str = "") -> str:
-    line = ["docker", *arguments]
+    return _run(["docker", *arguments], variables, stdin)
+
+
+def _run(line: list[str], variables: Mapping[str, str] | None, stdin: str = "") -> str:
     environ = {**os.environ, "BARNABAS_IMAGE": IMAGE, **(variables or {})}
     done = subprocess.run(line, cwd=ROOT, env=environ, input=stdin, capture_output=True, text=True, check=False)
     if done.returncode != 0:
@@ -74,6 +77,11 @@ class Project:
     def compose(self, *arguments: str, stdin: str = "") -> str:
         where = ["--project-name", self.name, "--file", str(self._file)]
         return docker("compose", *where, *arguments, variables=self._variables, stdin=stdin)
+
+    def run_script(self, script: str) -> str:
+        """Runs shell commands, in which `docker compose` means this project."""
+        where = {"COMPOSE_PROJECT_NAME": self.name, "COMPOSE_FILE": str(self._file)}
+        return _run(["sh", "-ec", script], {**self._variables, **where})
 
     def containers(self, *services: str) -> list[dict[str, Any]]:
         """Returns the running and the exited containers, as `docker compose ps` reports them."""
