@@ -36,7 +36,7 @@ RECIPES = {
 }
 STARTS = ("One node", "Several nodes", "Several cores")
 """These start nodes, as the fixture below and `test_the_recipes_that_start_a_node_alone` do."""
-ASKS = ("reassign", "rebalance", "decommission", "unregister", "delete", "trim")
+ASKS = ("add-controller", "reassign", "rebalance", "decommission", "unregister", "delete", "trim")
 COMBINED = (
     NODE_FILES["operate-2"]
     + "broker.session.timeout.ms=4000\n"
