@@ -33,6 +33,7 @@ class Reason(StrEnum):
     TIERING_OFF_UNCONFIRMED = "tiering-off-unconfirmed"
     REMOTE_SEGMENTS_MISSING = "remote-segments-missing"
     REMOTE_SEGMENTS_UNREFERENCED = "remote-segments-unreferenced"
+    REMOTE_SEGMENTS_SHARED = "remote-segments-shared"
 
 
 class Safeguard(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

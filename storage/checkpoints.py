@@ -40,6 +40,8 @@ RESTORE_GENERATION: Final = "restore-generation"
 """The id of the restore, on a restored broker that is no controller and so begins without metadata."""
 RESTORE_IN_PROGRESS: Final = "restore-in-progress"
 """It is in the metadata directory until `barnabas restore` has finished."""
+SHARED_REMOTE_SEGMENTS: Final = "shared-remote-segments"
+"""In the metadata directory of a broker that must not delete remote segments, because another cluster reads them."""
 
 VERSION: Final = 0
 _CONTROLS: Final = {"t": "\t", "n": "\n", "f": "\f", "r": "\r"}

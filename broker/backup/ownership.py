@@ -23,11 +23,15 @@ from storage.backup.points import PointHeader
 _ADVICE: Final = "give this cluster another barnabas.backup.url, or restore it from this one"
 _TIERED_ADVICE: Final = (
     "stop this cluster, or restore it from this backup. Do not give it another barnabas.backup.url while the other "
-    "cluster is in use: they share their tiered segments, and each would delete those of the other"
+    "cluster is in use: they share their tiered segments, and that cluster deletes them by its own retention"
 )
 
 BatchAt = Callable[[int], Awaitable[tuple[int, int] | None]]
 """Returns the epoch and timestamp of the metadata batch with an offset; None if a snapshot has replaced it."""
+
+
+class OtherClusterError(FencedError):
+    """The backup is that of an unrelated cluster."""
 
 
 class TakenOverError(FencedError):
@@ -48,7 +52,7 @@ async def check_ownership(
 ) -> None:
     """Raises FencedError. `image` must be newer than the point."""
     if latest.cluster_id != cluster_id:
-        raise FencedError(f"it is the backup of cluster {latest.cluster_id}, and this is {cluster_id}: {_ADVICE}")
+        raise OtherClusterError(f"it is the backup of cluster {latest.cluster_id}, and this is {cluster_id}: {_ADVICE}")
     advice = _TIERED_ADVICE if REMOTE_LOG_METADATA_TOPIC in image.topics.by_name else _ADVICE
     if latest.generation != generation_of(image, cluster_id):
         raise TakenOverError(latest.generation, advice)

@@ -17,7 +17,7 @@ from broker.backup.coordinator import Coordinator, describe_stale
 from broker.backup.final_point import repair_final_point, write_final_point
 from broker.backup.maintenance import Maintenance
 from broker.backup.messages import Call, GetStatus, Reply
-from broker.backup.ownership import TakenOverError
+from broker.backup.ownership import OtherClusterError, TakenOverError
 from broker.backup.participant import Participant
 from broker.backup.status import BackupError, BackupStatus, FencedError, RetryError, State, UnsupportedError
 from broker.backup.take_over import generation_to_replace
@@ -219,6 +219,7 @@ class BackupService:
         """Turns a failed step into a state of the backup."""
         if isinstance(error, FencedError):
             self._is_fenced = True
+            self._status = replace(self._status, shares_segments=not isinstance(error, OtherClusterError))
             self._fenced_by = error.generation if isinstance(error, TakenOverError) else None
         elif self._status.state is State.FENCED and self._coordinator is None:
             return  # It stays fenced while the coordinator cannot be reached.
@@ -239,7 +240,8 @@ class BackupService:
 
     def _report(self, state: State, reason: str) -> None:
         before, writer, location = self._status, self._writer, self._context.store.location
-        self._status = replace(before, state=state, reason=reason)
+        shares_segments = before.shares_segments and state is State.FENCED
+        self._status = replace(before, state=state, reason=reason, shares_segments=shares_segments)
         if self._coordinator is not None:
             self._current = _later(self._current, self._coordinator.current)
             self._status = replace(self._status, is_owner=writer.is_owner and not self._is_fenced)

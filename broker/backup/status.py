@@ -32,6 +32,8 @@ class BackupStatus(msgspec.Struct, frozen=True):
     segment, so that none is deleted."""
     is_owner: bool = False
     """Whether the backup was found to be this cluster's."""
+    shares_segments: bool = False
+    """Whether the backup's owner is a restore or a copy of this cluster, and so reads the same remote segments."""
     proven_point: int = 0
     """The latest point for which a check has found everything that a restore reads; 0 if there is none, or if damage
     was found since."""

@@ -116,6 +116,10 @@ def _delete_unreferenced(case: Case) -> str:
     return f"to delete them now, together with the log's own records before that offset: {_trim(case)}"
 
 
+def _end_sharing(case: Case) -> str:
+    return "keep only one of the two clusters. Once the other is gone for good, delete this file on each broker"
+
+
 _REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
     Reason.SETTING_UNUSABLE: (Severity.WARNING, _unset_setting),
     Reason.FOREIGN_FOLDER: (Severity.NOTE, _move_folder),
@@ -131,6 +135,7 @@ _REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
     Reason.TIERING_OFF_UNCONFIRMED: (Severity.WARNING, _confirm_tiering_off),
     Reason.REMOTE_SEGMENTS_MISSING: (Severity.CRITICAL, _close_gap),
     Reason.REMOTE_SEGMENTS_UNREFERENCED: (Severity.WARNING, _delete_unreferenced),
+    Reason.REMOTE_SEGMENTS_SHARED: (Severity.WARNING, _end_sharing),
 }
 assert _REMEDIES.keys() == set(Reason)
 _OF_LATER_RELEASE: Final = (Severity.WARNING, lambda case: f"search the log of broker {case.broker} for 'Safeguard'")

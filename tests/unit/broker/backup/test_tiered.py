@@ -190,6 +190,47 @@ async def test_a_fenced_cluster_with_shared_segments_is_warned_against_another_u
     assert "share their tiered segments" in reason and "give this cluster another" not in reason
 
 
+@pytest.mark.parametrize("url", ["s3://bucket/another", ""], ids=["another URL", "no backup"])
+def test_a_cluster_that_was_fenced_keeps_the_shared_segments_until_the_operator_decides(url):
+    @run(**TIERED)
+    async def scenario(cluster):
+        (machine,) = cluster.machines
+        await create_tiered(cluster)
+        state = cluster.chain.state(cluster.chain.latest().number)
+        header = replace(state.header, number=state.header.number + 1, generation="restored")
+        cluster.chain.append(full_point(replace(state, header=header)))
+        await cluster.until(lambda: machine.node.broker.replicas.safeguards.listed(), 300)
+        await cluster.stop(machine)
+        machine.reconfigure({"barnabas.backup.url": url})
+        await cluster.start(machine)
+        tiered = cluster.store.view(parse_url("s3://bucket/tiered"))
+        objects = sorted(tiered.list("events"))
+        await requests.delete(await cluster.connect(machine), "events")
+        await asyncio.sleep(300)
+        assert objects and sorted(tiered.list("events")) == objects
+        (safeguard,) = machine.node.broker.replicas.safeguards.listed()
+        assert safeguard.reason == "remote-segments-shared"
+        machine.disk.remove(safeguard.subject)
+        await cluster.until(lambda: not list(tiered.list("events")), 300)
+
+    scenario()
+
+
+@run(**TIERED)
+async def test_a_cluster_that_takes_its_backup_back_no_longer_shares_its_segments(cluster):
+    (machine,) = cluster.machines
+    await create_tiered(cluster)
+    state = cluster.chain.state(cluster.chain.latest().number)
+    header = replace(state.header, number=state.header.number + 1, generation="restored")
+    cluster.chain.append(full_point(replace(state, header=header)))
+    await cluster.until(lambda: machine.disk.exists("/data/shared-remote-segments"), 300)
+    await cluster.stop(machine)
+    machine.reconfigure({"barnabas.backup.take.over": "restored"})
+    await cluster.start(machine)
+    await cluster.until(lambda: not machine.disk.exists("/data/shared-remote-segments"))
+    await cluster.until(lambda: not machine.node.broker.replicas.safeguards.listed())
+
+
 @run(
     3,
     **TIERED | {"barnabas_backup_window_ms": 3_600_000},

@@ -1,0 +1,54 @@
+"""Remembers that a broker's cluster shares its remote segments with another one.
+
+A fenced cluster deletes no remote segments, because the owner of its backup reads them too. That state ends with
+another backup URL, or with none, but the segments are still shared. So each broker keeps a file with the URL. It is
+removed when the cluster owns that backup again, or by the operator once the other cluster is gone.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from protocol.safeguards import Reason
+from storage.checkpoints import SHARED_REMOTE_SEGMENTS
+
+if TYPE_CHECKING:
+    from broker.backup.service import BackupService
+    from broker.environment.environment import Environment
+    from broker.replication.replica_manager import ReplicaManager
+    from config.node_config import NodeConfig
+
+CHECK_INTERVAL_S: Final = 1.0
+_DETAIL: Final = "the cluster that has taken over this one's backup reads the same remote segments, so none is deleted"
+
+
+class SharedSegments:
+    def __init__(
+        self, config: NodeConfig, environment: Environment, replicas: ReplicaManager, backup: BackupService | None
+    ) -> None:
+        self._files, self._executor = environment.files, environment.executor
+        self._safeguards = replicas.safeguards
+        self._backup = backup
+        self._url = (config.barnabas_backup_url or "").encode()
+        self._path = f"{config.metadata_log_dir}/{SHARED_REMOTE_SEGMENTS}"
+        self._noted_url = self._read()
+
+    @property
+    def are_shared(self) -> bool:
+        return self._noted_url is not None
+
+    def _read(self) -> bytes | None:
+        return self._files.read_bytes(self._path) if self._files.exists(self._path) else None
+
+    async def update(self) -> None:
+        status = None if self._backup is None else self._backup.status
+        if status is not None and status.shares_segments:
+            if not self.are_shared:
+                await self._executor.run(self._files.write_atomically, self._path, self._url)
+                self._noted_url = self._url
+        elif self.are_shared:
+            self._noted_url = await self._executor.run(self._read)
+            if status is not None and status.is_owner and self._noted_url == self._url:
+                await self._executor.run(self._files.remove, self._path)
+                self._noted_url = None
+        self._safeguards.update(Reason.REMOTE_SEGMENTS_SHARED, self._path, _DETAIL if self.are_shared else None)
