@@ -90,6 +90,8 @@ LONG = (
     "tiering/test_with_kafka.py*",
     *(f"zookeeper/test_{name}.py*" for name in ("discovery", "killed", "logins", "migrations")),
     # They repeat a test of `make test-all` with another fault, client or setting.
+    "clients/test_java_clients.py::*3.6.2*",
+    "clients/test_logins.py::test_barnabas_commands_authenticate*SCRAM*",
     "clients/test_logins.py::test_java_clients_authenticate*OAUTHBEARER*",
     "cluster/test_controllers.py::*SecuredCluster*",
     "crash/test_directory_moves.py::*torn*",
@@ -104,6 +106,8 @@ LONG = (
     "clients/test_missing_acls.py*",
     "cluster/test_documented_files.py*",
     "cluster/test_transaction_steps.py*",
+    "console/test_browser.py::test_a_schema_is_checked_*",
+    "console/test_browser.py::test_a_search_*",
     "console/test_browser_records.py*",
     "ecosystem/compaction/test_schemas.py*",
     "elections/test_elections.py*",

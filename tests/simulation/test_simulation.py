@@ -27,7 +27,7 @@ pytestmark = [
 ]
 
 
-@pytest.mark.parametrize("seed", (*SHORT, *REGRESSIONS))
+@pytest.mark.parametrize("seed", (*SHORT, *(pytest.param(each, marks=pytest.mark.long) for each in REGRESSIONS)))
 def test_promises_are_kept_whatever_goes_wrong(seed: int) -> None:
     result = World(seed).run()
     assert result.is_good, result.violations
