@@ -15,7 +15,6 @@ from msgspec.structs import replace
 
 from broker.environment.errors import StartupError
 from config.node_config import NodeConfig
-from protocol.errors import DecodeError
 from protocol.ids import TopicIdPartition, TopicPartition
 from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from protocol.records.batch import RecordBatch
@@ -27,17 +26,16 @@ from restore.remote_reader import RemoteSegmentReader
 from restore.segments import download_name
 from restore.source import BackupPoint
 from storage.backup.points import PartitionBackup
-from storage.backup.remote_segments import last_remote_segment
-from storage.checkpoints import LEADER_EPOCH_CHECKPOINT, decode_leader_epochs
+from storage.backup.remote_segments import last_remote_segment, state_at_end
+from storage.checkpoints import LEADER_EPOCH_CHECKPOINT
 from storage.files import Files
 from storage.producer_snapshot import SUFFIX as SNAPSHOT_SUFFIX
-from storage.producer_snapshot import decode_snapshot
-from storage.remote.errors import CorruptObjectError, DamagedCopyError
+from storage.remote.errors import DamagedCopyError
 from storage.remote.location import StoreLocation
 from storage.remote.object_store import ObjectStore
 from storage.remote.opening import open_store
 from storage.remote.partition_state import Lineage, RemoteLogState, RemotePartition
-from storage.remote.segment_format import INDEXES_SUFFIX, LOG_SUFFIX, KeyPair, segment_name
+from storage.remote.segment_format import LOG_SUFFIX, KeyPair, segment_name
 from storage.remote.segment_jobs import FetchIndexes
 from storage.remote.segment_metadata import RemoteSegment, decode_event
 from storage.segment import file_name
@@ -150,13 +148,7 @@ class TieredSource:
     def _part_up_to(self, last: RemoteSegment) -> tuple[TieredPart, Lineage]:
         store, key_pairs = self._access
         end_offset, indexes = last.end_offset + 1, FetchIndexes(last, key_pairs).run(store, ())
-        try:
-            lineage = Lineage(decode_leader_epochs(indexes.leader_epochs), end_offset)
-            producers = decode_snapshot(indexes.producer_snapshot) if indexes.producer_snapshot else []
-        except DecodeError as error:
-            raise CorruptObjectError(f"{segment_name(last)}{INDEXES_SUFFIX} is damaged: {error}") from None
-        if lineage.epochs and not lineage.includes(last):
-            raise CorruptObjectError(f"{segment_name(last)}{INDEXES_SUFFIX} has the leader epochs of another log")
+        lineage, producers = state_at_end(last, indexes)
         seed_files = {
             file_name(end_offset, SNAPSHOT_SUFFIX): indexes.producer_snapshot,
             LEADER_EPOCH_CHECKPOINT: indexes.leader_epochs,

@@ -20,7 +20,7 @@ from storage.backup.chain import Chain
 from storage.backup.data_objects import RANGE_BYTES_MAX, check_range
 from storage.backup.encoding import BackupFormatError, decode_backup_id
 from storage.backup.points import BACKUP_ID, DATA, FIRST_NUMBER, POINTS, PartitionBackup, PointHeader, Range, number_of
-from storage.backup.remote_segments import last_remote_segment
+from storage.backup.remote_segments import last_remote_segment, state_at_end
 from storage.backup.state import BackupState
 from storage.files import File
 from storage.remote.errors import DamagedCopyError
@@ -216,7 +216,7 @@ class CheckRemoteSegments:
         for segment in needed[:READ_SEGMENTS]:
             try:
                 VerifySegment(segment, self.key_pairs).run(store, ())
-                FetchIndexes(segment, self.key_pairs).run(store, ())
+                state_at_end(segment, FetchIndexes(segment, self.key_pairs).run(store, ()))
             except DamagedCopyError as error:
                 problems[segment.id] = _remote_problem(error)
         return RemoteFindings(min(problems.values(), default=""), frozenset(problems))

@@ -56,6 +56,7 @@ class Checker:
         self._read_objects: set[str] = set()
         self.damaged_objects: frozenset[str] = frozenset()
         self._remote = RemoteFindings()
+        writer.on_lost_point = self._on_lost_point
 
     def start_if_due(self) -> None:
         latest, is_repairing = self._writer.latest, self._maintenance.is_repairing or self._writer.needs_full
@@ -126,6 +127,11 @@ class Checker:
         """Notes that the latest point is not like the one that was checked, and checks again."""
         self.close()
         self.proof, self._task, self._due_s = None, None, 0.0
+
+    def _on_lost_point(self) -> None:
+        """The store has lost something since the last check began, and the point's number may be used again."""
+        if self.proof is not None or self._task is not None:
+            self.drop_proof()
 
     def _retry_soon(self) -> None:
         """The delay grows, so that a store which loses everything is not filled again and again."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
@@ -72,6 +72,7 @@ class PointWriter:
         """The point that the next one will name as the oldest. Earlier ones are deleted only after that."""
         self._deletion: asyncio.Task[None] | None = None
         self._deletion_problem: str | None = None
+        self.on_lost_point: Callable[[], None] = lambda: None
         self._lost_metadata_key: str | None = None
         self._lost_generation_start = 0
         self._first_present = FIRST_NUMBER
@@ -134,6 +135,7 @@ class PointWriter:
         header = await self._store.run(ReadLatest(0 if known is None else known.number - 1, known))
         if header is None and known is not None:
             logger.error("Backup point %d has disappeared from %s", known.number, self._store.location)
+            self.on_lost_point()
             header = await self._store.run(ReadLatest(0))
         if header != known or not self.is_owner:
             if header is not None:
@@ -181,6 +183,7 @@ class PointWriter:
             data, oldest_ms, problem = await self._store.run(ReadState(header))
             if problem:
                 logger.error("The backup continues from an earlier point: %s", problem)
+                self.on_lost_point()
                 self.needs_full = True
             state = await self._executor.run(lambda: replay([decode_point(point_key(header.number), data)]))
             state = replace(state, header=header)

@@ -61,6 +61,8 @@ REGRESSIONS: Final[dict[int, str]] = {
     7000073: "the only replica was renamed as stray because of a flipped bit in its topic id, and began again empty",
     7500010: "a broker whose clock was behind deleted remote segments that the newest point needed",
     7500021: "a damaged backup-id stopped all uploads, and so the check that would have repaired it",
+    7500249: "a proof outlived its point, which the store had lost and whose number was used again",
+    7500317: "the check of a backup did not read the producers of a remote segment, as a restore does",
 }
 """The seeds of fixed failures, with their causes."""
 

@@ -82,6 +82,16 @@ def test_damage_in_the_store_of_an_idle_cluster_is_reported_and_repaired(damage,
     scenario()
 
 
+@run()
+async def test_a_proof_ends_when_its_point_disappears(cluster):
+    await fill(cluster)
+    await cluster.until(lambda: cluster.status().proven_point, 3600)
+    lose("")(cluster)
+    cluster.machines[0].node.broker.backup._writer.doubt()
+    await cluster.produce("orders", b"later")
+    await cluster.until(lambda: not cluster.status().proven_point, 20)
+
+
 @run(**OFTEN)
 async def test_points_after_the_store_was_emptied_do_not_name_the_lost_ones(cluster):
     await fill(cluster)

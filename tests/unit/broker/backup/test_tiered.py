@@ -8,11 +8,12 @@ from msgspec.structs import replace
 
 from broker.backup import check_jobs
 from storage.backup.state import full_point
+from storage.producer_snapshot import encode_snapshot
 from storage.remote.location import parse_url
 from tests.simulation.loop import LifeClock
 from tests.support import requests_in_memory as requests
 from tests.unit.broker.backup.cluster import run
-from tests.unit.broker.backup.test_repair import check_stays_damaged
+from tests.unit.broker.backup.test_repair import check_stays_damaged, flipped
 from tests.unit.broker.tiering.test_storage_manager import encrypted
 
 TOPIC = {"remote.storage.enable": "true", "internal.segment.bytes": "200", "local.retention.ms": "600000"}
@@ -75,6 +76,23 @@ async def test_the_backup_is_not_proven_while_a_remote_segment_is_missing(cluste
     assert "offset 0 of events-0 is missing" in status.reason and status.proven_point == 0
     cluster.store.restore_objects()
     assert (await cluster.until_state("ok")).proven_point >= point
+
+
+@run(
+    barnabas_tiered_url="s3://bucket/tiered",
+    barnabas_backup_interval_ms=200,
+    barnabas_backup_window_ms=4000,
+    remote_log_manager_task_interval_ms=1000,
+    log_initial_task_delay_ms=0,
+    rlmm_config_remote_log_metadata_topic_num_partitions=1,
+)
+async def test_the_backup_is_not_proven_while_the_producers_of_a_remote_segment_are_damaged(cluster):
+    await create_tiered(cluster)
+    name = max(each for each in cluster.store.objects if each.endswith(".indexes"))
+    snapshot = encode_snapshot([])
+    assert snapshot in cluster.store.objects[name]
+    cluster.store.tamper(name, cluster.store.objects[name].replace(snapshot, flipped(snapshot, 3)))
+    assert "producer snapshot does not match its checksum" in (await cluster.until_state("damaged")).reason
 
 
 def test_a_damaged_remote_segment_is_not_forgotten_when_the_next_check_reads_others(monkeypatch):
