@@ -88,11 +88,21 @@ class ProvenBackupCheck(Check):
 
     def why_not_proven(self) -> str:
         """The first proof after this is called may come from a check that began earlier. The second cannot."""
+        self._follow_advice()
         if self._seen_before_end is None:
             self._seen_before_end = len(self._seen)
         if len(self._seen) >= self._seen_before_end + 2:
             return ""
         return f"the backup is not proven: {[node.broker.backup.status for _, node in running(self.world.brokers)]}"
+
+    def _follow_advice(self) -> None:
+        """Only the operator may delete a damaged newest point, because it could be another cluster's."""
+        for _, node in running(self.world.brokers):
+            reason = node.broker.backup.status.reason
+            name = BACKUP_PREFIX + reason.partition(" ")[0]
+            if "delete the object" in reason and name in self.world.store.damaged and name in self.world.store.objects:
+                self.world.say(f"the operator deletes {name}")
+                self.world.store.tamper(name, None)
 
     def finish(self) -> None:
         self._keep(max(point for point, _ in self._seen), self.world.loop.now)

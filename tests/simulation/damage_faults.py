@@ -13,8 +13,14 @@ from typing import Final
 
 from broker.metadata.raft_log import DIRECTORY_NAME
 from protocol.ids import TopicPartition
-from storage.checkpoints import META_PROPERTIES
+from storage.checkpoints import (
+    META_PROPERTIES,
+    PARTITION_METADATA,
+    RECOVERY_POINT_CHECKPOINT,
+    REPLICATION_OFFSET_CHECKPOINT,
+)
 from storage.directory_names import parse_name
+from storage.segment import TRANSACTION_INDEX
 from tests.simulation.check import all_replicas_of, running
 from tests.simulation.clients import TOPIC
 from tests.simulation.damage import Damage, choose_name, damage_file, damage_object
@@ -29,6 +35,15 @@ RESUME_S: Final = 20.0
 """How long copying may take to resume after an outage."""
 
 
+def _is_known_limit(path: str, damage: Damage, *, has_copies: bool, is_clean: bool) -> bool:
+    """Whether a node cannot tell this damage from a legal state. docs/safeguards.md lists these cases as limits."""
+    if path.endswith(PARTITION_METADATA):
+        return not has_copies and not is_clean and damage is not Damage.FLIPPED
+    if path.endswith((RECOVERY_POINT_CHECKPOINT, REPLICATION_OFFSET_CHECKPOINT)):
+        return not has_copies and damage is Damage.FLIPPED
+    return path.endswith(TRANSACTION_INDEX) and damage is Damage.FLIPPED
+
+
 class DamageFaults(OperatorFaults):
     # Files.
 
@@ -38,12 +53,16 @@ class DamageFaults(OperatorFaults):
         if not await self._settle():
             return None
         has_copies = all(len(each.replicas) > 1 for each in self._layout().partitions.values())
-        await self._stop(machine, is_clean=self._rng.random() < 0.6)
+        is_clean = self._rng.random() < 0.6
+        await self._stop(machine, is_clean=is_clean)
         paths = list(self._files_to_damage(machine, has_copies=has_copies))
         of_topic = [each for each in paths if f"/{TOPIC}-" in each and not each.endswith(".deleted")]
         path = choose_name(of_topic if of_topic and self._rng.random() < 0.5 else paths, self._rng)
         assert path is not None
         damage = self._rng.choice(list(Damage))
+        if _is_known_limit(path, damage, has_copies=has_copies, is_clean=is_clean):
+            self._start(machine)
+            return None
         machine.is_damaged = True
         world.disk_damage_times.append(world.loop.now)
         damage_file(machine.disk, path, damage, self._rng)
