@@ -11,7 +11,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Properties;
 import java.util.Random;
-import java.util.SplittableRandom;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicReference;
@@ -39,7 +38,6 @@ import org.apache.kafka.common.errors.UnknownTopicOrPartitionException;
  */
 public class BenchClient {
     private static final int PAYLOADS = 512;
-    private static final int KEY_BYTES = 16;
     static final long DEADLINE_S = 300;
     private static final Map<Integer, byte[][]> PAYLOADS_BY_SIZE = new HashMap<>();
     private static final AtomicReference<Throwable> SEND_FAILURE = new AtomicReference<>();
@@ -71,26 +69,19 @@ public class BenchClient {
             case "delete": return delete(bootstrap, List.of(words[2].split(",")));
             case "produce": return produce(bootstrap, words[2], Long.parseLong(words[3]), Integer.parseInt(words[4]),
                                            Integer.parseInt(words[5]), properties(words, 6));
-            case "produce keys": return produceKeys(bootstrap, words[2], Long.parseLong(words[3]),
-                                                    Integer.parseInt(words[4]), Integer.parseInt(words[5]),
-                                                    properties(words, 6));
             case "configure": return configure(bootstrap, words[2], words[3], properties(words, 4));
             case "consume": return consume(bootstrap, words[2], Long.parseLong(words[3]), properties(words, 4));
             case "transactions": return Transactions.run(bootstrap, words[2], Integer.parseInt(words[3]),
-                                                         Integer.parseInt(words[4]), Integer.parseInt(words[5]));
+                                                         Integer.parseInt(words[4]));
             case "work off": return new Workers(bootstrap, words[2], words[3], Long.parseLong(words[4]),
                                                 Integer.parseInt(words[5]), Integer.parseInt(words[6]),
                                                 properties(words, 8))
                 .run(Integer.parseInt(words[7]));
-            case "both": return both(bootstrap, words[2], Long.parseLong(words[3]), Integer.parseInt(words[4]));
             case "latency": return latency(bootstrap, words[2], Integer.parseInt(words[3]), Integer.parseInt(words[4]));
             case "secure":
                 SECURITY.put(bootstrap, properties(words, 2));
                 return "";
-            case "connections": return Connections.run(bootstrap, Integer.parseInt(words[2]), security(bootstrap));
             case "topics": return topics(bootstrap, words[2], Integer.parseInt(words[3]));
-            case "metadata": return metadata(bootstrap, Integer.parseInt(words[2]));
-            case "offsets": return offsets(bootstrap, words[2]);
             case "start pipeline":
                 PIPELINES.put(bootstrap, new StreamsPipeline(bootstrap, words[2], Short.parseShort(words[3])));
                 return "";
@@ -227,27 +218,6 @@ public class BenchClient {
         }
     }
 
-    /** Records of `size` bytes with their keys, of which `distinct` in a hundred are new, and the others have been there. */
-    static String produceKeys(String bootstrap, String topic, long records, int size, int distinct,
-                              Map<String, String> properties) {
-        SplittableRandom random = new SplittableRandom(size);
-        try (KafkaProducer<byte[], byte[]> producer = producer(bootstrap, properties)) {
-            producer.partitionsFor(topic);
-            byte[][] payloads = payloads(size - KEY_BYTES);
-            long began = System.nanoTime();
-            long keys = 0;
-            for (long i = 0; i < records; i++) {
-                long number = keys == 0 || random.nextInt(100) < distinct ? keys++ : random.nextLong(keys);
-                byte[] key = new byte[KEY_BYTES];
-                for (int at = KEY_BYTES - 1; at >= 0; at--, number /= 10)
-                    key[at] = (byte) ('0' + number % 10);
-                send(producer, new ProducerRecord<>(topic, key, payloads[(int) (i % PAYLOADS)]));
-            }
-            producer.flush();
-            return "\tseconds=" + secondsSince(began);
-        }
-    }
-
     /** `name` is empty for all brokers. */
     private static String configure(String bootstrap, String type, String name, Map<String, String> settings)
             throws Exception {
@@ -262,11 +232,7 @@ public class BenchClient {
     }
 
     static void send(KafkaProducer<byte[], byte[]> producer, String topic, byte[] payload) {
-        send(producer, new ProducerRecord<>(topic, payload));
-    }
-
-    private static void send(KafkaProducer<byte[], byte[]> producer, ProducerRecord<byte[], byte[]> record) {
-        producer.send(record, (metadata, failure) -> {
+        producer.send(new ProducerRecord<>(topic, payload), (metadata, failure) -> {
             if (failure != null)
                 SEND_FAILURE.compareAndSet(null, failure);
         });
@@ -287,26 +253,6 @@ public class BenchClient {
             seen += consumer.poll(Duration.ofMillis(100)).count();
             if (secondsSince(began) > DEADLINE_S)
                 throw new Exception("only " + seen + " records of " + records);
-        }
-    }
-
-    private static String both(String bootstrap, String topic, long records, int size) throws Exception {
-        AtomicReference<Throwable> failure = new AtomicReference<>();
-        try (KafkaConsumer<byte[], byte[]> consumer = consumer(bootstrap, topic, true)) {
-            long began = System.nanoTime();
-            Thread reader = new Thread(() -> {
-                try {
-                    drain(consumer, records);
-                } catch (Throwable thrown) {
-                    failure.set(thrown);
-                }
-            });
-            reader.start();
-            produce(bootstrap, topic, records, size, 1, Map.of());
-            reader.join();
-            if (failure.get() != null)
-                throw new Exception(failure.get());
-            return "\tseconds=" + secondsSince(began);
         }
     }
 
@@ -356,16 +302,6 @@ public class BenchClient {
                 admin.createTopics(some).all().get(DEADLINE_S, TimeUnit.SECONDS);
             }
             return "\tseconds=" + secondsSince(began);
-        }
-    }
-
-    private static String metadata(String bootstrap, int times) throws Exception {
-        try (Admin admin = admin(bootstrap)) {
-            int topics = admin.listTopics().names().get(DEADLINE_S, TimeUnit.SECONDS).size();
-            long began = System.nanoTime();
-            for (int i = 0; i < times; i++)
-                admin.listTopics().names().get(DEADLINE_S, TimeUnit.SECONDS);
-            return "\tseconds=" + secondsSince(began) + "\ttopics=" + topics;
         }
     }
 

@@ -8,6 +8,7 @@ row fill buffers of their true size; the others share one buffer.
 from __future__ import annotations
 
 import argparse
+import resource
 import sys
 import time
 from collections.abc import Iterator
@@ -19,7 +20,6 @@ from unittest.mock import patch
 from msgspec.structs import replace
 
 from bench.backup_growth import METADATA_KEY, POINTS_PER_HOUR, TOPIC
-from bench.coordinator_load import memory_mb
 from protocol.wire import Buffer
 from restore.damage import RangeContent
 from restore.point_run import EncodedPoint
@@ -76,9 +76,10 @@ def main() -> None:
     with patch("restore.source.checked_range", lambda _, data: RangeContent(data)):
         result = verify(store, latest, None, map_function=concurrent_map)
     assert not result.problems, result.problems[:3]
+    peak_mb = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss / 1000
     sys.stdout.write(
         f"{result.points_count} points, {result.objects_count} objects, {result.bytes_read / 1e9:.0f} GB of reads: "
-        f"peak memory {memory_mb('VmHWM'):.0f} MB, {time.process_time() - begun_s:.0f} CPU s\n"
+        f"peak memory {peak_mb:.0f} MB, {time.process_time() - begun_s:.0f} CPU s\n"
     )
 
 

@@ -5,6 +5,8 @@
 In each round a tenth of the members restart in half a second, so ten rounds are a rolling restart of all. In the
 rounds of the second row, the coordinator's node is killed just before. The topic has two partitions for each member.
 Members commit every five seconds, and are judged as in the simulator: two owners or a lost offset end the run.
+On both sides members send a heartbeat each second instead of every five, and `broker.session.timeout.ms` is 3,000
+instead of 9,000. The protocol's timers make a stable assignment take at least two seconds.
 
 With `--protocol streams` it is a streams group, with a stateful task for each partition and one standby copy. In the
 row "application starts", all members of a new group join in half a second, and the broker creates their changelog.

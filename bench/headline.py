@@ -1,51 +1,47 @@
-"""The rows of `bench.run` that README.md and docs/performance.md show, and the sections with their figures."""
+"""Generates the sections of README.md and docs/performance.md that show the results of `bench.run`."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Final
 
-from bench.pages import Section, wrap
-from bench.results import Results, server_title, three_digits
-
-START: Final = "start, cold"
-_TWELVE: Final = "1 KB, default producer, 12 partitions"
-FIGURES: Final = (
-    ("start of a node", START, "start", " ms"),
-    ("memory of an idle node", START, "memory", " MB"),
-    ("one record per request, 1 connection", "one record a request, 1 connection", "rate", "/s"),
-    ("1 KB records, default producer, 1 partition: produce", "1 KB, default producer, 1 partition", "produce", " MB/s"),
-    ("the same, 12 partitions: produce", _TWELVE, "produce", " MB/s"),
-    ("the same, 12 partitions: consume", _TWELVE, "consume", " MB/s"),
-    ("end to end at 1,000 records/s, `acks=all`: p99", "end to end at 1,000/s, acks=all", "p99", " ms"),
-)
-"""The title, the row, the figure and its unit."""
-ROWS: Final = tuple(dict.fromkeys(row for _, row, _, _ in FIGURES))
+from bench.pages import PERFORMANCE, Section, wrap
+from bench.results import Results, describe_conditions, median_and_spread, server_title, three_digits
+from bench.row import Row
+from bench.rows import ROWS, START
+from bench.streams_row import STREAMS
 
 
 def sections(results: Results) -> list[Section]:
-    def cell(row: str, figure: str, unit: str, server: str) -> str:
-        return three_digits(results.median(row, server, figure)) + unit
+    found = []
+    for name, rows in ("streams", [STREAMS]), ("clients", [row for row in ROWS if row is not STREAMS]):
+        if measured := [row for row in rows if row.name in results]:
+            found.append(Section(PERFORMANCE, name, _table(results, measured)))
+    if START.name in results:
+        found.append(Section(Path("README.md"), "start", wrap(_start_sentence(results))))
+    return found
 
+
+def _kafka(results: Results, rows: Sequence[Row]) -> str:
+    return server_title("kafka", ({"kafka": results.conditions(row.name).kafka} for row in rows))
+
+
+def _table(results: Results, rows: Sequence[Row]) -> str:
+    lines = [f"| | unit | Barnabas | {_kafka(results, rows)} | ratio |", "|---|---|---:|---:|---:|"]
+    for row in rows:
+        for name, figure in row.figures.items():
+            ratio = results.median(row.name, "barnabas", name) / results.median(row.name, "kafka", name)
+            ours, theirs = (median_and_spread(results.rounds(row.name, each, name)) for each in ("barnabas", "kafka"))
+            title = name if row is STREAMS else f"{row.name}: {name}"
+            lines.append(f"| {title} | {figure.unit} | {ours} | {theirs} | {ratio:.2f} |")
+    return "\n".join(lines) + "\n\n" + wrap(describe_conditions([results.conditions(row.name) for row in rows]))
+
+
+def _start_sentence(results: Results) -> str:
     def start_and_memory(server: str) -> tuple[str, str]:
-        return cell(START, "start", " ms", server), cell(START, "memory", " MB", server)
+        start, memory = (three_digits(results.median(START.name, server, name)) for name in START.figures)
+        return f"{start} ms", f"{memory} MB"
 
-    conditions = [results.conditions(row) for row in ROWS]
-    kafka = server_title("kafka", ({"kafka": each.kafka} for each in conditions))
-    lines = [f"| | Barnabas | {kafka} |", "|---|---:|---:|"]
-    for title, row, figure, unit in FIGURES:
-        lines.append(f"| {title} | {cell(row, figure, unit, 'barnabas')} | {cell(row, figure, unit, 'kafka')} |")
-    loads, rounds = [each.load for each in conditions], [each.rounds for each in conditions]
-    note = (
-        f"These are medians of at least {min(rounds)} alternating rounds on {conditions[0].cores} cores, at load "
-        f"averages of {min(loads)} to {max(loads)}. The benchmark itself causes about 2."
-    )
     start, memory = start_and_memory("barnabas")
-    claim = (
-        f"It starts in {start} and idles at {memory} ({kafka}: {' and '.join(start_and_memory('kafka'))}). "
-        "See [performance](docs/performance.md)."
-    )
-    return [
-        Section(Path("README.md"), "start", wrap(claim)),
-        Section(Path("docs/performance.md"), "clients", "\n".join(lines) + "\n\n" + wrap(note)),
-    ]
+    theirs = f"{_kafka(results, [START])}: {' and '.join(start_and_memory('kafka'))}"
+    return f"It starts in {start} and idles at {memory} ({theirs}). See [performance](docs/performance.md)."

@@ -8,6 +8,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 ROOT: Final = Path(__file__).resolve().parents[1]
+PERFORMANCE: Final = Path("docs/performance.md")
 
 
 class Section(NamedTuple):

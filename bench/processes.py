@@ -1,10 +1,10 @@
-"""The gain from a second process: `serve --processes 2` beside a single process, on this machine.
+"""CPU time per record of `serve --processes` with 1, 2 and 4 processes.
 
-    python -m bench.processes [--rounds N]
+    python -m bench.processes [--rounds N] [--write]
 
-Both run at the same time, and rounds alternate; the load is that of the benchmark (BenchClient.java), which shares the
-processors with them. Prints medians of throughput and of the CPU that all nodes of a side took. Partitions have one
-replica, so each node does its part of the work.
+All three run at the same time, and their rounds alternate. A Java producer shares the cores with them. Partitions have
+one replica, so each process does its part of the work. `--write` stores the rounds in bench/processes.json, and
+regenerates the table in docs/performance.md.
 """
 
 from __future__ import annotations
@@ -14,18 +14,21 @@ import statistics
 import sys
 import tempfile
 import time
-from collections import defaultdict
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from bench.client import Client
-from bench.results import median_and_spread
+from bench.pages import PERFORMANCE, Section, wrap
+from bench.results import Conditions, Results, describe_conditions, median_and_spread
 from bench.servers import cpu_clock_s
 from tests.cluster.test_processes import Host, running
 
+DATA: Final = Path(__file__).with_name("processes.json")
 PARTITIONS: Final = 12
-PROCESSES: Final = (1, 2)
+PROCESSES: Final = (1, 2, 4)
+WARM_UP_ROUNDS: Final = 2
+CPU: Final = "CPU"
 
 
 class Load(NamedTuple):
@@ -37,50 +40,57 @@ class Load(NamedTuple):
 
 
 LOADS: Final = (
-    Load("1 KB, default producer", 300_000, 1000, 1),
-    Load("one record a request, 50 connections", 30_000, 100, 50, ("batch.size=1", "linger.ms=0")),
+    Load("1 KB records, default producer", 300_000, 1000, 1),
+    Load("one record per request, 50 producers", 30_000, 100, 50, ("batch.size=1", "linger.ms=0")),
 )
 
 
-def measure(client: Client, host: Host, load: Load) -> tuple[float, float]:
-    """Records per second, and microseconds of CPU time per record."""
+def measure(client: Client, host: Host, load: Load) -> float:
+    """Returns the microseconds of CPU time per record, of all processes together."""
     bootstrap, topic = host.bootstrap(), f"t-{time.monotonic_ns()}"
     client.do("create", bootstrap, topic, PARTITIONS, 1)
     pids = [node.pid for node in host.nodes()]
     before = sum(map(cpu_clock_s, pids))
-    found = client.do("produce", bootstrap, topic, load.records, load.size, load.connections, *load.settings)
+    client.do("produce", bootstrap, topic, load.records, load.size, load.connections, *load.settings)
     cpu_s = sum(map(cpu_clock_s, pids)) - before
     client.do("delete", bootstrap, topic)
-    return load.records / found["seconds"], cpu_s / load.records * 1e6
+    return round(cpu_s / load.records * 1e6, 2)
+
+
+def section(results: Results) -> Section:
+    lines = ["| load | processes | CPU time per record, µs | relative to one process |", "|---|---:|---:|---:|"]
+    for load in LOADS:
+        for count in PROCESSES:
+            rounds = results.rounds(load.name, str(count), CPU)
+            ratio = statistics.median(rounds) / results.median(load.name, "1", CPU)
+            lines.append(f"| {load.name} | {count} | {median_and_spread(rounds)} | {ratio:.2f} |")
+    conditions = describe_conditions([results.conditions(load.name) for load in LOADS])
+    return Section(PERFORMANCE, "processes", "\n".join(lines) + "\n\n" + wrap(conditions))
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rounds", type=int, default=7)
-    rounds = parser.parse_args().rounds
-    measured: defaultdict[tuple[Load, int], list[tuple[float, float]]] = defaultdict(list)
+    parser.add_argument("--write", action="store_true", help="store the rounds, and regenerate the table")
+    options = parser.parse_args()
+    results, conditions = Results(DATA), Conditions.now(options.rounds, 1.0)
     with tempfile.TemporaryDirectory(prefix="barnabas-bench-") as name, ExitStack() as stack:
         directory = Path(name)
         client = Client(directory)
         stack.callback(client.close)
-        hosts = {count: Host(directory / f"of-{count}", count) for count in PROCESSES}
+        hosts = {str(count): Host(directory / f"of-{count}", count) for count in PROCESSES}
         for host in hosts.values():
             stack.enter_context(running(host))
-        for number in range(rounds + 1):
-            for load in LOADS:
-                for count, host in hosts.items():
-                    found = measure(client, host, load)
-                    if number:  # The first warms up.
-                        measured[load, count].append(found)
-    for (load, count), values in measured.items():
-        rates, cpu = zip(*values, strict=True)
-        sys.stdout.write(
-            f"{load.name}, {count} process{'es' if count > 1 else ''}: {median_and_spread(rates)} records/s, "
-            f"{median_and_spread(cpu)} µs of CPU a record\n"
-        )
-    for load in LOADS:
-        one, two = (statistics.median(rate for rate, _ in measured[load, count]) for count in PROCESSES)
-        sys.stdout.write(f"{load.name}: two do {two / one:.2f} times as much\n")
+        for load in LOADS:
+            rounds = [
+                {count: measure(client, host, load) for count, host in hosts.items()}
+                for _ in range(WARM_UP_ROUNDS + options.rounds)
+            ][WARM_UP_ROUNDS:]
+            results.put(load.name, conditions, {count: {CPU: [each[count] for each in rounds]} for count in hosts})
+    sys.stdout.write(section(results).text + "\n")
+    if options.write:
+        results.save()
+        section(results).write()
     return 0
 
 

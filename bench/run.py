@@ -1,10 +1,10 @@
 """Side by side with Apache Kafka: rounds alternate, both servers are warm, medians and spread are reported.
 
-    python -m bench.run [--rows TEXT ... | --headline] [--rounds N] [--scale F] [--resume] [--write] [--list]
+    python -m bench.run [--rows TEXT ...] [--rounds N] [--scale F] [--resume] [--write] [--list]
 
-With `--write`, each row is stored in bench/results.json as soon as it is measured, and bench/RESULTS.md and the
-figures in README.md and docs/performance.md are regenerated. So a long run can be interrupted, and continued with
-`--resume`, which skips the rows already measured at this commit.
+With `--write`, each row is stored in bench/results.json as soon as it is measured, and the figures in README.md and
+docs/performance.md are regenerated. So a run can be interrupted, and continued with `--resume`, which skips the rows
+already measured at this commit.
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ from pathlib import Path
 from bench import headline
 from bench.client import Client
 from bench.clusters import Cluster
-from bench.results import PAGE, Conditions, Results, median_and_spread
+from bench.results import Conditions, Results, median_and_spread
 from bench.row import Job, Row, Servers
-from bench.rows import MEMORY_AFTER, rows
+from bench.rows import ROWS
 from bench.servers import Barnabas, Kafka, Server, Stores
 
 WARM_UPS = 3
@@ -84,7 +84,7 @@ def measure(
             say(f"{row.name} [{number}] {server.name}: {shown}")
             if number >= row.warm_up_rounds:
                 for name, value in figures.items():
-                    measured[server.name][name].append(value)
+                    measured[server.name][name].append(float(f"{value:.4g}"))
     if row.finish is not None:
         for server in servers:
             row.finish(Job(client, server, 0, scale))
@@ -96,10 +96,9 @@ def measure(
 
 def _chosen(texts: Sequence[str]) -> list[Row]:
     """A text that is a row's whole name means that row alone."""
-    found = list(rows())
-    names = {row.name for row in found}
+    names = {row.name for row in ROWS}
     return [
-        row for row in found
+        row for row in ROWS
         if not texts or row.name in texts or any(text in row.name for text in texts if text not in names)
     ]  # fmt: skip
 
@@ -107,14 +106,7 @@ def _chosen(texts: Sequence[str]) -> list[Row]:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rows", nargs="*", default=[], help="only rows of these names, or with these texts in them")
-    parser.add_argument(
-        "--headline",
-        action="store_const",
-        dest="rows",
-        const=headline.ROWS,
-        help="only the rows of docs/performance.md",
-    )
-    parser.add_argument("--rounds", type=int, default=10)
+    parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--scale", type=float, default=1.0, help="fraction of the full amount of data a round")
     parser.add_argument("--resume", action="store_true", help="leave out rows that were measured at this commit")
     parser.add_argument("--write", action="store_true", help="keep what is measured")
@@ -127,15 +119,14 @@ def main() -> int:
         sys.stdout.writelines(f"{row.name}\n" for row in chosen)
         return 0
     if options.resume:
-        chosen = [row for row in chosen if not results.has(row, min(options.rounds, row.rounds_max), options.scale)]
+        chosen = [row for row in chosen if not results.is_current(row.name, options.rounds, options.scale)]
+    conditions = Conditions.now(options.rounds, options.scale)
 
     def run(row: Row, servers: Sequence[Server]) -> None:
-        rounds = min(options.rounds, row.rounds_max)
-        conditions = Conditions.now(rounds, options.scale)
-        measured = measure(row, client, servers, rounds, options.scale)
+        measured = measure(row, client, servers, options.rounds, options.scale)
         if options.write:
-            results.put(row, conditions, measured)
-            PAGE.write_text(results.page([*rows(), MEMORY_AFTER]))
+            results.put(row.name, conditions, measured)
+            results.save()
             for section in headline.sections(results):
                 section.write()
 
@@ -150,15 +141,11 @@ def main() -> int:
                         warm_up(client, servers)
                         for row in shared:
                             run(row, servers)
-                        if not options.rows and kind is Servers.NODES:
-                            run(MEMORY_AFTER, servers)
             for number, row in enumerate(row for row in chosen if not row.shared):
                 with running_servers(client, directory / f"own-{number}", row.servers) as servers:
                     run(row, servers)
         finally:
             client.close()
-    if options.write:
-        sys.stdout.write(PAGE.read_text())
     return 0
 
 

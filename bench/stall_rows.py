@@ -19,9 +19,8 @@ from tests.support.small_disks import filled
 
 SILENT_S: Final = 15.0
 """How long a node hangs, or is cut off: longer than a broker's session, which is 9 s."""
-SILENCES: Final = 6
-"""The number of repeats for these slow faults."""
-FULL_DISKS: Final = 3
+SLOW_REPEATS: Final = 1
+"""For faults whose stall is set by timeouts, and so hardly varies."""
 
 
 @dataclass(frozen=True)
@@ -46,7 +45,7 @@ class Row:
     name: str
     leads: Leads
     hurt: Callable[[Situation], None]
-    repeats: int = 20
+    repeats: int = 3
     needs_network: bool = False
     needs_small_disks: bool = False
 
@@ -114,13 +113,13 @@ def _cut_majority(now: Situation, network: Network) -> None:
 
 def rows() -> list[Row]:
     def silence(name: str, hurt: Callable[[Situation], None], *, needs_network: bool = True) -> Row:
-        return Row(f"{name} for {SILENT_S:.0f} s", _another, hurt, SILENCES, needs_network)
+        return Row(f"{name} for {SILENT_S:.0f} s", _another, hurt, SLOW_REPEATS, needs_network)
 
     def cut(name: str, cuts: Callable[[Situation, Network], None]) -> Row:
         return silence(name, lambda now: _cut(now, cuts))
 
     def full(whose: str, hurt: Callable[[Situation], None]) -> Row:
-        return Row(f"full disk of {whose} for {SILENT_S:.0f} s", _another, hurt, FULL_DISKS, needs_small_disks=True)
+        return Row(f"full disk of {whose} for {SILENT_S:.0f} s", _another, hurt, needs_small_disks=True)
 
     return [
         Row("kill -9 of the leader", _another, _kill_leader),
@@ -132,5 +131,5 @@ def rows() -> list[Row]:
         cut("the leader and another cut off from all", _cut_majority),
         full("the leader", lambda now: _fill_disk(now.leader)),
         full("the active controller", lambda now: _fill_disk(now.controller)),
-        Row("rolling restart", _another, _roll, repeats=SILENCES),
+        Row("rolling restart", _another, _roll, repeats=SLOW_REPEATS),
     ]

@@ -9,7 +9,7 @@ from bench.servers import compiler_cpu_s, cpu_seconds, resident_megabytes
 
 PER_SECOND: Final = 2000
 ROUND_S: Final = 10
-WARM_UP_TRANSACTIONS: Final = 1500
+WARM_UP_TRANSACTIONS: Final = 1000
 WARM_UP_ROUNDS: Final = 4
 
 
@@ -18,7 +18,7 @@ def _start(job: Job) -> None:
     transactions. So a producer first commits as fast as it can."""
     do, bootstrap = job.client.do, job.server.bootstrap
     do("create", bootstrap, "warm-up", 6, job.server.replicas)
-    do("transactions", bootstrap, "warm-up", int(WARM_UP_TRANSACTIONS * job.scale), 10, 0)
+    do("transactions", bootstrap, "warm-up", int(WARM_UP_TRANSACTIONS * job.scale), 10)
     do("delete", bootstrap, "warm-up")
     do("start pipeline", bootstrap, "pipeline", job.server.replicas)
 
@@ -31,10 +31,10 @@ def _measure(job: Job) -> Figures:
     before_s = cpu_s()
     found = job.client.do("run pipeline", job.server.bootstrap, events, PER_SECOND)
     return {
-        "CPU": (cpu_s() - before_s) / events * 1e6,
+        "CPU time": (cpu_s() - before_s) / events * 1e6,
         "memory": resident_megabytes(job.server),
-        "p50": found["p50_ms"],
-        "p99": found["p99_ms"],
+        "end to end, p50": found["p50_ms"],
+        "end to end, p99": found["p99_ms"],
     }
 
 
@@ -43,12 +43,12 @@ def _stop(job: Job) -> None:
 
 
 STREAMS: Final = Row(
-    f"three nodes, RF 3: Kafka Streams with exactly-once at {PER_SECOND:,} records/s",
+    "Kafka Streams with exactly-once",
     {
-        "CPU": Figure("µs per record, all nodes"),
+        "CPU time": Figure("µs per record, all nodes"),
         "memory": Figure("MB, all nodes"),
-        "p50": Figure("ms"),
-        "p99": Figure("ms"),
+        "end to end, p50": Figure("ms"),
+        "end to end, p99": Figure("ms"),
     },
     _measure,
     prepare=_start,

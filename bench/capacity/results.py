@@ -12,7 +12,7 @@ import msgspec
 
 from bench.capacity.measure import FLOOR, Series
 from bench.capacity.rows import ROWS
-from bench.pages import ROOT, Section, wrap
+from bench.pages import PERFORMANCE, ROOT, Section, wrap
 from bench.results import Conditions, median_and_spread, three_digits
 
 BARNABAS: Final = "barnabas"
@@ -84,11 +84,10 @@ def publish(measured: Results, root: Path = ROOT) -> None:
 
 
 def sections(results: Results) -> list[Section]:
-    performance = Path("docs/performance.md")
     return [
         Section(Path("README.md"), "capacity", _readme_line(results)),
-        Section(performance, "capacity", f"{wrap(_headline(results))}\n\n{_group_table(results)}"),
-        Section(performance, "slower", _slower_table(results)),
+        Section(PERFORMANCE, "capacity", f"{wrap(_headline(results))}\n\n{_group_table(results)}"),
+        Section(PERFORMANCE, "slower", _slower_table(results)),
         Section(PAGE, "rows", f"{_row_table(results)}\n\n{wrap(summary_line(results))}\n\n{_conditions(results)}"),
     ]
 
