@@ -17,20 +17,27 @@ from collections.abc import Callable
 from itertools import islice
 from typing import Any, Final, NamedTuple, TypeAlias
 
-from broker.environment.environment import Clock, Executor
+from broker.environment.environment import Clock, Executor, ThreadWaits
 
 SLOW_WRITE_S: Final = 0.02
 SUSPECT_FOR_S: Final = 30.0
 SLOW_FOR_S: Final = 5.0
 """How long a directory counts as slow after its last slow write."""
-STARVED_SAMPLE_S: Final = 0.001
-"""How long a reading of the loop's CPU wait is reused. It takes longer than a small write, and the error is at most
+WAITS_SAMPLE_S: Final = 0.001
+"""How long a reading of the loop's waits is reused. It takes longer than a small write, and the error is at most
 this."""
 STRETCH_S: Final = 0.005
 """How long the thread works before it reports results to the event loop."""
 
-Starved: TypeAlias = Callable[[], float]
-"""Returns the seconds that this thread has spent waiting for a CPU."""
+ReadWaits: TypeAlias = Callable[[], ThreadWaits]
+"""Returns the counters of the calling thread."""
+
+
+def _waited_for_disk(took_s: float, before: ThreadWaits, after: ThreadWaits) -> bool:
+    # A thread that waits for a disk sleeps. One whose virtual machine is paused by its host neither sleeps nor is in
+    # the run queue.
+    has_slept = after.sleeps is None or after.sleeps != before.sleeps
+    return has_slept and took_s - (after.run_queue_s - before.run_queue_s) > SLOW_WRITE_S
 
 
 class SlowDirectories:
@@ -40,30 +47,31 @@ class SlowDirectories:
     disk and not for a CPU.
     """
 
-    def __init__(self, clock: Clock, starved: Starved) -> None:
+    def __init__(self, clock: Clock, read_waits: ReadWaits) -> None:
         self._clock = clock
-        self._starved = starved
-        self._sampled_s, self._starved_s = -math.inf, 0.0
+        self._read_waits = read_waits
+        self._sampled_s = -math.inf
+        self._waits: ThreadWaits | None = None
         self.suspects: dict[str, float] = {}
         """Until when each directory is suspect. `slow` has the same for slow ones."""
         self.slow: dict[str, float] = {}
 
-    def before_write(self, log_dir: str) -> tuple[float, float]:
-        """Returns the state for `after_write` on the same thread: the time, and the thread's CPU wait so far, or -1 if
-        that is not needed."""
+    def before_write(self, log_dir: str) -> tuple[float, ThreadWaits | None]:
+        """Returns the state for `after_write` on the same thread: the time, and the thread's waits so far, if they are
+        needed."""
         before_s = self._clock.monotonic()
         if not (self.suspects and _is_until(self.suspects, log_dir, before_s)):
-            return before_s, -1.0
-        if before_s - self._sampled_s >= STARVED_SAMPLE_S:
-            self._sampled_s, self._starved_s = before_s, self._starved()
-        return before_s, self._starved_s
+            return before_s, None
+        if before_s - self._sampled_s >= WAITS_SAMPLE_S:
+            self._sampled_s, self._waits = before_s, self._read_waits()
+        return before_s, self._waits
 
-    def after_write(self, log_dir: str, before: tuple[float, float]) -> None:
+    def after_write(self, log_dir: str, before: tuple[float, ThreadWaits | None]) -> None:
         """Records how long a write took. Call this on the loop's thread."""
-        before_s, starved_s = before
+        before_s, waits = before
         now_s = self._clock.monotonic()
         if now_s - before_s > SLOW_WRITE_S:
-            is_slow = starved_s >= 0 and now_s - before_s - (self._starved() - starved_s) > SLOW_WRITE_S
+            is_slow = waits is not None and _waited_for_disk(now_s - before_s, waits, self._read_waits())
             self.took_long(log_dir, now_s, is_slow=is_slow)
 
     def took_long(self, log_dir: str, now_s: float, *, is_slow: bool) -> None:
@@ -100,12 +108,14 @@ class _Work(NamedTuple):
 class DirectoryThread:
     """Does work on the logs of one directory, in the order in which it comes."""
 
-    def __init__(self, log_dir: str, executor: Executor, clock: Clock, slow: SlowDirectories, starved: Starved) -> None:
+    def __init__(
+        self, log_dir: str, executor: Executor, clock: Clock, slow: SlowDirectories, read_waits: ReadWaits
+    ) -> None:
         self._log_dir = log_dir
         self._lane = executor.lane(log_dir)
         self._clock = clock
         self._slow = slow
-        self._starved = starved
+        self._read_waits = read_waits
         self._waiting: deque[_Work] = deque()
         self._is_busy = False
 
@@ -134,13 +144,13 @@ class DirectoryThread:
         now_s = self._clock.monotonic()
         end_s = now_s + STRETCH_S
         for work in works:
-            before_s, starved_s = now_s, self._starved()
+            before_s, waits = now_s, self._read_waits()
             try:
                 outcomes.append(WorkResult(work.do(), None))
             except Exception as error:
                 outcomes.append(WorkResult(None, error))
             now_s = self._clock.monotonic()
-            if now_s - before_s - (self._starved() - starved_s) > SLOW_WRITE_S:
+            if now_s - before_s > SLOW_WRITE_S and _waited_for_disk(now_s - before_s, waits, self._read_waits()):
                 slow_s = now_s
             if now_s >= end_s:
                 break

@@ -9,7 +9,7 @@ from typing import Any, TypeVar
 
 import pytest
 
-from broker.environment.environment import Executor
+from broker.environment.environment import Executor, ThreadWaits
 from broker.replication.directories.slow_directories import (
     SLOW_WRITE_S,
     STRETCH_S,
@@ -66,12 +66,12 @@ def hops() -> Hops:
 
 @pytest.fixture
 def slow(times: Times) -> SlowDirectories:
-    return SlowDirectories(times, lambda: 0.0)
+    return SlowDirectories(times, lambda: ThreadWaits(0.0, None))
 
 
 @pytest.fixture
 def thread(times: Times, hops: Hops, slow: SlowDirectories) -> DirectoryThread:
-    return DirectoryThread("d", hops, times, slow, lambda: 0.0)
+    return DirectoryThread("d", hops, times, slow, lambda: ThreadWaits(0.0, None))
 
 
 async def test_jobs_from_one_loop_iteration_share_one_thread_hop(

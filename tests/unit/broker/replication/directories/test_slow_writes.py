@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from broker.environment.environment import ThreadWaits
 from broker.node.coordinator_log import CoordinatorLog
 from broker.replication.directories.slow_directories import SLOW_FOR_S, SLOW_WRITE_S, SUSPECT_FOR_S, SlowDirectories
 from protocol.errors import ErrorCode
@@ -76,11 +77,12 @@ async def node(tmp_path: Path, disk: SlowDisk) -> AsyncIterator[MiniNode]:
 
 
 class Times:
-    """The clock of one thread, and the time that it has waited for a CPU."""
+    """The clock of one thread, and its waits."""
 
     def __init__(self) -> None:
         self.now_s = 100.0
-        self.starved_s = 5.0
+        self.run_queue_s = 5.0
+        self.sleeps = 7
 
     def monotonic(self) -> float:
         return self.now_s
@@ -91,21 +93,24 @@ class Times:
 
 def test_a_directory_is_suspected_first() -> None:
     times = Times()
-    directories = SlowDirectories(times, lambda: times.starved_s)
+    directories = SlowDirectories(times, lambda: ThreadWaits(times.run_queue_s, times.sleeps))
 
-    def write(seconds: float, *, starved_s: float = 0.0) -> None:
+    def write(seconds: float, *, run_queue_s: float = 0.0, sleeps: int = 1) -> None:
         before = directories.before_write("d")
         times.now_s += seconds
-        times.starved_s += starved_s
+        times.run_queue_s += run_queue_s
+        times.sleeps += sleeps
         directories.after_write("d", before)
 
     write(2 * SLOW_WRITE_S)
     assert "d" in directories.suspects
     assert not directories.is_slow("d")
     write(SLOW_WRITE_S / 2)
-    write(2 * SLOW_WRITE_S, starved_s=1.5 * SLOW_WRITE_S)
+    write(2 * SLOW_WRITE_S, run_queue_s=1.5 * SLOW_WRITE_S)
     assert not directories.is_slow("d"), "there was no processor"
-    write(2 * SLOW_WRITE_S, starved_s=SLOW_WRITE_S / 2)
+    write(2 * SLOW_WRITE_S, sleeps=0)
+    assert not directories.is_slow("d"), "the host paused the virtual machine"
+    write(2 * SLOW_WRITE_S, run_queue_s=SLOW_WRITE_S / 2)
     assert directories.is_slow("d")
     assert not directories.is_slow("other")
     times.now_s += SLOW_FOR_S
