@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 
-from bench import headline
+from bench import headline, processes
 from bench.capacity import produce, results
 from bench.capacity.__main__ import select_rows
 from bench.capacity.brokers import Broker
@@ -96,5 +96,7 @@ def test_publishing_names_every_row_where_kafka_is_faster(tmp_path):
 
 
 def test_the_pages_show_the_stored_results():
-    for section in *results.sections(results.load()), *headline.sections(Results()):
+    measured = [*headline.sections(Results()), processes.section(Results(processes.DATA))]
+    assert [section.name for section in measured] == ["streams", "clients", "start", "processes"]
+    for section in *results.sections(results.load()), *measured:
         assert section.applied() == (ROOT / section.page).read_text(), (section.page, section.name)
