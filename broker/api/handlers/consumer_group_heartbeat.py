@@ -15,9 +15,10 @@ from protocol.messages.consumer_group_heartbeat import ConsumerGroupHeartbeatReq
 def handle(request: ConsumerGroupHeartbeatRequest, context: RequestContext) -> HandlerResult:
     if not context.node.groups.settings.serves_consumer_protocol():
         raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
-    context.require(Operation.READ, ResourceType.GROUP, request.group_id)
-    if context.refused(Operation.DESCRIBE, ResourceType.TOPIC, request.subscribed_topic_names or (), str):
-        raise ApiError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
+    if context.node.authorizer is not None:
+        context.require(Operation.READ, ResourceType.GROUP, request.group_id)
+        if context.refused(Operation.DESCRIBE, ResourceType.TOPIC, request.subscribed_topic_names or (), str):
+            raise ApiError(ErrorCode.TOPIC_AUTHORIZATION_FAILED)
     return with_offsets_topic(context, lambda: _heartbeat(request, context))
 
 

@@ -40,6 +40,8 @@ def handle(request: OffsetFetchRequest, context: RequestContext) -> HandlerResul
         return _handle_slowly(request, context)
     if len(request.groups) == 1:
         fetched = _fetch(request.groups[0], request.require_stable, context)
+        if type(fetched) is ResponseGroup:
+            return OffsetFetchResponse(groups=[fetched])
         return map_result(fetched, lambda group: OffsetFetchResponse(groups=[group]))
     if context.api_version >= BATCH_VERSION:
         responses = [_fetch(group, request.require_stable, context) for group in request.groups]
@@ -62,10 +64,19 @@ async def _handle_slowly(request: OffsetFetchRequest, context: RequestContext) -
 
 
 def _fetch(group: RequestGroup, require_stable: bool, context: RequestContext) -> ResultOrFuture[ResponseGroup]:
+    uses_ids = context.api_version >= TOPIC_ID_VERSION
+    if context.node.authorizer is None and not uses_ids:
+        # No topic is refused, hidden or renamed.
+        return context.node.groups.fetch_offsets(client_of(context), group, require_stable)
+    return _fetch_filtered(group, require_stable, context, uses_ids)
+
+
+def _fetch_filtered(
+    group: RequestGroup, require_stable: bool, context: RequestContext, uses_ids: bool
+) -> ResultOrFuture[ResponseGroup]:
     if not context.authorize(Operation.DESCRIBE, ResourceType.GROUP, group.group_id):
         return fetch_group_error(group, ErrorCode.GROUP_AUTHORIZATION_FAILED, context.api_version)
     topics = context.node.metadata.image.topics
-    uses_ids = context.api_version >= TOPIC_ID_VERSION
     refused: list[ResponseTopic] = []
     if group.topics is not None and uses_ids:
         unknown = ErrorCode.UNKNOWN_TOPIC_ID

@@ -62,8 +62,8 @@ class ConsumerRebalancer:
     ) -> ConsumerMember:
         """Returns the member in its next state. The records of all that has changed go to `new`."""
         before, after, present = change
-        if present is before and after == before and self._is_up_to_date(group, after):
-            return after  # The fast path, for nearly all heartbeats.
+        if present is before and after == before and self.is_up_to_date(group, after):
+            return after
         has_new_subscription = change.has_new_topics or change.has_new_pattern
         if after != before:
             new.append(records.member_record(group.group_id, after))
@@ -85,7 +85,7 @@ class ConsumerRebalancer:
             new.append(records.current_record(group.group_id, member))
         return member
 
-    def _is_up_to_date(self, group: ConsumerGroup, member: ConsumerMember) -> bool:
+    def is_up_to_date(self, group: ConsumerGroup, member: ConsumerMember) -> bool:
         """Whether the member has its target assignment, and that is for the current epoch and topics."""
         return (
             group.assignment_epoch >= group.epoch

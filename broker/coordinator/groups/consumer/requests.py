@@ -65,6 +65,13 @@ class ConsumerRequests:
 
 def _validation_error(request: ConsumerGroupHeartbeatRequest, api_version: int) -> str | None:
     epoch = request.member_epoch
+    if (
+        epoch > JOINING_EPOCH
+        and request.instance_id is request.rack_id is None
+        and request.member_id.strip()
+        and request.group_id.strip()
+    ):
+        return None
     needs_id = api_version >= MEMBER_ID_VERSION or epoch not in (JOINING_EPOCH, STATIC_LEAVING_EPOCH)
     for name, text in (
         ("MemberId", request.member_id if needs_id else None),

@@ -1,18 +1,21 @@
-"""Two nodes get the same offset commits. One encodes, appends and replays them on the general path only."""
+"""Two nodes get the same offset commits, and fetch the offsets. One of them takes only the general path."""
 
 from __future__ import annotations
 
 import asyncio
+from functools import partial
 from random import Random
 
 import pytest
 
+from broker.api.handlers import offset_fetch
 from broker.environment.environment import SystemClock
 from broker.replication.replica import Replica
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
 from protocol.errors import ErrorCode
 from protocol.ids import Uuid
 from protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
+from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
 from protocol.metadata.configs import ConfigRecord
 from protocol.records.native import native
 from tests.support.needs import needs
@@ -54,10 +57,20 @@ def random_commit(random):
     return request, random.choice((2, 7, 8, 9))
 
 
+def random_fetch(random):
+    names = random.sample(("a", "b", "missing"), random.randrange(4))
+    topics = [OffsetFetchRequest.OffsetFetchRequestTopics(name=name, partition_indexes=[2, 0, 3]) for name in names]
+    groups = [
+        OffsetFetchRequest.OffsetFetchRequestGroup(group_id=group_id, topics=random.choice((None, topics)))
+        for group_id in random.sample(("", "g", "unknown"), random.choice((1, 1, 2)))
+    ]
+    return OffsetFetchRequest(groups=groups), random.choice((8, 9))
+
+
 async def history(directory, codec, use_general_path):
     """Returns the responses, and everything that the commits have changed."""
     directory.mkdir()
-    random, responses = Random(1), []
+    random, fetch_random, responses, fetched = Random(1), Random(2), [], []
     properties = {
         "offset.metadata.max.bytes": "20",
         "offsets.topic.num.partitions": "1",
@@ -80,12 +93,13 @@ async def history(directory, codec, use_general_path):
                 )
                 for _ in range(20):
                     responses.append(await client.ask(*random_commit(random), OffsetCommitResponse))
+                    fetched.append(await client.ask(*random_fetch(fetch_random), OffsetFetchResponse))
         stored = {(name, offset.topic_id) for _, name, _, offset in shard.store.committed}
         assert stored == {(name, node.metadata.image.topics.by_name[name].id) for name in "ab"}
         files = [bytes(segment.file().pread(segment.size, 0)) for segment in replica.log.segments]
         counts = shard.store.committed.count, shard._end_offset, groups.counters.offset_commits
         stats = replica.stats.messages_in, replica.stats.bytes_in, replica.stats.total_produce_requests
-        return responses, files, shard.hard_state(), counts, stats, groups.runtime_counters.records_written
+        return responses, fetched, files, shard.hard_state(), counts, stats, groups.runtime_counters.records_written
 
 
 @pytest.mark.parametrize("codec", ["0", "3"])
@@ -101,6 +115,7 @@ async def test_random_commits(tmp_path, monkeypatch, codec):
     monkeypatch.setattr(Replica, "append_own", counted)
     fast = await history(tmp_path / "fast", codec, use_general_path=False)
     monkeypatch.setattr(Replica, "append_own", lambda *_: -1)
+    monkeypatch.setattr(offset_fetch, "_fetch", partial(offset_fetch._fetch_filtered, uses_ids=False))
     assert fast == await history(tmp_path / "general", codec, use_general_path=True)
     assert (max(offsets) > 0) == (codec == "0")
     codes = {each.error_code for response in fast[0] for topic in response.topics for each in topic.partitions}

@@ -14,6 +14,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from broker.coordinator.groups.consumer.heartbeats import ConsumerHeartbeats
 from broker.coordinator.groups.consumer.rebalances import ConsumerRebalancer, MemberUpdate
 from broker.coordinator.groups.settings import Timings
 from protocol.errors import ErrorCode
@@ -172,20 +173,38 @@ async def run(history: list[tuple[Any, ...]]) -> None:
 @pytest.fixture(autouse=True, scope="module")
 def _compare_with_general_path():
     """Whenever the rebalancer takes its fast path, the general path must have nothing to do."""
-    is_up_to_date, differences = ConsumerRebalancer._is_up_to_date, []
+    is_up_to_date, differences = ConsumerRebalancer.is_up_to_date, []
 
     def compared(rebalancer, group, member):
         if not is_up_to_date(rebalancer, group, member):
             return False
         records = []
-        with patch.object(ConsumerRebalancer, "_is_up_to_date", lambda *_: False):
+        with patch.object(ConsumerRebalancer, "is_up_to_date", lambda *_: False):
             general = rebalancer.reconcile_member(group, MemberUpdate(member, member, member), [], 0, records)
         differences.append((general != member, records))
         return True
 
-    with patch.object(ConsumerRebalancer, "_is_up_to_date", compared):
+    with patch.object(ConsumerRebalancer, "is_up_to_date", compared):
         yield
     assert differences and not any(map(any, differences))
+
+
+@pytest.fixture(autouse=True, scope="module")
+def _compare_heartbeats_with_general_path():
+    """A heartbeat on the fast path changes nothing, so the general path can respond to it again."""
+    try_fast_path, results = ConsumerHeartbeats._try_fast_path, []
+
+    def compared(heartbeats, *arguments):
+        fast = try_fast_path(heartbeats, *arguments)
+        if fast is not None:
+            with patch.object(ConsumerHeartbeats, "_try_fast_path", lambda *_: None):
+                general = heartbeats.heartbeat(*arguments)
+            results.append([(each.reply, list(each.records), each.saw) for each in (fast, general)])
+        return fast
+
+    with patch.object(ConsumerHeartbeats, "_try_fast_path", compared):
+        yield
+    assert results and all(fast == general for fast, general in results)
 
 
 @settings(max_examples=60, deadline=None, suppress_health_check=[HealthCheck.too_slow])
