@@ -7,12 +7,48 @@ again.
 
 from __future__ import annotations
 
-from typing import Final
+import asyncio
+from typing import Any, Final
 
 import httptools
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
+from gateway.http.api import HAS_WHOLE_BODY
+
 HEAD_BYTES_MAX: Final = 64 << 10
+
+
+class _ResponseTransport:
+    """Sends the head of one response together with the start of its body, if that follows in the same loop iteration.
+    uvicorn writes them separately, which takes two system calls and wakes the client twice."""
+
+    def __init__(self, transport: asyncio.Transport, loop: asyncio.AbstractEventLoop) -> None:
+        self._transport = transport
+        self._loop = loop
+        self._head: bytes | None = None
+        self._flushing: asyncio.Handle | None = None
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._transport, name)
+
+    def write(self, data: bytes) -> None:
+        if self._flushing is None:
+            self._head, self._flushing = data, self._loop.call_soon(self._flush)
+        elif self._head is None:
+            self._transport.write(data)
+        else:
+            self._flushing.cancel()
+            head, self._head = self._head, None
+            self._transport.writelines((head, data))
+
+    def close(self) -> None:
+        self._flush()
+        self._transport.close()
+
+    def _flush(self) -> None:
+        head, self._head = self._head, None
+        if head is not None and not self._transport.is_closing():
+            self._transport.write(head)
 
 
 class HttpProtocol(HttpToolsProtocol):
@@ -46,6 +82,7 @@ class HttpProtocol(HttpToolsProtocol):
         self._unfinished_bytes = 0
         if not self.parser.should_upgrade():
             super().on_headers_complete()
+            self.cycle.transport = _ResponseTransport(self.transport, self.loop)  # type: ignore[assignment]
 
     def on_body(self, body: bytes) -> None:
         self._unfinished_bytes = 0
@@ -54,4 +91,5 @@ class HttpProtocol(HttpToolsProtocol):
     def on_message_complete(self) -> None:
         self._unfinished_bytes = 0
         if not self.parser.should_upgrade():
+            self.scope[HAS_WHOLE_BODY] = True  # type: ignore[literal-required]
             super().on_message_complete()

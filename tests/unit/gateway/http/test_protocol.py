@@ -93,3 +93,17 @@ def test_a_long_pipeline_is_served_in_order(port):
     requests = b"".join(GET.replace(b"x=1", b"x=%d" % number) for number in range(1000))
     found = re.findall(rb'"x":\["(\d+)"', exchange(port, requests + LAST))
     assert list(map(int, found)) == list(range(1000))
+
+
+def test_responses_without_a_body_are_sent_in_order_and_before_the_connection_closes(port):
+    received = exchange(port, GET.replace(b"GET", b"HEAD") + POST + LAST.replace(b"GET", b"HEAD"))
+    responses = received.split(b"HTTP/1.1 200 OK")[1:]
+    assert [bodies(each) for each in responses] == [[], [b"abc"], []]
+
+
+def test_an_interim_response_does_not_wait_for_a_body(port):
+    with socket.create_connection(("127.0.0.1", port), timeout=60) as connection:
+        connection.sendall(POST.replace(b"Host: h", b"Host: h\r\nExpect: 100-continue").removesuffix(b"abc"))
+        assert connection.recv(1 << 16).startswith(b"HTTP/1.1 100 Continue")
+        connection.sendall(b"abc" + LAST)
+        assert bodies(connection.makefile("rb").read()) == [b"abc", b""]
