@@ -102,6 +102,7 @@ COUNTS_HEADER = """
 
 After each repeat, every acknowledged record is looked up in the topic. `failed` records were given up by the producer.
 `lost` ones were acknowledged, but are missing or at another offset. `duplicated` ones appear twice. `unseen` ones are
-in the topic, but did not reach the consumer within three minutes. `load` is the machine's load average.
+in the topic, but did not reach the consumer within three minutes. `load` is the machine's load average,
+which the six nodes and their clients cause.
 
 """
