@@ -91,5 +91,5 @@ class HttpProtocol(HttpToolsProtocol):
     def on_message_complete(self) -> None:
         self._unfinished_bytes = 0
         if not self.parser.should_upgrade():
-            self.scope[HAS_WHOLE_BODY] = True  # type: ignore[literal-required]
+            self.scope[HAS_WHOLE_BODY] = True  # type: ignore[typeddict-unknown-key]
             super().on_message_complete()

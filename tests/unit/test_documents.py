@@ -14,6 +14,7 @@ from commands.kafka.names import TOOL_NAMES as KAFKAS
 
 ROOT = Path(__file__).resolve().parents[2]
 FOLDER = re.compile(r"^\| `(\w+)` \| .+\.\ \|$", re.MULTILINE)
+NUMBER = re.compile(r"\d+(?:[.,]\d+)*")
 FIGURE = re.compile(r"\d[\d.]* (?:ms|s|MB)\b")
 
 
@@ -102,7 +103,8 @@ def test_the_figures_of_the_readme_are_on_the_page_that_it_links_to() -> None:
     assert claims
     for claim in claims:
         [page] = re.findall(r"\]\((docs/\w+\.md)", claim)
-        assert set(FIGURE.findall(claim)) <= set(FIGURE.findall((ROOT / page).read_text())), claim
+        # A table may have the unit in a column of its own.
+        assert set(NUMBER.findall(claim)) <= set(NUMBER.findall((ROOT / page).read_text())), claim
 
 
 def test_the_index_links_to_every_page() -> None:
