@@ -97,7 +97,6 @@ LONG = (
     "cluster/test_balance.py::test_a_controller_that_joins_automatically*",
     "cluster/test_commands_in_outages.py::*two nodes die*",
     "cluster/test_controllers.py::*SecuredCluster*",
-    "conformance/test_configs.py::*every_key_of_the_broker*",
     "crash/test_directory_moves.py::*power cut*",
     "crash/test_directory_moves.py::*torn*",
     "crash/test_steps.py::*torn*",
