@@ -143,7 +143,7 @@ fuzz: setup
 	$(BIN)/python -m tests.fuzz.compiled --seconds $(SECONDS)
 
 kafka-tests: setup
-	$(BIN)/python -m tests.kafka_suite.run --write $(SUITE)
+	$(BIN)/python -m tests.kafka_suite.run --write --jobs $(WORKERS) $(SUITE)
 
 bench: setup
 	$(BIN)/python -m bench.run --write $(BENCH)

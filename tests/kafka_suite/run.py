@@ -1,6 +1,6 @@
-"""Runs Apache Kafka's own tests against Barnabas or against Apache Kafka, one class and one JVM at a time.
+"""Runs Apache Kafka's own tests against Barnabas or against Apache Kafka, each class in a JVM of its own.
 
-    python -m tests.kafka_suite.run [--broker barnabas|kafka] [--write] [--all] [SELECTION|CLASS...]
+    python -m tests.kafka_suite.run [--broker barnabas|kafka] [--write] [--all] [--jobs N] [SELECTION|CLASS...]
 
 The selections are clients, server, tools, core and streams; without names it runs all of them. `--write` puts the
 outcomes into outcomes.tsv and writes outcomes.md. `--all` runs also the tests that reasons.tsv says would only wait.
@@ -11,6 +11,7 @@ first run, Maven; data and logs go to a temporary directory, which is kept with 
 from __future__ import annotations
 
 import argparse
+import queue
 import re
 import shlex
 import shutil
@@ -20,7 +21,9 @@ import sys
 import tempfile
 import time
 from collections import Counter, defaultdict
+from collections.abc import Iterator
 from functools import cached_property
+from multiprocessing.pool import ThreadPool
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -50,6 +53,7 @@ class Suite:
         self.scratch.mkdir(parents=True, exist_ok=True)
         self.class_path = f"{jars.suite_libs()}/*"
         self.properties: list[str] = []
+        self.jvm: subprocess.Popen[bytes] | None = None
         if broker == table.BARNABAS:
             self.class_path = f"{jars.compiled_shim(work / 'shim')}:{self.class_path}"
             self.properties = [f"-Dexternal.host={self._write_host()}"]
@@ -84,14 +88,19 @@ class Suite:
         shutil.rmtree(reports, ignore_errors=True)
         reports.mkdir(parents=True)
         with (reports / "output.log").open("wb") as output:
+            self.jvm = subprocess.Popen(command, cwd=self.scratch, stdout=output, stderr=output)
             try:
-                subprocess.run(
-                    command, cwd=self.scratch, stdout=output, stderr=output, timeout=CLASS_DEADLINE_S, check=False
-                )
+                self.jvm.wait(CLASS_DEADLINE_S)
             except subprocess.TimeoutExpired:
+                self.stop()
                 return None
         report = reports / "TEST-junit-jupiter.xml"
         return (read_report(report) if report.exists() else None) or None
+
+    def stop(self) -> None:
+        if self.jvm is not None:
+            self.jvm.kill()
+            self.jvm.wait()
 
     def _left_out(self) -> list[str]:
         if self.broker == table.KAFKA or self.run_all:
@@ -157,15 +166,35 @@ def run_class(suite: Suite, name: str) -> dict[table.Test, str] | None:
     return {test: outcome for test, (outcome, _) in results.items()}
 
 
-def run_classes(suite: Suite, names: list[str], *, write: bool) -> int:
+def run_in_parallel(suites: list[Suite], names: list[str]) -> Iterator[tuple[str, dict[table.Test, str] | None]]:
+    """Runs one class at a time on each suite, and yields the results as the classes finish."""
+    idle: queue.SimpleQueue[Suite] = queue.SimpleQueue()
+    for suite in suites:
+        idle.put(suite)
+
+    def run(name: str) -> tuple[str, dict[table.Test, str] | None]:
+        suite = idle.get()
+        try:
+            return name, run_class(suite, name)
+        finally:
+            idle.put(suite)
+
+    try:
+        with ThreadPool(len(suites)) as pool:
+            yield from pool.imap_unordered(run, names)
+    finally:
+        for suite in suites:
+            suite.stop()
+
+
+def run_classes(suites: list[Suite], names: list[str], *, write: bool) -> int:
     """Returns how many classes did not finish or have an unexplained failure. Results are saved after each class."""
     bad = 0
-    for name in names:
-        results = run_class(suite, name)
+    for name, results in run_in_parallel(suites, names):
         if results is None:
             bad += 1
             continue
-        outcomes = table.merged(table.read_outcomes(), suite.broker, name, results)
+        outcomes = table.merged(table.read_outcomes(), suites[0].broker, name, results)
         if write:
             table.write_outcomes(outcomes)
             table.write_documents(outcomes)
@@ -181,6 +210,7 @@ def main(arguments: list[str] | None = None) -> int:
     parser.add_argument("--broker", choices=[table.BARNABAS, table.KAFKA], default=table.BARNABAS)
     parser.add_argument("--write", action="store_true", help="write outcomes.tsv and outcomes.md")
     parser.add_argument("--all", action="store_true", help="also what would only wait")
+    parser.add_argument("--jobs", type=int, default=1, help="how many classes run at once")
     parser.add_argument("--work", type=Path, help="a directory for data, logs and reports, which is kept")
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"{', '.join(SELECTIONS)}, or classes; all without")
     options = parser.parse_args(arguments)
@@ -190,8 +220,8 @@ def main(arguments: list[str] | None = None) -> int:
     work.mkdir(parents=True, exist_ok=True)
     classes = selected(options.names or list(SELECTIONS))
     try:
-        suite = Suite(options.broker, work.resolve(), run_all=options.all)
-        return 1 if run_classes(suite, classes, write=options.write) else 0
+        suites = [Suite(options.broker, work.resolve() / str(job), run_all=options.all) for job in range(options.jobs)]
+        return 1 if run_classes(suites, classes, write=options.write) else 0
     finally:
         if options.work is None:
             shutil.rmtree(work, ignore_errors=True)
