@@ -42,6 +42,7 @@ COUNTED: Final = {
     "fenced_writes": "fenced writes",
     "restored_points": "restored points",
     "restored_incomplete_points": "restored incomplete points",
+    "restored_clusters": "restored clusters",
     "clean_stops": "clean stops",
     "expired_objects": "expired objects",
 }

@@ -16,7 +16,7 @@ from broker.node.node import Node
 from config.properties import load_node_config
 from protocol.errors import StorageError
 from protocol.ids import Uuid
-from storage.checkpoints import META_PROPERTIES, decode_meta_properties
+from storage.checkpoints import META_PROPERTIES, decode_meta_properties, encode_meta_properties
 from tests.simulation.loop import WALL_START_MS, Life, LifeClock, VirtualLoop
 from tests.simulation.network import Network
 from tests.simulation.object_store import SimulatedStore
@@ -122,6 +122,15 @@ class Machine:
             self.disk.remove(path)
         options = self._format_options._replace(ignore_formatted=True)
         format_directories(self._config, options, self.disk, self._random, WALL_START_MS)
+
+    def correct_cluster_id(self, directory: str) -> bool:
+        """Returns whether meta.properties had another cluster's id."""
+        path = f"{directory}/{META_PROPERTIES}"
+        found, cluster_id = decode_meta_properties(self.disk.read_bytes(path)), self._format_options.cluster_id
+        if found.cluster_id == cluster_id:
+            return False
+        self.disk.write_atomically(path, encode_meta_properties(found._replace(cluster_id=cluster_id)))
+        return True
 
     def replace_disk(self) -> None:
         """Gives the stopped machine an empty disk, formatted with new directory ids."""

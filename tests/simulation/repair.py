@@ -39,4 +39,4 @@ def repair(machine: Machine, rng: random.Random, now_ms: int) -> list[str]:
             done.append(f"{directory} is formatted again")
         else:
             done.append(f"{left.path} is left: {left.problem}")
-    return done
+    return done + [f"{each} gets the cluster's id" for each in directories if machine.correct_cluster_id(each)]

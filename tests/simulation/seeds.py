@@ -63,6 +63,7 @@ REGRESSIONS: Final[dict[int, str]] = {
     7500021: "a damaged backup-id stopped all uploads, and so the check that would have repaired it",
     7500249: "a proof outlived its point, which the store had lost and whose number was used again",
     7500317: "the check of a backup did not read the producers of a remote segment, as a restore does",
+    7500434: "the manual did not say how to repair a changed cluster id, which fsck cannot notice",
 }
 """The seeds of fixed failures, with their causes."""
 
