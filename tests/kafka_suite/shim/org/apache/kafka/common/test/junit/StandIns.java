@@ -24,6 +24,7 @@ import java.util.OptionalLong;
 import java.util.Properties;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.locks.LockSupport;
 import java.util.function.Predicate;
 import java.util.regex.Pattern;
 import java.util.stream.Collectors;
@@ -541,8 +542,20 @@ public final class StandIns {
             .isPresent();
     }
 
-    /** A log is there for as long as its directory has its name. */
+    /** A move to another directory ends with two renames. Between them, no directory has the log's name. */
     private static Option<UnifiedLog> log(
+            ExternalCluster.Node node, KafkaConfig config, TopicPartition partition, boolean isFuture) {
+        long end = System.currentTimeMillis() + 10_000;
+        while (true) {
+            Option<UnifiedLog> future = findLog(node, config, partition, true);
+            Option<UnifiedLog> found = isFuture ? future : findLog(node, config, partition, false);
+            if (found.isDefined() || future.isEmpty() || System.currentTimeMillis() > end)
+                return found;
+            LockSupport.parkNanos(10_000_000);
+        }
+    }
+
+    private static Option<UnifiedLog> findLog(
             ExternalCluster.Node node, KafkaConfig config, TopicPartition partition, boolean isFuture) {
         Predicate<String> isIt = isFuture
             ? name -> name.startsWith(partition + ".") && name.endsWith(LogFileUtils.FUTURE_DIR_SUFFIX)
