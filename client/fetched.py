@@ -60,11 +60,11 @@ def batches_of(fetched: Fetched, *, checks_crc: bool = True) -> Iterator[RecordB
         while aborted and aborted[0][0] <= batch.last_offset:
             aborting.add(heappop(aborted)[1])
         if batch.is_control:
-            if batch.producer_id in aborting and _is_abort(batch):
+            if batch.producer_id in aborting and is_abort(batch):
                 aborting.remove(batch.producer_id)
         elif not (batch.is_transactional and batch.producer_id in aborting):
             yield batch
 
 
-def _is_abort(batch: RecordBatch) -> bool:
+def is_abort(batch: RecordBatch) -> bool:
     return any(decode_control_key(record.key) is ControlRecordType.ABORT for record in batch.records())

@@ -47,6 +47,7 @@ class Faults:
         self._refusing: dict[tuple[int, ErrorCode], Dispatcher] = {}
         self._reconnected: asyncio.Future[None] | None = None
         """Completes when the partition from clients heals; None if there is none."""
+        self._test_ended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
     def add(self, fault: Fault) -> None:
         """Raises UnknownNameError."""
@@ -54,6 +55,12 @@ class Faults:
 
     def clear(self) -> None:
         self._rules.clear()
+
+    def end_test(self) -> None:
+        """Removes the faults, and closes the connections of delayed requests, which would affect the next test."""
+        self.clear()
+        self._test_ended.set_result(None)
+        self._test_ended = asyncio.get_running_loop().create_future()
 
     def cut_off_clients(self, is_cut_off: bool) -> None:
         if is_cut_off and self._reconnected is None:
@@ -67,10 +74,10 @@ class Faults:
         if connection.listener_name == self._own_listener:
             return self._dispatcher.start(frame, connection)
         if self._reconnected is not None:
-            return self._start_later(frame, connection)
+            return self._start_later(bytes(frame), connection)
         return self._hold_back(self._start(frame, connection))
 
-    async def _start_later(self, frame: Frame, connection: Connection) -> Parts | Parked | None:
+    async def _start_later(self, frame: bytes, connection: Connection) -> Parts | Parked | None:
         while self._reconnected is not None:
             await asyncio.wait((self._reconnected,))
         return await _result(self.start(frame, connection))
@@ -85,7 +92,7 @@ class Faults:
             return self._refusing_dispatcher(rule.api_key, rule.code).start(frame, connection)
         if rule.fault.disconnects:
             return _drop_response(self._dispatcher.start(frame, connection)) if rule.fault.is_late else _hang_up()
-        return self._delay(rule.fault.delay_s, frame, connection)
+        return self._delay(rule.fault.delay_s, bytes(frame), connection, self._test_ended)
 
     def _rule_for(self, frame: Frame) -> _Rule | None:
         if len(frame) < _HEADER.size:
@@ -94,8 +101,12 @@ class Faults:
         client_id = bytes(frame[_HEADER.size : _HEADER.size + max(size, 0)]).decode(errors="replace")
         return next((rule for rule in self._rules if rule.takes(api_key, client_id)), None)
 
-    async def _delay(self, delay_s: float, frame: Frame, connection: Connection) -> Parts | Parked | None:
-        await asyncio.sleep(delay_s)
+    async def _delay(
+        self, delay_s: float, frame: bytes, connection: Connection, test_ended: asyncio.Future[None]
+    ) -> Parts | Parked | None:
+        await asyncio.wait((test_ended,), timeout=delay_s)
+        if test_ended.done():
+            _hang_up()
         return await _result(self._dispatcher.start(frame, connection))
 
     def _refusing_dispatcher(self, api_key: int, code: ErrorCode) -> Dispatcher:

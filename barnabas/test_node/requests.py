@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from collections.abc import Sequence
 from typing import Any, Final
 
 from barnabas.testing.messages import Committed, ConfigureGroup, CreateTopic, Leaders, Produce, Read, Record
@@ -14,7 +15,7 @@ from broker.environment.environment import Environment
 from broker.metadata.cache import MetadataCache
 from broker.metadata.image import ResourceType
 from broker.network.peer import Peer, PeerSettings
-from client.fetched import Fetched, batches_of, next_offset
+from client.fetched import Fetched, is_abort, next_offset
 from client.reader import waiting_text
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import TopicPartition
@@ -24,6 +25,7 @@ from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsR
 from protocol.messages.list_groups import ListGroupsRequest
 from protocol.messages.offset_fetch import OffsetFetchRequest
 from protocol.messages.produce import ProduceRequest
+from protocol.records.batch import RecordBatch, iter_batches
 from protocol.records.builder import build_batch
 from protocol.records.record import Record as StoredRecord
 from protocol.schema import Message
@@ -110,16 +112,14 @@ class InternalRequests:
         return records
 
     async def _read_partition(self, requested: Read, partition: int, offset: int) -> list[Record] | None:
-        records: list[Record] = []
+        """Reads with read_uncommitted, because read_committed would stop at the first open transaction."""
+        batches: list[RecordBatch] = []
         end_offset, progress_s = None, time.monotonic()
         while True:
             wanted = FetchRequest.FetchPartition(
                 partition=partition, fetch_offset=offset, partition_max_bytes=READ_BYTES
             )
-            request = FetchRequest(
-                topics=[FetchRequest.FetchTopic(topic=requested.topic, partitions=[wanted])],
-                isolation_level=0 if requested.uncommitted else 1,
-            )
+            request = FetchRequest(topics=[FetchRequest.FetchTopic(topic=requested.topic, partitions=[wanted])])
             found = (await self._ask(request, FETCH_VERSION)).responses[0].partitions[0]
             if found.error_code == ErrorCode.OFFSET_OUT_OF_RANGE and offset < found.log_start_offset:
                 offset = found.log_start_offset
@@ -128,19 +128,21 @@ class InternalRequests:
                 return None
             if end_offset is None:
                 # Fix the end, so that concurrent writes cannot keep the read from finishing.
-                end_offset = found.high_watermark if requested.uncommitted else found.last_stable_offset
+                end_offset = found.high_watermark
             assert isinstance(found.records, bytes | bytearray | memoryview | None)
-            aborted = [(each.first_offset, each.producer_id) for each in found.aborted_transactions or ()]
-            fetched = Fetched(TopicPartition(requested.topic, partition), offset, found.records or b"", aborted)
-            records += [
-                Record(requested.topic, partition, each.offset, each.timestamp, each.key, each.value, each.headers)
-                for batch in batches_of(fetched, checks_crc=False)
-                for each in batch.records()
-                if each.offset >= offset
-            ]
+            fetched = Fetched(TopicPartition(requested.topic, partition), offset, bytes(found.records or b""))
+            if not batches:
+                start_offset = offset
+            batches += iter_batches(fetched.data, partial_tail=True)
             offset = next_offset(fetched)
             if offset >= end_offset:
-                return records
+                return [
+                    Record(requested.topic, partition, each.offset, each.timestamp, each.key, each.value, each.headers)
+                    for batch in (batches if requested.uncommitted else _committed_batches(batches))
+                    if not batch.is_control
+                    for each in batch.records()
+                    if each.offset >= start_offset
+                ]
             if offset > fetched.start:
                 progress_s = time.monotonic()
             elif time.monotonic() - progress_s > TIMEOUT_S:
@@ -176,6 +178,19 @@ class InternalRequests:
 
     async def _ask(self, request: Message, version: int | None = None) -> Any:
         return await self._peer.send(request, version=version)
+
+
+def _committed_batches(batches: Sequence[RecordBatch]) -> list[RecordBatch]:
+    """Omits the batches of open and aborted transactions."""
+    is_committed: dict[int, bool] = {}
+    """What each producer's next marker says."""
+    kept = []
+    for batch in reversed(batches):
+        if batch.is_control:
+            is_committed[batch.producer_id] = not is_abort(batch)
+        elif not batch.is_transactional or is_committed.get(batch.producer_id, False):
+            kept.append(batch)
+    return kept[::-1]
 
 
 def _is_elsewhere(error_code: int, message: str | None = None) -> bool:

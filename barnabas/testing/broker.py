@@ -74,14 +74,20 @@ class Broker(Helpers):
             return
         process = self._member.process
         process.deferred.clear()
-        if self._was_ended or not process.is_running:
-            # Its files may hold changed settings that a reset would mistake for the initial ones.
-            process.remove()
-            self._was_ended = False
-            self.start()
-            return
-        process.resume()  # A forked test may have paused it.
-        process.ask(Reset())
+        # A paused broker would serve the requests that wait in its sockets during or after the reset.
+        if process.is_running and not (self._was_ended or process.is_paused):
+            try:
+                process.resume()  # A forked test may have paused it.
+                process.ask(Reset())
+            except BrokerError:
+                if process.is_running:
+                    raise
+            else:
+                return
+        # Its files may hold changed settings that a reset would mistake for the initial ones.
+        process.remove()
+        self._was_ended = False
+        self.start()
 
     @property
     def bootstrap_servers(self) -> str:

@@ -16,6 +16,8 @@ if TYPE_CHECKING:
 
     from . import Broker, Cluster
 
+_START_TIMEOUT = pytest.StashKey[BaseException]()
+
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addini("kafka_apply", "a file for `barnabas apply`: the topics, schemas and users that each test finds")
@@ -41,12 +43,22 @@ def kafka_apply(pytestconfig: pytest.Config) -> Path | None:
 
 
 @pytest.fixture(scope="session")
-def kafka_broker(kafka_config: Mapping[str, str], kafka_apply: Path | None) -> Iterator[Broker]:
+def kafka_broker(
+    kafka_config: Mapping[str, str], kafka_apply: Path | None, request: pytest.FixtureRequest
+) -> Iterator[Broker]:
     """The broker behind `kafka`, for session-scoped fixtures. Each test that uses `kafka` resets it."""
     from . import Broker
 
-    with Broker(kafka_config, apply=kafka_apply) as broker:
-        yield broker
+    broker = Broker(kafka_config, apply=kafka_apply)
+    try:
+        broker.start()
+    except pytest.fail.Exception as timeout:
+        # pytest would raise it for every later test. `kafka` raises it only for this one.
+        if "kafka" not in request.fixturenames:
+            raise
+        request.session.stash[_START_TIMEOUT] = timeout
+    yield broker
+    broker.stop()
 
 
 @pytest.fixture
@@ -57,6 +69,9 @@ def kafka(kafka_broker: Broker, request: pytest.FixtureRequest) -> Broker:
     `lag`, `wait_until_consumed`), and injects faults (`fail`, `delay`, `disconnect`). One process serves all tests of a
     session or of a pytest-xdist worker.
     """
+    if (timeout := request.session.stash.get(_START_TIMEOUT, None)) is not None:
+        del request.session.stash[_START_TIMEOUT]
+        raise timeout
     kafka_broker.reset()
     _show_with_failures(request, "kafka", kafka_broker)
     return kafka_broker

@@ -53,6 +53,7 @@ class NodeProcess:
         self._owner = os.getpid()
         """The process that has started the node."""
         self._log: Any = None
+        self._command: list[str] = []
         self.deferred: list[Request] = []
         """What `tell` was given while the node was paused or down."""
 
@@ -72,7 +73,7 @@ class NodeProcess:
 
     def launch(self, start: Start) -> None:
         """Starts the process. `await_ready` waits until it is ready."""
-        command = [*node_command(), COMMAND]
+        self._command = self._command or [*node_command(), COMMAND]  # A test may have changed PATH since the start.
         self._end()  # It may have ended by itself.
         self._owner = os.getpid()
         self.directory.mkdir(parents=True, exist_ok=True)
@@ -82,7 +83,7 @@ class NodeProcess:
         ours, theirs = socket.socketpair()
         with theirs:
             self._process = subprocess.Popen(
-                command,
+                self._command,
                 stdin=theirs.fileno(),
                 stdout=self._log,
                 stderr=self._log,

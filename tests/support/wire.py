@@ -66,10 +66,13 @@ def init_producer_id(bootstrap: str) -> int:
     return answer.producer_id
 
 
-def produce(bootstrap: str, topic: str, value: bytes) -> ErrorCode:
-    """Produces one record to partition 0 with acks=all, regardless of the leader in Metadata. The node must respond."""
+def produce_request(topic: str, value: bytes) -> ProduceRequest:
     data = ProduceRequest.PartitionProduceData(index=0, records=build_batch([Record(0, 0, None, value)]))
     topic_data = ProduceRequest.TopicProduceData(name=topic, partition_data=[data])
-    request = ProduceRequest(acks=-1, timeout_ms=30_000, topic_data=[topic_data])
-    answer = ask(bootstrap, request, 9, ProduceResponse)
+    return ProduceRequest(acks=-1, timeout_ms=30_000, topic_data=[topic_data])
+
+
+def produce(bootstrap: str, topic: str, value: bytes) -> ErrorCode:
+    """Produces one record to partition 0 with acks=all, regardless of the leader in Metadata. The node must respond."""
+    answer = ask(bootstrap, produce_request(topic, value), 9, ProduceResponse)
     return ErrorCode(answer.responses[0].partition_responses[0].error_code)

@@ -8,6 +8,7 @@ import math
 import multiprocessing
 import os
 import pickle
+import signal
 import socket
 import subprocess
 import sys
@@ -20,6 +21,7 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
 from barnabas.testing import Broker, BrokerError, Record
+from barnabas.testing.messages import Cut
 from protocol.errors import ErrorCode
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
 from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse
@@ -366,3 +368,75 @@ def test_enums_infinity_and_all_bytes_reach_the_node(broker):
     broker.delay("ListGroups", math.inf)
     written = broker.produce(topic, bytes(range(256)), key=b"", headers=[("é", None), ("é", b"\xff")])
     assert broker.records("orders") == [written]
+
+
+def send_produce(broker, value):
+    """Returns the connection once the broker has read the request."""
+    host, _, port = broker.bootstrap_servers.partition(":")
+    connection = socket.create_connection((host, int(port)), timeout=60)
+    connection.sendall(wire.frame(wire.produce_request("orders", value), 9))
+    for _ in range(3):
+        broker.records("orders")
+    return connection
+
+
+@pytest.mark.parametrize("fault", ["delay", "cut off"])
+def test_requests_that_wait_keep_their_content(broker, fault):
+    broker.create_topic("orders")
+    if fault == "delay":
+        broker.delay("Produce", 0.3)
+    else:
+        broker._member.process.ask(Cut([], clients=True))
+    connections = [send_produce(broker, value) for value in (b"AAAA", b"BBBB")]
+    broker._member.process.ask(Cut([], clients=False))
+    for connection in connections:
+        with connection:
+            wire.receive(connection)
+    assert sorted(each.value for each in broker.records("orders")) == [b"AAAA", b"BBBB"]
+
+
+def test_a_delayed_request_does_not_reach_the_next_test(broker):
+    broker.create_topic("orders")
+    broker.delay("Produce", math.inf)
+    with send_produce(broker, b"late") as connection:
+        broker.reset()
+        assert connection.recv(1) == b""
+
+
+def test_records_after_an_open_transaction_count(broker):
+    def begin(name):
+        producer = Producer({"bootstrap.servers": broker.bootstrap_servers, "transactional.id": name})
+        producer.init_transactions()
+        producer.begin_transaction()
+        producer.produce("orders", name.encode())
+        producer.flush()
+        return producer
+
+    broker.produce("orders", "first")
+    consumer = Consumer({"bootstrap.servers": broker.bootstrap_servers, "group.id": "billing"})
+    consumer.commit(offsets=[TopicPartition("orders", 0, 1)], asynchronous=False)
+    consumer.close()
+    unfinished = begin("open")
+    broker.produce("orders", "plain")
+    producer = begin("aborted")
+    producer.abort_transaction()
+    producer.begin_transaction()
+    producer.produce("orders", b"committed")
+    producer.commit_transaction()
+    assert [each.value for each in broker.wait_for_records("orders", 3)] == [b"first", b"plain", b"committed"]
+    assert len(broker.records("orders", uncommitted=True)) == 5
+    with pytest.raises(TimeoutError, match=r"billing has 2 record\(s\) of orders left"):
+        broker.wait_until_consumed("orders", "billing", timeout=0)
+    unfinished.commit_transaction()
+    assert broker.wait_for_records("orders", 4)[1].value == b"open"
+
+
+def test_a_reset_replaces_a_broker_that_is_paused_or_dying(broker, monkeypatch):
+    pid = broker.pid
+    broker.pause()
+    broker.reset()
+    assert broker.pid != pid
+    process = broker._member.process
+    monkeypatch.setattr(process, "resume", lambda: os.kill(process.pid, signal.SIGKILL))
+    broker.reset()
+    assert broker.produce("orders", "one").offset == 0

@@ -106,6 +106,30 @@ def test_gevent_neither_hangs_a_test_nor_affects_the_next(tmp_path, conftest):
     assert "3 passed" in (output := run_pytest(tmp_path)), output
 
 
+TIMEOUT_AT_THE_START = """\
+import pytest
+from barnabas.testing.process import NodeProcess
+
+def await_ready(self, original=NodeProcess.await_ready):
+    NodeProcess.await_ready = original
+    pytest.fail("Timeout")  # as pytest-timeout does
+
+NodeProcess.await_ready = await_ready
+
+def test_first(kafka):
+    pass
+
+def test_next(kafka):
+    assert kafka.produce("orders", "next").offset == 0
+"""
+
+
+def test_a_timeout_during_the_first_start_fails_only_that_test(tmp_path):
+    (tmp_path / "test_timeout.py").write_text(TIMEOUT_AT_THE_START)
+    output = run_pytest(tmp_path)
+    assert "1 passed, 1 error" in output and "ERROR test_timeout.py::test_first" in output, output
+
+
 def test_a_run_without_brokers_loads_nothing_of_them(tmp_path: Path) -> None:
     program = "import sys, barnabas.pytest_plugin as _; print(sorted(m for m in sys.modules if 'barnabas.' in m))"
     loaded = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True, cwd=tmp_path)
