@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from client.client import Client
-from client.errors import RefusedError, UnreachableError
+from client.errors import ClientError, RefusedError, ThrottledError, UnreachableError
 from client.offsets import leaders
+from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.delete_records import DeleteRecordsRequest, DeleteRecordsResponse
 
@@ -16,46 +17,62 @@ def delete_records(
 ) -> tuple[dict[TopicPartition, int], dict[TopicPartition, RefusedError]]:
     """Deletes the records before an offset in each partition.
 
-    Returns the new log start offsets, and the rejected partitions.
+    Returns the new log start offsets, and the partitions that were rejected or stayed unavailable. One partition does
+    not hold up the others.
     """
     begins: dict[TopicPartition, int] = {}
     refused: dict[TopicPartition, RefusedError] = {}
+    unavailable: dict[TopicPartition, ClientError] = {}
 
     def attempt() -> None:
-        left = {partition: offset for partition, offset in before.items() if partition not in begins}
-        by_leader: dict[int, dict[TopicPartition, int]] = {}
+        left = {each: offset for each, offset in before.items() if each not in begins and each not in refused}
+        by_leader: dict[int | None, dict[TopicPartition, int]] = {}
         for partition, leader in leaders(client, {partition.topic for partition in left}).items():
             if partition in left:
-                if leader is None:
-                    raise UnreachableError(f"{partition} has no leader at this moment")
                 by_leader.setdefault(leader, {})[partition] = left[partition]
+        unavailable.clear()
         for leader, asked in by_leader.items():
             for partition, result in _delete_at_leader(client, leader, asked).items():
                 if isinstance(result, int):
                     begins[partition] = result
-                elif result.is_retriable:
-                    raise result
-                else:
+                elif isinstance(result, RefusedError) and not result.is_retriable:
                     refused[partition] = result
+                else:
+                    unavailable[partition] = result
+        if unavailable:
+            raise next(iter(unavailable.values()))
 
-    client.retry(attempt)
+    try:
+        client.retry(attempt)
+    except UnreachableError as error:
+        if isinstance(error, ThrottledError) or not unavailable:
+            raise
+        refused |= {each: RefusedError(ErrorCode.REQUEST_TIMED_OUT, str(why)) for each, why in unavailable.items()}
     return begins, refused
 
 
 def _delete_at_leader(
-    client: Client, leader: int, before: Mapping[TopicPartition, int]
-) -> dict[TopicPartition, int | RefusedError]:
+    client: Client, leader: int | None, before: Mapping[TopicPartition, int]
+) -> Mapping[TopicPartition, int | ClientError]:
+    if leader is None:
+        return {each: UnreachableError(f"{each} has no leader at this moment") for each in before}
     topics: dict[str, DeleteRecordsRequest.DeleteRecordsTopic] = {}
     for (name, number), offset in before.items():
         topic = topics.setdefault(name, DeleteRecordsRequest.DeleteRecordsTopic(name=name))
         topic.partitions.append(DeleteRecordsRequest.DeleteRecordsPartition(partition_index=number, offset=offset))
     request = DeleteRecordsRequest(topics=list(topics.values()), timeout_ms=client.request_timeout_ms)
+    try:
+        response = client.ask(request, DeleteRecordsResponse, leader)
+    except ThrottledError:
+        raise
+    except UnreachableError as error:
+        return dict.fromkeys(before, error)
     return {
         TopicPartition(topic.name, part.partition_index): RefusedError(
             part.error_code, None, "delete", topic=topic.name
         )
         if part.error_code
         else part.low_watermark
-        for topic in client.ask(request, DeleteRecordsResponse, leader).topics
+        for topic in response.topics
         for part in topic.partitions
     }

@@ -53,6 +53,7 @@ def run(arguments: Sequence[str]) -> int:
             outcome = f"low_watermark: {starts[name]}"
         else:
             code = refused[name].code if name in refused else ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
-            outcome = f"error: {exception(code)}"
+            cause = escape(str(refused[name])) if code == ErrorCode.REQUEST_TIMED_OUT else None
+            outcome = f"error: {exception(code, cause)}"
         print(f"partition: {escape(str(name))}\t{outcome}")
     return 0

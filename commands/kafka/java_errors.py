@@ -27,6 +27,11 @@ _KNOWN: Final[dict[int, tuple[str, str]]] = {
         "EligibleLeadersNotAvailableException",
         "Eligible topic partition leaders are not available.",
     ),
+    ErrorCode.REQUEST_TIMED_OUT: ("TimeoutException", "The request timed out."),
+    ErrorCode.POLICY_VIOLATION: (
+        "PolicyViolationException",
+        "Request parameters do not satisfy the configured policy.",
+    ),
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION: (
         "UnknownTopicOrPartitionException",
         "This server does not host this topic-partition.",

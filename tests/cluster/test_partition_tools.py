@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from tests.support.cluster import COMBINED, Cluster, running_cluster
+from tests.support.cluster import BROKER, COMBINED, Cluster, running_cluster
 from tests.support.kafka_commands import Commands, command
 from tests.support.waiting import wait_until
 
@@ -92,3 +92,18 @@ def test_records_are_deleted_only_by_a_valid_file(tools):
         assert (done.code, done.out) == (1, "") and "offset" in done.errors
     assert "trimmed-0\tlow_watermark: 2" in tools.run(delete, topic="trimmed", offset=2).out
     assert tools.run("kafka-get-offsets --topic trimmed --time earliest").out == "trimmed:0:2\n"
+
+
+def test_an_unavailable_partition_does_not_stop_other_deletions(tmp_path):
+    cluster = Cluster(tmp_path, [COMBINED, BROKER])
+    with running_cluster(cluster):
+        tools = Tools(cluster, tmp_path)
+        tools.fill("offline", "2", 5)
+        tools.fill("online", "1", 5)
+        cluster.nodes[2].stop()
+        entries = [{"topic": topic, "partition": 0, "offset": 2} for topic in ("offline", "online")]
+        (file := tmp_path / "both.json").write_text(json.dumps({"partitions": entries}))
+        (config := tmp_path / "client.properties").write_text("default.api.timeout.ms=3000\nrequest.timeout.ms=3000")
+        done = tools.run(f"kafka-delete-records --offset-json-file {file} --command-config {config}")
+    assert done.code == 0 and "online-0\tlow_watermark: 2" in done.out
+    assert "offline-0\terror: org.apache.kafka.common.errors.TimeoutException: offline-0 has no leader" in done.out
