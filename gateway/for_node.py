@@ -36,7 +36,7 @@ class LaunchSpec(msgspec.Struct):
     """One service."""
 
     name: str
-    descriptor: int
+    descriptors: list[int]
     url: str
     """The URL from this machine."""
     host: str
@@ -62,13 +62,13 @@ def main() -> int:
     key_stores = [RenewalMonitor(spec.properties) for spec in specs if spec.scheme == "https"]
     listeners, services = [], []
     for spec in specs:
-        bound = socket.socket(fileno=spec.descriptor)
+        sockets = [socket.socket(fileno=each) for each in spec.descriptors]
         if spec.name == CONSOLE:
             service = LazyService(partial(_console, spec, registry))
-            listeners.append(Listener(bound, service))
+            listeners += [Listener(each, service) for each in sockets]
         else:
-            service = LazyService(partial(_api, spec, registry, bound.getsockname()[:2]))
-            listeners.append(listening_with(bound, service, spec.scheme, spec.properties))
+            service = LazyService(partial(_api, spec, registry, sockets[0].getsockname()[:2]))
+            listeners += [listening_with(each, service, spec.scheme, spec.properties) for each in sockets]
         services.append(service)
     with advising_for(specs[0].client["bootstrap.servers"], None):
         until = partial(wait_for_end, services, key_stores=key_stores)

@@ -14,11 +14,12 @@ import socket
 from collections.abc import Sequence
 from contextlib import suppress
 from ipaddress import ip_address
+from itertools import chain
 from typing import TYPE_CHECKING, Any, Final
 
 from broker.environment.environment import Environment
 from broker.environment.errors import StartupError
-from broker.network.sockets import bind_all, close_all, start_listening
+from broker.network.sockets import bind_all, bind_ipv6_loopback, close_all, start_listening
 from common.backoff import Backoff
 from config.gateway import (
     ServiceBinding,
@@ -57,6 +58,8 @@ class GatewayLauncher:
         self._config = config
         self._environment = environment
         self._bound: dict[socket.socket, ServiceBinding] = {}
+        self._ipv6: dict[socket.socket, list[socket.socket]] = {}
+        """For each socket on 127.0.0.1 the one on ::1, if it is available."""
         self._child: ChildProcess | None = None
         self._changing: asyncio.Task[None] | None = None
         """The task that starts the process or waits for its exit."""
@@ -87,6 +90,7 @@ class GatewayLauncher:
                 del self._bound[bound]
                 bound.close()
             else:
+                self._ipv6[bound] = _listen_on_ipv6_loopback(bound)
                 orders.append(self._launch_message_for(bound, binding, listener))
                 if binding.name != CONSOLE and is_secured and _is_open_to_others(bound, listener):
                     logger.warning(
@@ -105,7 +109,7 @@ class GatewayLauncher:
         logger.info("the %s is at %s/%s", _title(binding), url, key and f"?access_key={key}")
         return {
             "name": binding.name,
-            "descriptor": bound.fileno(),
+            "descriptors": [each.fileno() for each in (bound, *self._ipv6[bound])],
             "url": url,
             "host": (ip.is_unspecified and advertised_host(self._config, listener)) or binding.host,
             "client": client_properties(self._config, listener),
@@ -135,18 +139,23 @@ class GatewayLauncher:
             process.kill()
             await self._settle()
 
+    @property
+    def _sockets(self) -> list[socket.socket]:
+        return [*self._bound, *chain.from_iterable(self._ipv6.values())]
+
     async def _settle(self) -> None:
         while self._changing is not None and not self._changing.done():
             await self._changing
 
     def _release(self) -> None:
         self._unwatch()
-        close_all(self._bound)
+        close_all(self._sockets)
         self._bound.clear()
+        self._ipv6.clear()
 
     def _watch(self) -> None:
         self._unwatch()
-        for bound in self._bound:
+        for bound in self._sockets:
             asyncio.get_running_loop().add_reader(bound.fileno(), self._wake)
 
     def _refuse_for_a_while(self, reason: str) -> None:
@@ -154,7 +163,7 @@ class GatewayLauncher:
         pause_s = self._backoff.next_delay()
         logger.warning("%s; it is tried again in %g s", reason, pause_s)
         loop = asyncio.get_running_loop()
-        for bound in self._bound:
+        for bound in self._sockets:
             bound.setblocking(False)
             loop.add_reader(bound.fileno(), _refuse, bound)
         self._pause = loop.call_later(pause_s, self._watch)
@@ -162,7 +171,7 @@ class GatewayLauncher:
     def _unwatch(self) -> None:
         if self._pause is not None:
             self._pause.cancel()
-        for bound in self._bound:
+        for bound in self._sockets:
             asyncio.get_running_loop().remove_reader(bound.fileno())
 
     def _wake(self) -> None:
@@ -173,7 +182,7 @@ class GatewayLauncher:
     async def _start(self) -> None:
         from broker.environment.child_process import start_child_process  # slow to import, and few nodes need it
 
-        descriptors = [bound.fileno() for bound in self._bound]
+        descriptors = [bound.fileno() for bound in self._sockets]
         try:
             self._child = await start_child_process(self._environment.executor, COMMAND, descriptors)
         except OSError as error:
@@ -227,6 +236,18 @@ def _listen_at(host: str, port: int) -> socket.socket:
         first.close()
         raise
     return first
+
+
+def _listen_on_ipv6_loopback(bound: socket.socket) -> list[socket.socket]:
+    """Some clients resolve `localhost` only to ::1."""
+    host, port = bound.getsockname()[:2]
+    found = bind_ipv6_loopback(port) if host == "127.0.0.1" else []
+    try:
+        start_listening(found, BACKLOG)
+    except OSError:
+        close_all(found)
+        return []
+    return found
 
 
 def _is_open_to_others(bound: socket.socket, listener: Endpoint) -> bool:
