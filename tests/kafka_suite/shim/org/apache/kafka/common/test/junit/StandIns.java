@@ -258,7 +258,7 @@ public final class StandIns {
     private static Optional<GroupConfig> groupConfig(ExternalCluster.Node node, String group) {
         Map<String, String> inForce = new HashMap<>(changed(node, ConfigResource.Type.GROUP, group));
         // Only the log tells where the node's bounds cap a setting.
-        Pattern.compile("group " + Pattern.quote(group) + ": (\\S+)=(\\d+) is beyond this node's bounds, so (\\d+) counts")
+        Pattern.compile("group " + Pattern.quote(group) + ": (\\S+)=(\\d+) is beyond this node's bounds, so (\\d+) applies")
             .matcher(node.log()).results()
             .forEach(found -> inForce.replace(found.group(1), found.group(2), found.group(3)));
         return Optional.of(inForce).filter(changed -> !changed.isEmpty()).map(GroupConfig::new);
