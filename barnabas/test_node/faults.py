@@ -31,6 +31,7 @@ class _Rule:
         self.fault = fault
         self.api_key = _api_key(fault.api, served)
         self.code = _error_code(fault.error) if fault.error else None
+        self.is_delay = self.code is None and not fault.disconnects
         self.left = fault.times
 
     def takes(self, api_key: int, client_id: str) -> bool:
@@ -82,8 +83,8 @@ class Faults:
             await asyncio.wait((self._reconnected,))
         return await _result(self.start(frame, connection))
 
-    def _start(self, frame: Frame, connection: Connection) -> Outcome:
-        rule = self._rule_for(frame) if self._rules else None
+    def _start(self, frame: Frame, connection: Connection, *, was_delayed: bool = False) -> Outcome:
+        rule = self._rule_for(frame, was_delayed) if self._rules else None
         if rule is None:
             return self._dispatcher.start(frame, connection)
         if rule.left is not None:
@@ -94,12 +95,13 @@ class Faults:
             return _drop_response(self._dispatcher.start(frame, connection)) if rule.fault.is_late else _hang_up()
         return self._delay(rule.fault.delay_s, bytes(frame), connection, self._test_ended)
 
-    def _rule_for(self, frame: Frame) -> _Rule | None:
+    def _rule_for(self, frame: Frame, was_delayed: bool) -> _Rule | None:
         if len(frame) < _HEADER.size:
             return None
         api_key, _, _, size = _HEADER.unpack_from(frame)
         client_id = bytes(frame[_HEADER.size : _HEADER.size + max(size, 0)]).decode(errors="replace")
-        return next((rule for rule in self._rules if rule.takes(api_key, client_id)), None)
+        rules = (rule for rule in self._rules if not (was_delayed and rule.is_delay))
+        return next((rule for rule in rules if rule.takes(api_key, client_id)), None)
 
     async def _delay(
         self, delay_s: float, frame: bytes, connection: Connection, test_ended: asyncio.Future[None]
@@ -107,7 +109,7 @@ class Faults:
         await asyncio.wait((test_ended,), timeout=delay_s)
         if test_ended.done():
             _hang_up()
-        return await _result(self._dispatcher.start(frame, connection))
+        return await _result(self._start(frame, connection, was_delayed=True))
 
     def _refusing_dispatcher(self, api_key: int, code: ErrorCode) -> Dispatcher:
         """Returns a dispatcher that fails every request of the API with the code."""

@@ -23,6 +23,7 @@ from protocol.messages.create_topics import CreateTopicsRequest
 from protocol.messages.fetch import FetchRequest
 from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest
 from protocol.messages.list_groups import ListGroupsRequest
+from protocol.messages.list_transactions import ListTransactionsRequest
 from protocol.messages.offset_fetch import OffsetFetchRequest
 from protocol.messages.produce import ProduceRequest
 from protocol.records.batch import RecordBatch, iter_batches
@@ -33,6 +34,8 @@ from protocol.schema import Message
 CLIENT_ID: Final = "barnabas-testing"
 TIMEOUT_S: Final = 20.0
 RETRY_S: Final = 0.02
+MARKERS_TIMEOUT_S: Final = 5.0
+MARKERS_POLL_S: Final = 0.002
 READ_BYTES: Final = 8 * 1024 * 1024
 FETCH_VERSION: Final = 12
 PRODUCE_VERSION: Final = 12
@@ -88,7 +91,7 @@ class InternalRequests:
         partitions = topics[requested.topic].partitions if requested.topic in topics else {}
         return {partition: (known.leader_epoch, known.leader) for partition, known in partitions.items()}
 
-    async def produce(self, requested: Produce) -> int | None:
+    async def produce(self, requested: Produce) -> tuple[int, int] | None:
         records = build_batch([StoredRecord(0, requested.timestamp, requested.key, requested.value, requested.headers)])
         data = ProduceRequest.PartitionProduceData(index=requested.partition, records=records)
         request = ProduceRequest(
@@ -99,8 +102,19 @@ class InternalRequests:
         result = (await self._ask(request, PRODUCE_VERSION)).responses[0].partition_responses[0]
         if _is_elsewhere(result.error_code, result.error_message):
             return None
-        offset: int = result.base_offset
-        return offset
+        return result.base_offset, requested.timestamp if result.log_append_time_ms < 0 else result.log_append_time_ms
+
+    async def await_markers(self) -> None:
+        """A commit returns before its markers are written. One that takes too long counts as open."""
+        deadline_s = time.monotonic() + MARKERS_TIMEOUT_S
+        waiting = await self._committing()
+        while waiting and time.monotonic() < deadline_s:
+            await asyncio.sleep(MARKERS_POLL_S)
+            waiting &= await self._committing()
+
+    async def _committing(self) -> set[str]:
+        response = await self._ask(ListTransactionsRequest(state_filters=["PrepareCommit"]))
+        return {each.transactional_id for each in response.transaction_states}
 
     async def read(self, requested: Read) -> list[Record] | None:
         records: list[Record] = []

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
+from contextlib import suppress
 from os import PathLike
 from types import TracebackType
 from typing import Self
@@ -12,7 +13,7 @@ from .arguments import check_arguments, node_settings
 from .errors import BrokerError
 from .helpers import Helpers
 from .members import Member, Members
-from .messages import Reset
+from .messages import ClearFaults, Reset
 
 __tracebackhide__ = True  # pytest shows the test's line instead of these frames.
 
@@ -84,10 +85,19 @@ class Broker(Helpers):
                     raise
             else:
                 return
+        process.kill()  # In a forked test, nothing else would end it.
         # Its files may hold changed settings that a reset would mistake for the initial ones.
         process.remove()
         self._was_ended = False
         self.start()
+
+    def _end_test(self) -> None:
+        """Leaves a working broker without faults, because fixtures of a wider scope run before the next reset."""
+        with suppress(BrokerError, OSError):  # The next reset tries again, and reports it.
+            if self._running:
+                self._member.process.ask(ClearFaults(ends_test=True))
+            else:
+                self.reset()
 
     @property
     def bootstrap_servers(self) -> str:

@@ -20,6 +20,7 @@ from .arguments import check_arguments, header_pairs, setting_texts, to_bytes
 from .errors import BrokerError
 from .members import Member
 from .messages import (
+    AwaitMarkers,
     ClearFaults,
     Committed,
     ConfigureGroup,
@@ -138,12 +139,12 @@ class Helpers(ABC):
             raise ValueError(f"topic {topic} has partitions 0 to {partitions - 1}, and no partition {partition}")
         request = Produce(topic, partition, at_ms, *content)
 
-        def write() -> int | None:
+        def write() -> tuple[int, int] | None:
             leader = self._leaders(topic, creates=True)[request.partition]
-            offset: int | None = leader.process.ask(request, int | None)
-            return offset
+            stored: tuple[int, int] | None = leader.process.ask(request, tuple[int, int] | None)
+            return stored
 
-        offset = _retry(write, f"the leader of {topic}-{partition} keeps changing")
+        offset, at_ms = _retry(write, f"the leader of {topic}-{partition} keeps changing")
         return Record(topic, partition, offset, at_ms, *content)
 
     @check_arguments
@@ -312,6 +313,8 @@ class Helpers(ABC):
                 records += found
             return sorted(records, key=lambda record: (record.partition, record.offset))
 
+        for member in () if uncommitted else self._running:
+            member.process.ask(AwaitMarkers())
         return _retry(read, f"the leaders of topic {topic} keep changing")
 
     def _topics(self) -> list[str]:

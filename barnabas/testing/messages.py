@@ -69,7 +69,7 @@ class Leaders:
 
 @dataclass
 class Produce:
-    """Appends a record. The response is its offset, or None if the node is not the leader."""
+    """Appends a record. The response is its offset and its timestamp, or None if the node is not the leader."""
 
     topic: str
     partition: int
@@ -88,6 +88,11 @@ class Read:
     offsets: dict[int, int]
     uncommitted: bool = False
     """Whether to return records of transactions that are open or were aborted, too."""
+
+
+@dataclass
+class AwaitMarkers:
+    """Waits until the transactions that this node has committed so far have their markers in all partitions."""
 
 
 @dataclass
@@ -168,7 +173,8 @@ class Fault:
 
 @dataclass
 class ClearFaults:
-    pass
+    ends_test: bool = False
+    """Whether to drop the delayed requests too."""
 
 
 @dataclass
@@ -188,6 +194,7 @@ Request = (
     | Leaders
     | Produce
     | Read
+    | AwaitMarkers
     | Decode
     | Encode
     | Committed

@@ -62,7 +62,7 @@ def kafka_broker(
 
 
 @pytest.fixture
-def kafka(kafka_broker: Broker, request: pytest.FixtureRequest) -> Broker:
+def kafka(kafka_broker: Broker, request: pytest.FixtureRequest) -> Iterator[Broker]:
     """A Kafka broker without topics, groups or transactions, at `kafka.bootstrap_servers`.
 
     It writes and reads records (`produce`, `records`, `wait_for_records`), reports the progress of groups (`committed`,
@@ -74,7 +74,8 @@ def kafka(kafka_broker: Broker, request: pytest.FixtureRequest) -> Broker:
         raise timeout
     kafka_broker.reset()
     _show_with_failures(request, "kafka", kafka_broker)
-    return kafka_broker
+    yield kafka_broker
+    kafka_broker._end_test()
 
 
 @pytest.fixture

@@ -253,7 +253,12 @@ def test_a_forked_process_uses_the_broker_and_leaves_it(broker: Broker) -> None:
         broker.produce("orders", "x")
         broker.stop()
 
-    for end in (broker.kill, kill_and_start):
+    def pause_and_reset() -> None:
+        broker.pause()
+        broker.reset()
+        broker.stop()
+
+    for end in (broker.kill, kill_and_start, pause_and_reset):
         in_a_child(end)
         broker.reset()
         assert broker.pid != pid
@@ -440,3 +445,21 @@ def test_a_reset_replaces_a_broker_that_is_paused_or_dying(broker, monkeypatch):
     monkeypatch.setattr(process, "resume", lambda: os.kill(process.pid, signal.SIGKILL))
     broker.reset()
     assert broker.produce("orders", "one").offset == 0
+
+
+def test_a_delay_does_not_hide_later_faults(broker):
+    at = broker.bootstrap_servers
+    broker.create_topic("orders")
+    broker.delay("Produce", 0.01)
+    broker.fail("Produce", "INVALID_RECORD")
+    broker.disconnect("Produce", is_late=True)
+    assert wire.produce(at, "orders", b"failed") == ErrorCode.INVALID_RECORD
+    with pytest.raises(AssertionError, match="the connection was closed"):
+        wire.produce(at, "orders", b"late")
+    assert wire.produce(at, "orders", b"last") == ErrorCode.NONE
+    assert [each.value for each in broker.records("orders")] == [b"late", b"last"]
+
+
+def test_produce_returns_the_timestamp_that_the_broker_has_set(broker):
+    broker.create_topic("orders", config={"message.timestamp.type": "LogAppendTime"})
+    assert [broker.produce("orders", "one", timestamp=5)] == broker.records("orders")

@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Iterator
+from itertools import combinations
 
 import pytest
+from confluent_kafka import Producer
 
 from barnabas.testing import Cluster
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
@@ -42,3 +45,22 @@ def test_a_leader_that_is_cut_off_is_replaced(cluster: Cluster) -> None:
     wire.ask(at, ListGroupsRequest(), 4, ListGroupsResponse)
     cluster.produce("payments", "after")
     assert [each.value for each in cluster.records("payments")] == [b"meanwhile", b"after"]
+
+
+@pytest.mark.long
+def test_records_include_a_commit_whose_markers_are_late():
+    config = {"transaction.state.log.replication.factor": "1", "transaction.state.log.min.isr": "1"}
+    with Cluster(3, config) as cluster:
+        cluster.create_topic("orders", 3, replication_factor=1)
+        producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": "late"})
+        producer.init_transactions()
+        producer.begin_transaction()
+        for partition in range(3):
+            producer.produce("orders", b"one", partition=partition)
+        producer.flush()
+        for one, other in combinations(cluster.nodes, 2):
+            cluster.cut(one, other)
+        producer.commit_transaction()
+        (healing := threading.Timer(0.2, cluster.heal)).start()
+        assert len(cluster.records("orders")) == 3
+        healing.join()

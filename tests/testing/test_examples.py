@@ -130,6 +130,32 @@ def test_a_timeout_during_the_first_start_fails_only_that_test(tmp_path):
     assert "1 passed, 1 error" in output and "ERROR test_timeout.py::test_first" in output, output
 
 
+WITH_A_SESSION_FIXTURE = """\
+import pytest
+from confluent_kafka import Producer
+
+def test_that_leaves_a_fault(kafka):
+    kafka.fail("Produce", "INVALID_RECORD", times=None)
+
+def test_without_the_fault(kafka_broker):
+    producer = Producer({"bootstrap.servers": kafka_broker.bootstrap_servers})
+    producer.produce("orders", b"one")
+    producer.flush()
+    assert len(kafka_broker.records("orders")) == 1
+
+def test_that_pauses(kafka):
+    kafka.pause()
+
+def test_without_the_pause(kafka_broker):
+    kafka_broker.create_topic("payments")
+"""
+
+
+def test_faults_end_for_fixtures_of_a_wider_scope_too(tmp_path):
+    (tmp_path / "test_session.py").write_text(WITH_A_SESSION_FIXTURE)
+    assert "4 passed" in (output := run_pytest(tmp_path)), output
+
+
 def test_a_run_without_brokers_loads_nothing_of_them(tmp_path: Path) -> None:
     program = "import sys, barnabas.pytest_plugin as _; print(sorted(m for m in sys.modules if 'barnabas.' in m))"
     loaded = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True, cwd=tmp_path)
