@@ -23,7 +23,7 @@ from client.topics import NewTopic, all_topics, create_topic, delete_topics
 from tests.bridge.curator import curator_tool
 from tests.support.certificates import Authority
 from tests.support.cluster import Cluster, running_cluster
-from tests.support.kafka_tools import ANEW, KafkaTools
+from tests.support.kafka_tools import LINGERING, KafkaTools
 from tests.support.key_stores import PASSWORD, key_store, trust_store
 from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
@@ -93,7 +93,8 @@ class OldTools:
 
     def run(self, command: str, *arguments: str) -> str:
         words = ["--zookeeper", self._address, *arguments]
-        printed = self._tools.run(f"kafka.admin.{command}", words, mode=ANEW)
+        # They need a class loader for all packages, because kafka.zk uses the classes of kafka.admin.
+        printed = self._tools.run(f"kafka.admin.{command}", words, mode=LINGERING)
         assert printed.code == 0, printed.text
         return printed.out
 

@@ -7,6 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from protocol.ids import TopicPartition
+from protocol.records.batch import iter_batches
+from storage.checkpoints import RECOVERY_POINT_CHECKPOINT, decode_offsets
 from tests.cluster.test_quorum import admin_of, alive
 from tests.cluster.test_replication import assert_equal, await_in_sync, create
 from tests.support.cluster import BROKER, CONTROLLER, Cluster, ClusterNode, running_cluster
@@ -18,10 +21,14 @@ ROLES = {1: BROKER, 2: BROKER, 3: BROKER, 9: CONTROLLER}
 
 
 def lose_power(node: ClusterNode) -> None:
-    """Kills the node, and takes away the half of its log that might have been in the page cache only."""
+    """Kills the node, and takes away half of the batches that were in the page cache only."""
     node.kill()
     segment = max((node.data / "t-0").glob("*.log"))
-    os.truncate(segment, segment.stat().st_size // 2)
+    checkpoint = node.data / RECOVERY_POINT_CHECKPOINT
+    offsets = decode_offsets(checkpoint.read_bytes()) if checkpoint.exists() else {}
+    data, recovery_point = segment.read_bytes(), offsets.get(TopicPartition("t", 0), 0)
+    synced = sum(each.size for each in iter_batches(data, partial_tail=True) if each.base_offset < recovery_point)
+    os.truncate(segment, (synced + len(data)) // 2)
 
 
 def go_on(load: RecordedLoad) -> None:
