@@ -17,9 +17,11 @@ from broker.metadata.image import ResourceType
 from broker.network.peer import Peer, PeerSettings
 from client.fetched import Fetched, is_abort, next_offset
 from client.reader import waiting_text
+from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.create_topics import CreateTopicsRequest
+from protocol.messages.describe_transactions import DescribeTransactionsRequest
 from protocol.messages.fetch import FetchRequest
 from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest
 from protocol.messages.list_groups import ListGroupsRequest
@@ -34,14 +36,12 @@ from protocol.schema import Message
 CLIENT_ID: Final = "barnabas-testing"
 TIMEOUT_S: Final = 20.0
 RETRY_S: Final = 0.02
-MARKERS_TIMEOUT_S: Final = 5.0
-MARKERS_POLL_S: Final = 0.002
+COMMITTING: Final = "PrepareCommit"
 READ_BYTES: Final = 8 * 1024 * 1024
 FETCH_VERSION: Final = 12
 PRODUCE_VERSION: Final = 12
 OFFSET_FETCH_VERSION: Final = 7
 """The newest versions that identify topics and groups by name, as tests do."""
-GROUP_METADATA_TOPIC: Final = "__consumer_offsets"
 _ELSEWHERE: Final = frozenset(
     {
         ErrorCode.NOT_LEADER_OR_FOLLOWER,
@@ -104,17 +104,19 @@ class InternalRequests:
             return None
         return result.base_offset, requested.timestamp if result.log_append_time_ms < 0 else result.log_append_time_ms
 
-    async def await_markers(self) -> None:
-        """A commit returns before its markers are written. One that takes too long counts as open."""
-        deadline_s = time.monotonic() + MARKERS_TIMEOUT_S
-        waiting = await self._committing()
-        while waiting and time.monotonic() < deadline_s:
-            await asyncio.sleep(MARKERS_POLL_S)
-            waiting &= await self._committing()
-
-    async def _committing(self) -> set[str]:
-        response = await self._ask(ListTransactionsRequest(state_filters=["PrepareCommit"]))
-        return {each.transactional_id for each in response.transaction_states}
+    async def committing(self, topic: str) -> list[str]:
+        if TRANSACTION_STATE_TOPIC not in self._metadata.image.topics.by_name:
+            return []
+        listed = await self._ask(ListTransactionsRequest(state_filters=[COMMITTING]))
+        names = [each.transactional_id for each in listed.transaction_states]
+        if not names:
+            return []
+        described = await self._ask(DescribeTransactionsRequest(transactional_ids=names))
+        return [
+            each.transactional_id
+            for each in described.transaction_states
+            if each.transaction_state == COMMITTING and any(written.topic == topic for written in each.topics)
+        ]
 
     async def read(self, requested: Read) -> list[Record] | None:
         records: list[Record] = []

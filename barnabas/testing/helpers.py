@@ -20,9 +20,9 @@ from .arguments import check_arguments, header_pairs, setting_texts, to_bytes
 from .errors import BrokerError
 from .members import Member
 from .messages import (
-    AwaitMarkers,
     ClearFaults,
     Committed,
+    Committing,
     ConfigureGroup,
     CreateTopic,
     Decode,
@@ -313,9 +313,22 @@ class Helpers(ABC):
                 records += found
             return sorted(records, key=lambda record: (record.partition, record.offset))
 
-        for member in () if uncommitted else self._running:
-            member.process.ask(AwaitMarkers())
+        if not uncommitted:
+            self._await_markers(topic)
         return _retry(read, f"the leaders of topic {topic} keep changing")
+
+    def _await_markers(self, topic: str) -> None:
+        """A commit returns before its markers are written. Until then, its records look like an open transaction's."""
+
+        def committing() -> set[str]:
+            return {name for member in self._running for name in member.process.ask(Committing(topic), list[str])}
+
+        def check() -> bool | None:
+            waiting.intersection_update(committing())
+            return None if waiting else True
+
+        if waiting := committing():
+            _retry(check, f"a commit has not reached topic {topic} (transactional id {', '.join(sorted(waiting))})")
 
     def _topics(self) -> list[str]:
         topics: list[str] = self._first.process.ask(Topics(), list[str])

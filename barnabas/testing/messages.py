@@ -91,8 +91,10 @@ class Read:
 
 
 @dataclass
-class AwaitMarkers:
-    """Waits until the transactions that this node has committed so far have their markers in all partitions."""
+class Committing:
+    """Requests the ids of the transactions that this node has committed, but whose markers the topic may still lack."""
+
+    topic: str
 
 
 @dataclass
@@ -194,7 +196,7 @@ Request = (
     | Leaders
     | Produce
     | Read
-    | AwaitMarkers
+    | Committing
     | Decode
     | Encode
     | Committed

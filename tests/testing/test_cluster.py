@@ -9,7 +9,7 @@ from itertools import combinations
 import pytest
 from confluent_kafka import Producer
 
-from barnabas.testing import Cluster
+from barnabas.testing import BrokerError, Cluster, helpers
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from tests.support import wire
 
@@ -48,10 +48,11 @@ def test_a_leader_that_is_cut_off_is_replaced(cluster: Cluster) -> None:
 
 
 @pytest.mark.long
-def test_records_include_a_commit_whose_markers_are_late():
+def test_records_include_a_commit_whose_markers_are_late(monkeypatch):
     config = {"transaction.state.log.replication.factor": "1", "transaction.state.log.min.isr": "1"}
     with Cluster(3, config) as cluster:
         cluster.create_topic("orders", 3, replication_factor=1)
+        cluster.create_topic("others", replication_factor=1)
         producer = Producer({"bootstrap.servers": cluster.bootstrap_servers, "transactional.id": "late"})
         producer.init_transactions()
         producer.begin_transaction()
@@ -61,6 +62,11 @@ def test_records_include_a_commit_whose_markers_are_late():
         for one, other in combinations(cluster.nodes, 2):
             cluster.cut(one, other)
         producer.commit_transaction()
+        with monkeypatch.context() as patch:
+            patch.setattr(helpers, "LEADER_TIMEOUT_S", 0.1)
+            with pytest.raises(BrokerError, match=r"a commit has not reached topic orders \(transactional id late\)"):
+                cluster.records("orders")
+        assert cluster.records("others") == []
         (healing := threading.Timer(0.2, cluster.heal)).start()
         assert len(cluster.records("orders")) == 3
         healing.join()
