@@ -17,12 +17,12 @@ from client.groups import NOT_READY, SHARE, STREAMS
 from client.offsets import EARLIEST, LATEST, Offset, offsets_from
 from client.range_reader import RangeReader
 from client.reader import FetchConfig
+from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
 from protocol.ids import TopicPartition
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from protocol.records.record import Record
 
 READ_TIMEOUT_S: Final = 3.0
-OFFSETS_TOPIC: Final = "__consumer_offsets"
 RESTLESS: Final = frozenset({"PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling"})
 _WATCHED: Final = RESTLESS | {NOT_READY}
 RECENT_MS: Final = 10 * 60 * 1000
@@ -90,7 +90,7 @@ def _recent_rebalances(client: Client, snapshot: Snapshot) -> dict[str, list[Reb
     leaders: defaultdict[int, list[TopicPartition]] = defaultdict(list)
     reached = {each.id for each in snapshot.brokers if each.probe and each.probe.outcome is Outcome.ANSWERS}
     for topic in snapshot.topics:
-        if topic.name == OFFSETS_TOPIC:
+        if topic.name == GROUP_METADATA_TOPIC:
             for each in topic.partitions:
                 if each.leader in reached and each.leader is not None:
                     leaders[each.leader].append(TopicPartition(topic.name, each.number))

@@ -31,9 +31,6 @@ from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsRes
 
 logger = logging.getLogger(__name__)
 
-OFFSETS_TOPIC: Final = "__consumer_offsets"
-TRANSACTIONS_TOPIC: Final = "__transaction_state"
-
 BROKER_DEFAULT: Final = -1
 FAILURES_MAX: Final = 10_000
 WARNING_INTERVAL_S: Final = 300.0
@@ -245,7 +242,7 @@ class AutoTopics:
                 "with `barnabas cluster reassign`",
                 topic.name,
                 topic.replication_factor,
-                OFFSETS_TOPIC,
+                GROUP_METADATA_TOPIC,
                 REPLICATION_KEYS[topic.name],
                 default,
             )

@@ -14,7 +14,7 @@ from admin.diagnosis.explain import dead_letters, queue, streams
 from admin.diagnosis.finding import some
 from admin.diagnosis.group_history import Rebalance
 from admin.diagnosis.node_pages import NodePages
-from admin.diagnosis.unstable_groups import OFFSETS_TOPIC, RESTLESS, recent_rebalances
+from admin.diagnosis.unstable_groups import RESTLESS, recent_rebalances
 from client.advice import command
 from client.any_group import find_group
 from client.client import Client
@@ -23,7 +23,7 @@ from client.groups import CLASSIC, SHARE, STREAMS, Group, committed
 from client.lag import PartitionLag, describe_full_lag
 from client.offsets import LATEST, READ_COMMITTED, leaders, offsets_from
 from common.quantities import duration_text, pluralize
-from protocol.coordinator.partitioning import partition_for
+from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, partition_for
 from protocol.ids import TopicPartition
 
 RECORDS: Final = 100_000
@@ -134,12 +134,12 @@ def collect_facts(client: Client, name: str, asked_ms: int, pages: NodePages) ->
 
 def _rebalances(client: Client, name: str) -> list[Rebalance]:
     try:
-        there = leaders(client, [OFFSETS_TOPIC])
+        there = leaders(client, [GROUP_METADATA_TOPIC])
     except RefusedError:
         return []  # A consumer's usual ACLs do not cover this topic.
     if not there:
         return []
-    partition = TopicPartition(OFFSETS_TOPIC, partition_for(name, len(there)))
+    partition = TopicPartition(GROUP_METADATA_TOPIC, partition_for(name, len(there)))
     leader = there[partition]
     if leader is None:
         return []

@@ -8,13 +8,14 @@ from typing import cast
 import pytest
 
 from broker.cluster import auto_topics
-from broker.cluster.auto_topics import OFFSETS_TOPIC, TRANSACTIONS_TOPIC, WAIT_MAX_S, WARNING_INTERVAL_S, AutoTopics
+from broker.cluster.auto_topics import WAIT_MAX_S, WARNING_INTERVAL_S, AutoTopics
 from broker.environment.environment import SystemClock
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import EMPTY_IMAGE, MetadataProvenance
 from broker.metadata.publishers import LoaderManifest
 from broker.security.origin import Origin
 from config.properties import load_node_config
+from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.errors import ErrorCode
 from protocol.ids import Uuid
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
@@ -43,8 +44,8 @@ class TooFewBrokers:
 @pytest.mark.parametrize(
     ("topic", "key"),
     [
-        (OFFSETS_TOPIC, "offsets.topic.replication.factor"),
-        (TRANSACTIONS_TOPIC, "transaction.state.log.replication.factor"),
+        (GROUP_METADATA_TOPIC, "offsets.topic.replication.factor"),
+        (TRANSACTION_STATE_TOPIC, "transaction.state.log.replication.factor"),
         ("orders", "default.replication.factor"),
     ],
 )
@@ -76,7 +77,7 @@ async def create_and_wait(topics, name):
 
 @pytest.mark.parametrize(
     ("name", "prefix"),
-    [(TRANSACTIONS_TOPIC, "transaction.state.log"), ("__share_group_state", "share.coordinator.state.topic")],
+    [(TRANSACTION_STATE_TOPIC, "transaction.state.log"), ("__share_group_state", "share.coordinator.state.topic")],
 )
 @pytest.mark.parametrize(
     ("offsets_factor", "own_key", "fenced", "expected"),
@@ -113,19 +114,19 @@ async def test_internal_topics_follow_the_offsets_topic_on_small_clusters(
 async def test_the_reason_for_waiting_clients_lasts_until_the_topic_is_created():
     config = load_node_config().config
     topics = AutoTopics(lambda: config, TooFewBrokers(), ManualClock())
-    await create_and_wait(topics, TRANSACTIONS_TOPIC)
-    assert "set transaction.state.log.replication.factor" in str(topics.why_missing(TRANSACTIONS_TOPIC))
-    assert topics.why_missing(OFFSETS_TOPIC) is None
+    await create_and_wait(topics, TRANSACTION_STATE_TOPIC)
+    assert "set transaction.state.log.replication.factor" in str(topics.why_missing(TRANSACTION_STATE_TOPIC))
+    assert topics.why_missing(GROUP_METADATA_TOPIC) is None
     topics._controller = Accepting()
-    await create_and_wait(topics, TRANSACTIONS_TOPIC)
-    assert topics.why_missing(TRANSACTIONS_TOPIC) is None
+    await create_and_wait(topics, TRANSACTION_STATE_TOPIC)
+    assert topics.why_missing(TRANSACTION_STATE_TOPIC) is None
 
 
 async def test_a_client_that_waits_for_a_topic_does_not_fill_the_log(caplog: pytest.LogCaptureFixture) -> None:
     config, clock = load_node_config().config, ManualClock()
     topics = AutoTopics(lambda: config, TooFewBrokers(), clock)
     for _ in range(int(2 * WARNING_INTERVAL_S)):
-        topics.create([OFFSETS_TOPIC])
+        topics.create([GROUP_METADATA_TOPIC])
         while topics._tasks:
             await asyncio.sleep(0)
         clock.now_s += 1
