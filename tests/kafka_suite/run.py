@@ -1,9 +1,9 @@
 """Runs Apache Kafka's own tests against Barnabas or against Apache Kafka, each class in a JVM of its own.
 
-    python -m tests.kafka_suite.run [--broker barnabas|kafka] [--write] [--all] [--jobs N] [SELECTION|CLASS...]
+    python -m tests.kafka_suite.run [--broker barnabas|kafka] [--write] [--jobs N] [SELECTION|CLASS...]
 
 The selections are clients, server, tools, core and streams; without names it runs all of them. `--write` puts the
-outcomes into outcomes.tsv and writes outcomes.md. `--all` runs also the tests that reasons.tsv says would only wait.
+outcomes into outcomes.tsv and writes outcomes.md. Tests that reasons.tsv marks `not run` are left out on both brokers.
 The exit code is 1 if a test that passes on Apache Kafka does not pass here and has no reason. Needs a JDK and, for the
 first run, Maven; data and logs go to a temporary directory, which is kept with `--work`.
 """
@@ -43,19 +43,20 @@ MISSING = r"TestAbortedException: a node in a process of its own: no (.*)"
 
 class Suite:
     """Runs test classes, each in a JVM of its own: against Barnabas with our part of the harness in front of Kafka's
-    jars, on Apache Kafka with the jars alone, whose harness has its nodes in the same JVM. `work` holds all files."""
+    jars, on Apache Kafka with the jars alone, whose harness has its nodes in the same JVM. `work` holds all files,
+    except for the compiled harness, `shim`, which parallel suites share."""
 
-    def __init__(self, broker: str, work: Path, *, run_all: bool = False) -> None:
+    def __init__(self, broker: str, work: Path, shim: Path) -> None:
         self.broker = broker
         self.work = work
-        self.run_all = run_all
+        self.shim = shim
         self.scratch = work / "tmp"
         self.scratch.mkdir(parents=True, exist_ok=True)
         self.class_path = f"{jars.suite_libs()}/*"
         self.properties: list[str] = []
         self.jvm: subprocess.Popen[bytes] | None = None
         if broker == table.BARNABAS:
-            self.class_path = f"{jars.compiled_shim(work / 'shim')}:{self.class_path}"
+            self.class_path = f"{shim}:{self.class_path}"
             self.properties = [f"-Dexternal.host={self._write_host()}"]
 
     def _write_host(self) -> Path:
@@ -69,7 +70,7 @@ class Suite:
     @cached_property
     def _of_streams(self) -> list[str]:
         """The options for a test of Kafka Streams. On Apache Kafka the jars come first, and keep their own cluster."""
-        own = jars.compiled_streams_shim(self.work / "streams-shim", jars.compiled_shim(self.work / "shim"))
+        own = jars.compiled_streams_shim(self.work / "streams-shim", self.shim)
         path = f"{own}:{self.class_path}" if self.broker == table.BARNABAS else f"{self.class_path}:{own}"
         detection = "-Djunit.jupiter.extensions.autodetection"
         return [f"{detection}.enabled=true", f"{detection}.include=*.OnlyStreamsProtocol", "-cp", path]
@@ -103,8 +104,6 @@ class Suite:
             self.jvm.wait()
 
     def _left_out(self) -> list[str]:
-        if self.broker == table.KAFKA or self.run_all:
-            return []
         return [f"--exclude-methodname=.*({each.pattern}).*" for each in table.reasons() if not each.is_run]
 
 
@@ -209,7 +208,6 @@ def main(arguments: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(description=(__doc__ or "").partition("\n")[0])
     parser.add_argument("--broker", choices=[table.BARNABAS, table.KAFKA], default=table.BARNABAS)
     parser.add_argument("--write", action="store_true", help="write outcomes.tsv and outcomes.md")
-    parser.add_argument("--all", action="store_true", help="also what would only wait")
     parser.add_argument("--jobs", type=int, default=1, help="how many classes run at once")
     parser.add_argument("--work", type=Path, help="a directory for data, logs and reports, which is kept")
     parser.add_argument("names", nargs="*", metavar="NAME", help=f"{', '.join(SELECTIONS)}, or classes; all without")
@@ -220,7 +218,8 @@ def main(arguments: list[str] | None = None) -> int:
     work.mkdir(parents=True, exist_ok=True)
     classes = selected(options.names or list(SELECTIONS))
     try:
-        suites = [Suite(options.broker, work.resolve() / str(job), run_all=options.all) for job in range(options.jobs)]
+        shim = jars.compiled_shim(work.resolve() / "shim")
+        suites = [Suite(options.broker, work.resolve() / str(job), shim) for job in range(options.jobs)]
         return 1 if run_classes(suites, classes, write=options.write) else 0
     finally:
         if options.work is None:

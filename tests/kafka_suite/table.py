@@ -190,7 +190,7 @@ def _out_of_reach(outcomes: Outcomes) -> str:
 
 
 def _listed(tests: Iterable[tuple[Test, str]]) -> list[str]:
-    """A line a class; those that were not run, as they would only wait, are in brackets."""
+    """A line a class; tests that were not run are in parentheses."""
     by_class: dict[str, list[str]] = defaultdict(list)
     for (name, test), outcome in tests:
         by_class[_short(name)].append(f"({test})" if outcome == NOT_RUN else test)

@@ -53,7 +53,7 @@ def _needs_reason(by_broker: dict[str, str]) -> bool:
 
 def test_no_reason_is_left_over() -> None:
     used = {table.reason_of(test) for test, each in table.read_outcomes().items() if _needs_reason(each)}
-    assert [reason.pattern for reason in table.reasons() if reason not in used] == []
+    assert [reason.pattern for reason in table.reasons() if reason.is_run and reason not in used] == []
 
 
 def test_outcomes_are_of_classes_that_are_selected() -> None:
