@@ -15,7 +15,7 @@ from commands.kafka.names import TOOL_NAMES as KAFKAS
 ROOT = Path(__file__).resolve().parents[2]
 FOLDER = re.compile(r"^\| `(\w+)` \| .+\.\ \|$", re.MULTILINE)
 NUMBER = re.compile(r"\d+(?:[.,]\d+)*")
-FIGURE = re.compile(r"\d[\d.]* (?:ms|s|MB)\b")
+FIGURE = re.compile(rf"({NUMBER.pattern}) (ms|s|MB)\b")
 
 
 def tree() -> list[Path]:
@@ -98,13 +98,19 @@ def test_barnabas_is_installed_from_its_repository() -> None:
         assert source.resolve() == ROOT / "barnabas" / "testing"
 
 
+def _figures(text: str) -> set[tuple[str, str]]:
+    """Returns numbers with their units. A table has the unit in a column of its own, and a range after each median."""
+    rows = re.findall(r"\| (ms|s|MB) (\|.*)", text)
+    medians = {(number, unit) for unit, cells in rows for number in re.findall(rf"\| ({NUMBER.pattern}) \(", cells)}
+    return medians | set(FIGURE.findall(text))
+
+
 def test_the_figures_of_the_readme_are_on_the_page_that_it_links_to() -> None:
     claims = [part for part in re.split(r"\n- |\n\n", (ROOT / "README.md").read_text()) if FIGURE.search(part)]
     assert claims
     for claim in claims:
         [page] = re.findall(r"\]\((docs/\w+\.md)", claim)
-        # A table may have the unit in a column of its own.
-        assert set(NUMBER.findall(claim)) <= set(NUMBER.findall((ROOT / page).read_text())), claim
+        assert set(FIGURE.findall(claim)) <= _figures((ROOT / page).read_text()), claim
 
 
 def test_the_index_links_to_every_page() -> None:
