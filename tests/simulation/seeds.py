@@ -102,7 +102,7 @@ CAUGHT_BY: Final = {
     "replacements-not-synced": 1,
     "deletions-go-at-once": 1,
     "owners-not-awaited": 5,
-    "old-members-commit": 14,
+    "old-members-commit": 32,
     "backoff-forgotten": 1,
     "delay-halved": 1,
     "locks-end-together": 1,
@@ -131,7 +131,7 @@ CAUGHT_BY: Final = {
 }
 """The seed that last caught each planted bug. A change to the order of events can require another seed, which `python
 -m tests.simulation.search` finds."""
-SEARCHED: Final = tuple(range(1, 25))
+SEARCHED: Final = tuple(range(1, 49))
 
 
 def run_planted(name: str, seed: int) -> Result:
