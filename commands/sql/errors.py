@@ -21,8 +21,10 @@ _NO_COLUMN: Final = re.compile(
 _NO_TABLE: Final = re.compile(r'Table with name "?(.*?)"? does not exist')
 
 
-def explain_error(error: duckdb.Error, text: str, topics: Collection[str], columns: Collection[str]) -> ClientError:
-    """`text` is the query, and `columns` has all names in its tables."""
+def explain_error(
+    error: duckdb.Error, text: str, topics: Collection[str], columns: Collection[str], empty: Collection[str]
+) -> ClientError:
+    """`text` is the query, `columns` has all names in its tables, and `empty` its topics without records."""
     message, excerpt = str(error), ""
     if found := _EXCERPT.search(message):
         # DuckDB quotes the statement that it runs, which may be one of ours.
@@ -38,7 +40,8 @@ def explain_error(error: duckdb.Error, text: str, topics: Collection[str], colum
         name = found[1]
         if columns and name.lower() not in map(str.lower, columns):
             listed = ", ".join(list(columns)[:30]) + ", ..." * (len(columns) > 30)
-            message = f"There is no column {name}{_suggest(name, columns) or f'. The names are {listed}'}"
+            cause = "".join(f". Topic {each} has no records, so its fields are unknown" for each in empty)
+            message = f"There is no column {name}{_suggest(name, columns) or cause or f'. The names are {listed}'}"
     return ClientError(message + excerpt)
 
 

@@ -72,7 +72,7 @@ def run_query(options: argparse.Namespace) -> int:
             else:
                 print_result(db, text, output_mode(options.shape))
         except duckdb.Error as error:
-            raise explain_error(error, options.query, loader.topics, loader.list_names()) from None
+            raise explain_error(error, options.query, loader.topics, loader.list_names(), loader.list_empty()) from None
     return OK
 
 
@@ -103,6 +103,9 @@ class _Loader:
 
     def list_names(self) -> list[str]:
         return list(dict.fromkeys(name for table in self._tables for name in table.list_names()))
+
+    def list_empty(self) -> list[str]:
+        return [table.name for table in self._tables if isinstance(table, TopicTable) and not table.count]
 
     def load(self) -> str:
         """Returns the text of the query, whose names and types are valid."""

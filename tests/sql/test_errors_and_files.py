@@ -33,6 +33,12 @@ def test_errors_refer_to_the_query(sql, query, message):
     assert message in sql.errors and "query(?)" not in sql.errors and "pg_" not in sql.errors
 
 
+def test_a_missing_column_of_an_empty_topic_names_the_cause(sql):
+    sql.fill("unused", [])
+    assert sql.run("select total from unused")[0] == 1
+    assert "There is no column total. Topic unused has no records, so its fields are unknown" in sql.errors
+
+
 def test_show_tables_lists_the_topics_and_describe_their_columns(sql):
     sql.fill("listed", ['{"n": 1}'])
     assert ["listed"] in sql.rows("show tables")
