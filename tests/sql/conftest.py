@@ -70,7 +70,9 @@ class Sql:
 @pytest.fixture(scope="package")
 def addresses(tmp_path_factory):
     (port,) = free_ports(1)
-    with running_node(tmp_path_factory.mktemp("node"), {"gateway.registry.port": str(port)}) as node:
+    # Tests choose old timestamps, and retention would delete their records.
+    properties = {"gateway.registry.port": str(port), "log.retention.ms": "-1"}
+    with running_node(tmp_path_factory.mktemp("node"), properties) as node:
         yield node.bootstrap, f"http://127.0.0.1:{port}"
 
 
