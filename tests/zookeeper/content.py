@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from contextlib import closing
+from functools import partial
 from typing import Final
 
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import (  # type: ignore[attr-defined]
     AclBinding,
     AclOperation,
@@ -22,6 +24,7 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
 
 from tests.support.kafka_tools import KafkaTools
 from tests.support.librdkafka import DEADLINE_S, Read, group_consumer, produce, read_topics
+from tests.support.waiting import wait_until
 
 TOPICS: Final = {"orders": 3, "compacted": 1, "settled": 2, "unfinished": 1}
 GROUPS: Final = {"billing": 40, "audit": 7}
@@ -102,13 +105,18 @@ def commit(bootstrap: str, offsets: dict[str, int]) -> None:
 
 
 def committed(bootstrap: str) -> dict[str, int]:
-    found = {}
-    for group in GROUPS:
-        consumer = group_consumer(bootstrap, group)
-        (position,) = consumer.committed([TopicPartition("orders", 0)], timeout=DEADLINE_S)
-        found[group] = position.offset
-        consumer.close()
-    return found
+    """Waits for the coordinators, which a broker loads after it has reported that it is ready."""
+    return {group: wait_until(partial(_positions, bootstrap, group), "a coordinator")[0].offset for group in GROUPS}
+
+
+def _positions(bootstrap: str, group: str) -> list[TopicPartition] | None:
+    with closing(group_consumer(bootstrap, group)) as consumer:
+        try:
+            return consumer.committed([TopicPartition("orders", 0)], timeout=DEADLINE_S)
+        except KafkaException as error:
+            if error.args[0].code() not in (KafkaError.NOT_COORDINATOR, KafkaError.COORDINATOR_LOAD_IN_PROGRESS):
+                raise
+            return None
 
 
 def next_of(bootstrap: str, group: str) -> int:
@@ -147,6 +155,7 @@ _MOVING: Final = re.compile(r"\tLeader: \S+|\tIsr: \S*|\tElr: ?\S*|\tLastKnownEl
 
 def listed(bootstrap: str, tools: KafkaTools) -> dict[str, list[str]]:
     """Returns the lines of each tool, sorted, without the values that change with every election."""
+    committed(bootstrap)  # Apache Kafka lists no groups until their coordinators are loaded.
     found = {}
     for name, line in _LISTS.items():
         main, *words = line.split()
