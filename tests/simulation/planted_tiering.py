@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from contextlib import AbstractContextManager
+from collections.abc import Iterator
+from contextlib import AbstractContextManager, contextmanager
 from typing import Any, Final
 from unittest.mock import patch
 
@@ -10,8 +11,10 @@ from broker.replication import publisher
 from broker.tiering import deletion
 from broker.tiering.deletion import SegmentDeleter
 from broker.tiering.follower_start import FollowerStarts
+from broker.tiering.local_retention import LocalRetention
 from broker.tiering.reading import RemoteLogReader
 from broker.tiering.storage_manager import RemoteStorageManager
+from storage.log import Log
 from storage.remote.errors import StoreError
 from storage.remote.partition_state import RemotePartition
 from tests.simulation.planting import Bug
@@ -21,7 +24,9 @@ WITH_SPARE_BROKER: Final = {**TIERED, "brokers": (1, 2, 3, 4), "faults": 10}
 STORE: Final = ("store_faults", "store_outage")
 
 
-def _deleted_before_copy_finished() -> AbstractContextManager[Any]:
+@contextmanager
+def _deleted_before_copy_finished() -> Iterator[None]:
+    """Also removes the check of the stored copy, which alone would keep the segment."""
     right = RemotePartition.copied_end
 
     def wrong(partition: RemotePartition, offset: int, *arguments: Any) -> int:
@@ -29,7 +34,11 @@ def _deleted_before_copy_finished() -> AbstractContextManager[Any]:
             [right(partition, offset, *arguments), *(each.end_offset + 1 for each in partition.copying.values())]
         )
 
-    return patch.object(RemotePartition, "copied_end", wrong)
+    async def unchecked(_retention: LocalRetention, _replica: Any, due_end: int) -> tuple[int, None]:
+        return due_end, None
+
+    with patch.object(RemotePartition, "copied_end", wrong), patch.object(LocalRetention, "_check_copies", unchecked):
+        yield
 
 
 def _failed_upload_finished() -> AbstractContextManager[Any]:
@@ -56,14 +65,20 @@ def _deleted_topics_stay() -> AbstractContextManager[Any]:
     return patch.object(SegmentDeleter, "_is_topic_deleted", lambda *_: False)
 
 
-def _follower_forgets_epochs() -> AbstractContextManager[Any]:
+@contextmanager
+def _follower_forgets_epochs() -> Iterator[None]:
+    """Also removes the repair from the remote segments, which would bring the epochs back."""
     right = FollowerStarts.remote_prefix
 
     async def wrong(*arguments: Any) -> Any:
         found = await right(*arguments)
         return found and found._replace(leader_epochs=())
 
-    return patch.object(FollowerStarts, "remote_prefix", wrong)
+    with (
+        patch.object(FollowerStarts, "remote_prefix", wrong),
+        patch.object(Log, "restore_leader_epochs", return_value=False),
+    ):
+        yield
 
 
 def _remote_aborts_forgotten() -> AbstractContextManager[Any]:
