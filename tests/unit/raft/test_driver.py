@@ -11,6 +11,7 @@ from typing import Any, TypeVar
 import pytest
 
 import raft.driver
+import raft.syncing
 from broker.environment.environment import SystemClock
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import METADATA_TOPIC_ID, OffsetAndEpoch
@@ -400,6 +401,8 @@ async def test_a_full_disk_puts_appends_off_and_keeps_their_order(monkeypatch: p
         assert not node.faults
         monkeypatch.setattr(node.log, "append_as_leader", no_room)
         node.driver.schedule_append(1, DataBatch([feature("c")]))
+        attempts = 0
+        await until(lambda: attempts > 0)
     assert not node.faults, "closing does not wait for room"
 
 
@@ -520,7 +523,8 @@ async def test_request_for_another_cluster() -> None:
         assert response.error_code == ErrorCode.INCONSISTENT_CLUSTER_ID
 
 
-async def test_noop_records_are_records() -> None:
+async def test_noop_records_are_records(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(raft.syncing, "IDLE_SYNC_S", 0.01)
     async with running() as node:
         listener = Recorder()
         node.driver.register(listener)

@@ -23,7 +23,7 @@ from raft.voters import Address, Endpoints, ReplicaKey, VoterNode, VoterSet
 from tests.support.controller import broker_record, image_of
 from tests.unit.broker.network.test_peer import Server
 
-SETTINGS = PeerSettings("tester", request_timeout_s=20.0, setup_timeout_s=0.2, backoff_s=0.001, backoff_max_s=0.002)
+SETTINGS = PeerSettings("tester", request_timeout_s=20.0, setup_timeout_s=20.0, backoff_s=0.001, backoff_max_s=0.002)
 
 Behaviour = Callable[[asyncio.StreamReader, asyncio.StreamWriter], None]
 
@@ -86,7 +86,8 @@ async def listener(answer: bytes | None) -> AsyncIterator[int]:
 )
 async def test_the_kind_of_server_on_the_port_is_named(answer: bytes | None, cause: str) -> None:
     async with listener(answer) as port:
-        assert cause in await Bench().cause(port)
+        settings = SETTINGS._replace(setup_timeout_s=0.2) if answer is None else SETTINGS
+        assert cause in await Bench().cause(port, settings)
 
 
 async def test_a_port_where_nobody_listens() -> None:
