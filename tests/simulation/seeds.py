@@ -96,7 +96,7 @@ CAUGHT_BY: Final = {
     "followers-forget-aborts": 1,
     "pending-offsets-shown": 2,
     "aborted-offsets-kept": 2,
-    "undecided-compacted": 1,
+    "undecided-compacted": 21,
     "aborted-records-win": 1,
     "aborts-forgotten": 1,
     "replacements-not-synced": 1,
