@@ -40,7 +40,7 @@ EXCEPT = (
     "clients/test_prometheus.py*",
     "console/test_browser*",
     # They repeat a check for many random inputs, or at every step of a crash.
-    "unit/*/test_random_histories.py*",
+    "unit/**/test_random_histories.py*",
     "unit/broker/api/fast_path/*::*random*",
     "unit/broker/coordinator/runtime/test_latest_records.py*",
     "unit/broker/security/test_acls.py*",
