@@ -74,6 +74,11 @@ class FollowerState:
         self.last_fetch_s = now_s
         self.broker_epoch = broker_epoch
 
+    def begin_join(self, now_s: float) -> None:
+        """Gives a follower that joins the ISR the full lag time to reach the leader's end. It has only reached the high
+        watermark, which may be far behind, and would otherwise be removed again at once."""
+        self.last_caught_up_s = max(self.last_caught_up_s, now_s)
+
     def caught_up_s(self, fetch_offset: int) -> float:
         """Returns when it was last caught up, given a fetch behind the leader's end that may not be recorded yet."""
         has_reached = fetch_offset >= self.last_fetch_leader_end_offset

@@ -223,6 +223,18 @@ def test_expanding_needs_the_high_watermark_and_the_epochs_start() -> None:
     assert made.expanded_isr(follower, 8, eligible) == (1, 2, 3)
 
 
+def test_a_follower_that_joins_behind_the_end_has_the_lag_time_to_catch_up() -> None:
+    made = partition(isr=(1, 2), end=8)
+    fetch(made, 2, 20, 20, 100.0)
+    fetch(made, 3, 8, 20, 100.0)
+    assert made.expanded_isr(made.followers[3], 8, eligible) == (1, 2, 3)
+    made.followers[3].begin_join(100.0)
+    made.propose_isr((1, 2, 3))
+    assert made.isr_committed((1, 2, 3), made.partition_epoch + 1)
+    assert made.shrunk_isr(20, 100.0 + LAG_S, LAG_S) is None
+    assert made.shrunk_isr(20, 101.0 + LAG_S, LAG_S) == (1, 2)
+
+
 def test_fetches_of_unknown_followers_get_the_right_error() -> None:
     made = partition()
     with pytest.raises(ApiError) as refused:
