@@ -122,6 +122,20 @@ async def test_in_sync_replicas_shrink_and_expand(brisk: MiniCluster) -> None:
     assert equal(cluster, "t")
 
 
+async def test_a_follower_that_joins_behind_the_end_is_not_removed_at_once(cluster: MiniCluster) -> None:
+    cluster.cut_off = {2}
+    await cluster.create_topic("t", replicas=(1, 2), isr=[1], configs={"min.insync.replicas": "2"})
+    leader, manager = cluster.replica(1, "t"), cluster.nodes[1].replicas
+    async with connected(cluster.nodes[1]) as client:
+        await write(client, "t", b"above the high watermark", acks=1)
+        request = fetch_request("t", 0)
+        request.replica_id = 2
+        await client.ask(request, 12, FetchResponse)
+    await cluster.change("t", isr=[1, 2])
+    assert leader.state.isr == (1, 2)
+    assert leader.state.shrunk_isr(1, manager.clock.monotonic(), manager.lag_max_s) is None
+
+
 async def test_a_new_leader_continues_and_the_old_one_drops_unreplicated_records(cluster: MiniCluster) -> None:
     await cluster.create_topic("t")
     async with connected(cluster.nodes[1]) as first, connected(cluster.nodes[2]) as second:
