@@ -8,8 +8,6 @@ import time
 from collections.abc import Mapping
 from pathlib import Path
 
-from confluent_kafka.admin import AdminClient
-
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from tests.support.apache_kafka import ApacheKafka
 from tests.support.node import ROOT, NodeWithFile
@@ -40,6 +38,10 @@ OLD_PROPERTIES = {
     "password.encoder.secret": "secret of the passwords",
     "auto.create.topics.enable": "false",
 }
+
+
+def _metadata(broker: ApacheKafka) -> MetadataResponse:
+    return ask(broker.bootstrap, MetadataRequest(topics=None), METADATA_VERSION, MetadataResponse)
 
 
 class OldCluster:
@@ -84,8 +86,9 @@ class OldCluster:
             broker.spawn()
         for broker in self.brokers:
             broker.await_ready()
-        client = AdminClient({"bootstrap.servers": self.bootstrap})
-        wait_until(lambda: len(client.list_topics(timeout=10).brokers) == len(self.brokers), "all brokers")
+        # A broker knows no brokers until the controller has told it, and librdkafka takes that response for an error.
+        count = len(self.brokers)
+        wait_until(lambda: all(len(_metadata(each).brokers) == count for each in self.brokers), "all brokers")
 
     def stop_old(self) -> None:
         for broker in self.brokers:
@@ -104,8 +107,7 @@ class OldCluster:
         try:
             broker.start()
             time.sleep(MISTAKE_S)
-            told = ask(broker.bootstrap, MetadataRequest(topics=None), METADATA_VERSION, MetadataResponse)
-            assert all(each.leader_id < 0 for topic in told.topics for each in topic.partitions)
+            assert all(each.leader_id < 0 for topic in _metadata(broker).topics for each in topic.partitions)
         finally:
             self.kill_old()
 
