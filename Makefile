@@ -210,14 +210,19 @@ wheel: setup
 	$(BIN)/pip wheel --quiet --no-deps --wheel-dir $(DIST) .
 
 # Zig cross-compiles for other processors, and for a glibc as old as the one that our dependencies' wheels target.
+# Debian's Python includes PROCESSOR-linux-gnu/pythonX.Y/pyconfig.h, and has only this machine's. Both processors can
+# use it, as they do with any other Python: they have the same sizes and byte order.
 wheels: setup
 	@$(INSTALL) ziglang
 	zig=$$($(BIN)/python -c 'import pathlib, ziglang; print(pathlib.Path(ziglang.__file__).with_name("zig"))'); \
+	headers=$$(mktemp -d); trap 'rm -r "$$headers"' EXIT; \
 	for processor in x86_64 aarch64; do \
-		CC="'$$zig' cc -s -target $$processor-linux-gnu.2.17" \
+		ln -s /usr/include/$$(uname -m)-linux-gnu "$$headers/$$processor-linux-gnu"; \
+		CC="'$$zig' cc -s -target $$processor-linux-gnu.2.17 -idirafter '$$headers'" \
 			_PYTHON_HOST_PLATFORM=manylinux_2_17_$$processor \
 			$(BIN)/pip wheel --quiet --no-deps --wheel-dir $(DIST) . \
-			&& ls $(DIST)/barnabas-*-manylinux_2_17_$$processor.whl || exit 1; \
+			&& ls $(DIST)/barnabas-*-manylinux_2_17_$$processor.whl \
+			|| { echo "no wheel with the C extension for $$processor; PIP_VERBOSE=2 shows the cause"; exit 1; }; \
 	done
 
 # The image's libraries. It keeps the locked versions where it can; LOCK=--upgrade takes the newest.
