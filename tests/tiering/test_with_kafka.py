@@ -1,6 +1,7 @@
 """Barnabas and Apache Kafka with Aiven's plug-in read each other's remote segments: `make tiering-kafka`."""
 
 import json
+import os
 import random
 from contextlib import ExitStack
 
@@ -87,6 +88,11 @@ def manifests(tmp_path):
     return [json.loads(path.read_text()) for path in sorted((tmp_path / "objects").rglob("*.rsm-manifest"))]
 
 
+def segment_files(tmp_path):
+    """Unlike `rglob`, `os.walk` skips a folder that is deleted meanwhile."""
+    return [name for _, _, names in os.walk(tmp_path / "objects") for name in names if name.startswith("0")]
+
+
 def shape(value):
     """Returns the names and types of a manifest's fields."""
     if not isinstance(value, dict):
@@ -126,8 +132,9 @@ def test_barnabas_and_kafka_take_turns_on_one_directory_and_store(tmp_path, comp
         kafka.stop()
 
         history.check(ours.start().bootstrap)
+        assert segment_files(tmp_path)
         assert run_line(f"topic delete {TOPIC} --yes", ours.bootstrap).code == 0
-        wait_until(lambda: not list((tmp_path / "objects").rglob("0*")), "the objects of both are deleted")
+        wait_until(lambda: not segment_files(tmp_path), "the objects of both are deleted")
 
 
 def test_barnabas_and_kafka_run_in_one_cluster(tmp_path):
