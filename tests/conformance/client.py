@@ -322,7 +322,12 @@ class Client:
         topic = {"name": name, "num_partitions": partitions, "replication_factor": 1, "configs": settings}
         (created,) = self.quietly("CreateTopics", topics=[topic])["topics"]
         assert created["error_code"] in (0, 36), created
-        return name, self.await_topic(name, partitions)
+        deadline = time.monotonic() + READY_DEADLINE_S
+        # The broker may still have a deleted topic of this name, as in the second `settle` of a case.
+        while (topic_id := self.await_topic(name, partitions)) != created["topic_id"] and not created["error_code"]:
+            assert time.monotonic() < deadline, f"{name} keeps its old id"
+            time.sleep(0.01)
+        return name, topic_id
 
     def await_topic(self, name: str, partitions: int = 1) -> bytes:
         """Waits until every partition has a leader that responds, and returns the topic's id."""

@@ -197,7 +197,7 @@ def heartbeat(s: CaseResources) -> Values:
 
 @request("ConsumerGroupHeartbeat")
 def consumer_group_heartbeat(s: CaseResources) -> Values:
-    topic = s.topic("name", "topic_id")
+    topic = s.known_topic("name", "topic_id")
     member = {
         "group_id": s.client.name(s.new_name()),
         "member_id": "me",
@@ -252,7 +252,8 @@ def streams_group_heartbeat(s: CaseResources) -> Values:
 def heartbeat_with_tasks(s: CaseResources) -> Values:
     """A member that joins cannot report tasks."""
     joining = streams_group_heartbeat(s)
-    joining["topology"] = {"subtopologies": [{"subtopology_id": "0", "source_topics": [s.topic("name")["name"]]}]}
+    source = s.known_topic("name")["name"]
+    joining["topology"] = {"subtopologies": [{"subtopology_id": "0", "source_topics": [source]}]}
     epoch = s.client.quietly("StreamsGroupHeartbeat", **joining)["member_epoch"]
     roles = "active_tasks", "standby_tasks", "warmup_tasks"
     tasks = {role: [{"subtopology_id": "0", "partitions": [0]}] for role in roles}
