@@ -21,6 +21,7 @@ from protocol.compiler import resolve
 from protocol.fields import Struct
 from protocol.messages.header import RequestHeader, ResponseHeader
 from protocol.schema import Message, decode_prefix, encode
+from tests.support.waiting import wait_until
 
 Answer = dict[str, Any]
 
@@ -322,11 +323,11 @@ class Client:
         topic = {"name": name, "num_partitions": partitions, "replication_factor": 1, "configs": settings}
         (created,) = self.quietly("CreateTopics", topics=[topic])["topics"]
         assert created["error_code"] in (0, 36), created
-        deadline = time.monotonic() + READY_DEADLINE_S
+        if created["error_code"]:
+            return name, self.await_topic(name, partitions)
+        topic_id = created["topic_id"]
         # The broker may still have a deleted topic of this name, as in the second `settle` of a case.
-        while (topic_id := self.await_topic(name, partitions)) != created["topic_id"] and not created["error_code"]:
-            assert time.monotonic() < deadline, f"{name} keeps its old id"
-            time.sleep(0.01)
+        wait_until(lambda: self.await_topic(name, partitions) == topic_id, f"{name} has its new id", READY_DEADLINE_S)
         return name, topic_id
 
     def await_topic(self, name: str, partitions: int = 1) -> bytes:
