@@ -183,4 +183,10 @@ def why_not_written(error: Any, message: Any) -> RefusedError:
     text: str = error.str()
     if error.code() == library().KafkaError.INVALID_RECORD and message.key() is None:
         text = f"{text}; it has no key, and a compacted topic requires one"
+    elif error.code() == library().KafkaError.INVALID_TIMESTAMP:
+        # The whole batch fails, so this record's own timestamp may be valid.
+        text = (
+            f"{text}; timestamps are milliseconds since 1970, and the topic limits them with "
+            "message.timestamp.before.max.ms and message.timestamp.after.max.ms"
+        )
     return RefusedError(error.code(), text, "write", topic=message.topic())

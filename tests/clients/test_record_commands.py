@@ -60,6 +60,15 @@ def test_records_go_to_another_topic_as_they_were(node: BarnabasNode) -> None:
     assert b"There is no partition" not in said(node, "consume", "odd", "-p", "2", code=1)
 
 
+def test_a_rejected_timestamp_is_explained(node: BarnabasNode, tmp_path: Path) -> None:
+    in_microseconds = 1_700_000_000_000_000
+    (tmp_path / "in.json").write_text(json.dumps({"value": "x", "timestamp": in_microseconds}))
+    done = command(f"produce early -f json --file {tmp_path / 'in.json'} -b {node.bootstrap}")
+    assert done.code == 1
+    assert "timestamps are milliseconds since 1970" in done.errors
+    assert "message.timestamp.after.max.ms" in done.errors
+
+
 def test_a_folder_is_rejected_as_an_input_file(node: BarnabasNode, tmp_path: Path) -> None:
     done = command(f"produce orders --file {tmp_path} -b {node.bootstrap}")
     assert (done.code, done.errors) == (1, f"barnabas: {tmp_path} cannot be read: Is a directory\n")
