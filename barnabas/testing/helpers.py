@@ -158,7 +158,7 @@ class Helpers(ABC):
     def wait_for_records(
         self, topic: str, count: int = 1, *, timeout: float = 10.0, uncommitted: bool = False
     ) -> list[Record]:
-        """Waits until a topic has at least `count` records, and returns all of them. Raises TimeoutError."""
+        """Waits until a topic exists and has at least `count` records, and returns all of them. Raises TimeoutError."""
         return _run_blocking(self._until_records(topic, count, timeout, uncommitted), "wait_for_records_async")
 
     async def wait_for_records_async(
@@ -355,12 +355,15 @@ class Helpers(ABC):
         self, topic: str, count: int, timeout: float, uncommitted: bool
     ) -> Generator[None, None, list[Record]]:
         deadline_s = clock.monotonic() + timeout
-        while len(records := self.records(topic, uncommitted=uncommitted)) < count:
+        while True:
+            records = self.records(topic, uncommitted=uncommitted)
+            missing = None if records else self._missing_topic(topic)
+            if len(records) >= count and not missing:
+                return records
             if clock.monotonic() >= deadline_s:
-                problem = self._missing_topic(topic) or f"topic {topic} has {len(records)} of {count} record(s)"
+                problem = missing or f"topic {topic} has {len(records)} of {count} record(s)"
                 raise TimeoutError(f"{problem} after {timeout:g} s")
             yield
-        return records
 
     @check_arguments
     def _until_consumed(self, topic: str, group: str, timeout: float) -> Generator[None, None, None]:

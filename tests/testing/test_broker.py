@@ -151,6 +151,7 @@ def test_requests_fail_on_demand(broker: Broker) -> None:
     broker.fail("Produce", 6, times=3)
     codes = [wire.produce(at, "orders", b"x") for _ in range(4)]
     assert codes == [ErrorCode.NOT_LEADER_OR_FOLLOWER] * 3 + [ErrorCode.NONE]
+    broker.fail("Produce", "INVALID_RECORD", times=0)
     broker.fail("produce", "REQUEST_TIMED_OUT", client_id="another")
     assert wire.produce(at, "orders", b"x") == ErrorCode.NONE
 
@@ -343,6 +344,31 @@ def test_a_wait_for_a_missing_topic_or_group_fails_with_the_nearest_name(broker,
     broker.wait_until_consumed("orders", "billing")
     with pytest.raises(TimeoutError, match=message):
         broker.wait_until_consumed(topic, group, timeout=0)
+
+
+def test_a_wait_for_no_records_still_needs_the_topic(broker):
+    broker.create_topic("orders")
+    assert broker.wait_for_records("orders", 0, timeout=0) == []
+    with pytest.raises(TimeoutError, match=r"no topic ordres \(did you mean orders\?\)"):
+        broker.wait_for_records("ordres", 0, timeout=0)
+    with pytest.raises(TimeoutError, match="no topic ordres"):
+        asyncio.run(broker.wait_for_records_async("ordres", 0, timeout=0))
+
+
+def test_a_rejected_record_names_the_cause(broker):
+    broker.create_topic("prices", config={"cleanup.policy": "compact"})
+    with pytest.raises(BrokerError, match=r"INVALID_RECORD.*(?i:compacted topic).*key"):
+        broker.produce("prices", "12")
+
+
+def test_a_clock_frozen_in_the_future_needs_the_setting_that_the_error_names(broker, monkeypatch):
+    next_year_ms = int(time.time() + 365 * 86400) * 1000
+    monkeypatch.setattr(time, "time_ns", lambda: next_year_ms * 1_000_000)
+    with pytest.raises(BrokerError, match=rf"{next_year_ms} is not within .*message\.timestamp\.after\.max\.ms"):
+        broker.produce("orders", "one")
+    with Broker({"log.message.timestamp.after.max.ms": "9223372036854775807"}) as lenient:
+        lenient.produce("orders", "one")
+        assert [record.timestamp for record in lenient.records("orders")] == [next_year_ms]
 
 
 def test_waits_time_out_under_a_frozen_clock(broker, monkeypatch):
