@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -21,6 +20,7 @@ from tests.conformance.table import import_cases
 from tests.conformance.transactions import producer
 from tests.support.apache_kafka import ApacheKafka
 from tests.support.node import running_node
+from tests.support.waiting import poll
 
 # Small limits, so that a case can exceed them. Time-based retention is off, because tests choose their timestamps.
 PROPERTIES = {
@@ -143,20 +143,22 @@ def warm_up(port: int, client: Client | None = None, *, with_share_state: bool =
     """Waits until producer ids and group coordinators are available: both return errors at first. Pass `client` if the
     requests need authorization."""
     client = client or Client(port, "warm-up")
-    deadline = time.monotonic() + 30
     client.quietly("FindCoordinator", key_type=0, coordinator_keys=["any"])
     client.await_topic("__consumer_offsets", 3)
     client.quietly("FindCoordinator", key_type=1, coordinator_keys=["any"])
     client.await_topic("__transaction_state", 3)
     for number in range(20):
         producer(client, f"warm-up-{number}")
-    while (  # the id comes last, so that both brokers have assigned one afterwards
-        client.quietly("DescribeGroups", groups=[f"group-{number}" for number in range(20)])["groups"][0]["error_code"]
-        == COORDINATOR_LOAD_IN_PROGRESS
-        or client.quietly("InitProducerId", transactional_id=None, transaction_timeout_ms=1000)["error_code"]
-    ):
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
+    poll(
+        lambda: client.quietly("DescribeGroups", groups=[f"group-{number}" for number in range(20)])["groups"][0],
+        lambda group: group["error_code"] != COORDINATOR_LOAD_IN_PROGRESS,
+        "the group coordinator has loaded",
+    )
+    poll(
+        lambda: client.quietly("InitProducerId", transactional_id=None, transaction_timeout_ms=1000),
+        lambda answer: not answer["error_code"],
+        "the broker has assigned a producer id",
+    )
     if with_share_state:
         _warm_up_share_state(client)
     metadata_log = {"topic_name": "__cluster_metadata", "partitions": [{"partition_index": 0}]}
@@ -168,11 +170,12 @@ def warm_up(port: int, client: Client | None = None, *, with_share_state: bool =
 def _warm_up_share_state(client: Client) -> None:
     client.quietly("FindCoordinator", key_type=2, coordinator_keys=[f"any:{'A' * 22}:0"])
     topics = [{"topic_id": client.await_topic("__share_group_state", 3), "partitions": [{"partition": 0}]}]
-    deadline = time.monotonic() + 30
-    for group in "abcdef":  # Their keys hash to all three partitions.
-        while any(codes(client.quietly("ReadShareGroupStateSummary", group_id=group, topics=topics))):
-            assert time.monotonic() < deadline
-            time.sleep(0.05)
+    groups = "abcdef"  # Their keys hash to all three partitions.
+    poll(
+        lambda: [client.quietly("ReadShareGroupStateSummary", group_id=group, topics=topics) for group in groups],
+        lambda answers: not any(any(codes(answer)) for answer in answers),
+        "the share coordinator has loaded",
+    )
 
 
 @contextmanager

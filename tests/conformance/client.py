@@ -10,7 +10,6 @@ import itertools
 import re
 import socket
 import struct
-import time
 from collections.abc import Callable
 from contextlib import ExitStack
 from functools import cache
@@ -21,7 +20,7 @@ from protocol.compiler import resolve
 from protocol.fields import Struct
 from protocol.messages.header import RequestHeader, ResponseHeader
 from protocol.schema import Message, decode_prefix, encode
-from tests.support.waiting import wait_until
+from tests.support.waiting import poll, wait_until
 
 Answer = dict[str, Any]
 
@@ -333,14 +332,12 @@ class Client:
     def await_topic(self, name: str, partitions: int = 1) -> bytes:
         """Waits until every partition has a leader that responds, and returns the topic's id."""
         wanted = [{"partition_index": index, "timestamp": -1} for index in range(partitions)]
-        deadline = time.monotonic() + READY_DEADLINE_S
-        while True:
-            asked = {"name": name, "partitions": wanted}
-            (offsets,) = self.quietly("ListOffsets", replica_id=-1, topics=[asked])["topics"]
-            if all(each["error_code"] == 0 for each in offsets["partitions"]):
-                break
-            assert time.monotonic() < deadline, f"{name} is not ready: {offsets}"
-            time.sleep(0.01)
+        poll(
+            lambda: self.quietly("ListOffsets", replica_id=-1, topics=[{"name": name, "partitions": wanted}]),
+            lambda offsets: all(each["error_code"] == 0 for each in offsets["topics"][0]["partitions"]),
+            f"{name} is ready",
+            READY_DEADLINE_S,
+        )
         (topic,) = self.quietly("Metadata", topics=[{"name": name}])["topics"]
         topic_id = topic["topic_id"]
         assert isinstance(topic_id, bytes)

@@ -6,6 +6,7 @@ import time
 from typing import Any
 
 from tests.conformance.client import Answer, Client, Pending
+from tests.support.waiting import poll
 
 MEMBER_ID_REQUIRED = 79
 DEADLINE_S = 20.0
@@ -49,13 +50,12 @@ def await_group(b: Client, group: str, state: str, members: int) -> None:
     Apache Kafka describes only committed groups, but responds to the first JoinGroup before the group is committed. And
     a request that waits for its response gives no other sign that it has arrived.
     """
-    deadline = time.monotonic() + DEADLINE_S
-    while True:
-        (described,) = b.quietly("DescribeGroups", groups=[group])["groups"]
-        if (described["group_state"], len(described["members"])) == (state, members):
-            return
-        assert time.monotonic() < deadline, described
-        time.sleep(0.01)
+    poll(
+        lambda: b.quietly("DescribeGroups", groups=[group])["groups"][0],
+        lambda described: (described["group_state"], len(described["members"])) == (state, members),
+        f"{group} is {state} with {members} member(s)",
+        DEADLINE_S,
+    )
 
 
 def alone(b: Client, group: str, *, assignment: bytes = b"all", **values: Any) -> Answer:

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from typing import Any
 
 from tests.conformance.client import READY_DEADLINE_S, Answer, Client
+from tests.support.waiting import poll
 
 GROUP = 32
 GAP, ACCEPT, RELEASE, REJECT, RENEW = range(5)
@@ -25,11 +25,18 @@ class Queue:
         assert b.quietly("IncrementalAlterConfigs", resources=[resource])["responses"][0]["error_code"] == 0
         self.topic = b.create(what)
         beat = {"group_id": self.group, "member_id": "first", "subscribed_topic_names": [self.topic[0]]}
-        answer, deadline = b.quietly("ShareGroupHeartbeat", **beat), time.monotonic() + READY_DEADLINE_S
-        while not (answer["assignment"] or {}).get("topic_partitions"):
-            assert time.monotonic() < deadline, answer
-            time.sleep(0.02)
-            answer = b.quietly("ShareGroupHeartbeat", **beat, member_epoch=answer["member_epoch"])
+
+        def heartbeat() -> Answer:
+            answer = b.quietly("ShareGroupHeartbeat", **beat)
+            beat["member_epoch"] = answer["member_epoch"]
+            return answer
+
+        poll(
+            heartbeat,
+            lambda answer: (answer["assignment"] or {}).get("topic_partitions"),
+            "the first member has its partition",
+            READY_DEADLINE_S,
+        )
 
 
 class Member:
@@ -38,10 +45,12 @@ class Member:
     def __init__(self, queue: Queue, name: str, version: int = 2) -> None:
         self._queue, self._name, self._version = queue, name, version
         self._epoch = 1
-        deadline = time.monotonic() + READY_DEADLINE_S
-        while not queue.b.quietly("ShareFetch", **self.fetch_values(share_session_epoch=0))["responses"]:
-            assert time.monotonic() < deadline
-            time.sleep(0.02)
+        poll(
+            lambda: queue.b.quietly("ShareFetch", **self.fetch_values(share_session_epoch=0)),
+            lambda answer: answer["responses"],
+            "the leader has loaded the partition",
+            READY_DEADLINE_S,
+        )
 
     def values(self, *acknowledged: Acknowledged, **others: Any) -> dict[str, Any]:
         """The next request of the session, as far as both APIs have the same fields."""

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import itertools
 import random
-import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any, NamedTuple
@@ -25,6 +24,7 @@ from protocol.versioned import decode_versioned, encode_versioned
 from tests.conformance.brokers import Pair
 from tests.conformance.client import Client
 from tests.conformance.transactions import completed, producer
+from tests.support.waiting import poll
 
 PARTITIONS = 6
 MEMBERS_MAX = 3
@@ -321,11 +321,7 @@ class History:
         return Group(kind, group["group_state"], {each["member_id"]: each[field] for each in group["members"]})
 
     def wait_for(self, condition: Callable[[Group], Any]) -> Any:
-        deadline = time.monotonic() + DEADLINE_S
-        while not (found := condition(self.describe())):
-            assert time.monotonic() < deadline, self.transcript
-            time.sleep(0.02)
-        return found
+        return condition(poll(self.describe, condition, f"the group changes after {self.transcript}", DEADLINE_S))
 
     def configure(self, operation: int) -> None:
         values = {"consumer.session.timeout.ms": SHORT_SESSION_MS, "consumer.heartbeat.interval.ms": 100}

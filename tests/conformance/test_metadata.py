@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import time
-
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, ENDS, LAST, Case, Cases
 from tests.conformance.client import Client
+from tests.support.waiting import poll
 
 cases = Cases()
 UNKNOWN_ID = bytes(range(16))
@@ -139,10 +138,11 @@ def an_internal_topic_that_is_made_by_asking(b: Client, v: int) -> None:
     cases that need the coordinator."""
     name = "__transaction_state"
     b.quietly("DeleteTopics", 6, topics=[{"name": name}], timeout_ms=30000)
-    while (
-        b.quietly("Metadata", topics=[{"name": name}], allow_auto_topic_creation=False)["topics"][0]["error_code"] == 0
-    ):
-        time.sleep(0.01)
+    poll(
+        lambda: b.quietly("Metadata", topics=[{"name": name}], allow_auto_topic_creation=False)["topics"][0],
+        lambda topic: topic["error_code"],
+        f"{name} is deleted",
+    )
     b.ask("Metadata", v, topics=[{"name": name}], allow_auto_topic_creation=False)
     b.ask("Metadata", v, topics=[{"name": name}], allow_auto_topic_creation=True)
     b.await_topic(name, 3)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from typing import Any
 
 from tests.conformance.brokers import Pair
@@ -12,6 +11,7 @@ from tests.conformance.groups import alone, values_of_join
 from tests.conformance.inventory import UNKNOWN_INDEX
 from tests.conformance.records import batch, produced
 from tests.conformance.test_consumer_groups import topic_to_read
+from tests.support.waiting import poll
 
 cases = Cases()
 
@@ -26,13 +26,12 @@ def beat(b: Client, member: str, epoch: int, *topics: str, group: str = "g", **v
 
 def await_state(b: Client, partitions: int) -> None:
     """Waits until the group has recorded that so many partitions are initialized."""
-    deadline = time.monotonic() + READY_DEADLINE_S
-    while True:
-        (group,) = b.quietly("DescribeShareGroupOffsets", groups=[{"group_id": b.name("g"), "topics": None}])["groups"]
-        if sum(len(topic["partitions"]) for topic in group["topics"]) == partitions:
-            return
-        assert time.monotonic() < deadline, group
-        time.sleep(0.01)
+    poll(
+        lambda: b.quietly("DescribeShareGroupOffsets", groups=[{"group_id": b.name("g"), "topics": None}])["groups"][0],
+        lambda group: sum(len(topic["partitions"]) for topic in group["topics"]) == partitions,
+        f"{partitions} partition(s) are initialized",
+        READY_DEADLINE_S,
+    )
 
 
 def working(b: Client, topic: str, partitions: int) -> int:

@@ -11,6 +11,7 @@ from tests.conformance.cases import ALL, Case, Cases
 from tests.conformance.client import READY_DEADLINE_S, Client
 from tests.conformance.records import batch, fill
 from tests.conformance.share_members import ACCEPT, GAP, REJECT, RELEASE, RENEW, Member, Queue, acquired
+from tests.support.waiting import poll
 
 cases = Cases()
 
@@ -136,26 +137,16 @@ def dead_letters(b: Client, v: int) -> None:
 def _records_of(b: Client, topic_id: bytes, count: int) -> list[str]:
     """Waits for so many records, and returns them with the attributes of their batches."""
     topics = [{"topic_id": topic_id, "partitions": [{"partition": 0, "partition_max_bytes": 1 << 20}]}]
-    deadline = time.monotonic() + READY_DEADLINE_S
-    while True:
+
+    def fetch():
         data = b.quietly("Fetch", 13, topics=topics)["responses"][0]["partitions"][0]["records"]
-        found = [(each, record) for each in iter_batches(data) for record in each.records()]
-        if len(found) >= count:
-            return sorted(
-                repr(
-                    (
-                        r.headers,
-                        r.key,
-                        r.value,
-                        abs(r.timestamp / 1000 - time.time()) < 600,
-                        a.attributes,
-                        a.producer_id,
-                    )
-                )
-                for a, r in found
-            )
-        assert time.monotonic() < deadline, found
-        time.sleep(0.02)
+        return [(each, record) for each in iter_batches(data) for record in each.records()]
+
+    found = poll(fetch, lambda found: len(found) >= count, f"{count} record(s) arrive", READY_DEADLINE_S)
+    return sorted(
+        repr((r.headers, r.key, r.value, abs(r.timestamp / 1000 - time.time()) < 600, a.attributes, a.producer_id))
+        for a, r in found
+    )
 
 
 @cases.parametrize()

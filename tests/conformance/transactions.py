@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import time
 from typing import Any
 
 from tests.conformance.client import Answer, Client
+from tests.support.waiting import poll
 
 DEADLINE_S = 20.0
 NOT_YET = (14, 15, 16, 51)
@@ -14,11 +14,13 @@ NOT_YET = (14, 15, 16, 51)
 
 def producer(b: Client, transactional_id: str, **values: Any) -> dict[str, Any]:
     """Returns a producer that can begin a transaction, keyed by the field names of requests; not compared."""
-    deadline = time.monotonic() + DEADLINE_S
     asked = {"transactional_id": transactional_id, "transaction_timeout_ms": 60000, **values}
-    while (made := b.quietly("InitProducerId", **asked))["error_code"] in NOT_YET:
-        assert time.monotonic() < deadline, made
-        time.sleep(0.01)
+    made = poll(
+        lambda: b.quietly("InitProducerId", **asked),
+        lambda response: response["error_code"] not in NOT_YET,
+        f"{transactional_id} gets a producer id",
+        DEADLINE_S,
+    )
     assert made["error_code"] == 0, made
     return {
         "transactional_id": transactional_id,
@@ -46,13 +48,12 @@ def transaction(b: Client, v: int, transactional_id: str, *partitions: tuple[str
 
 def completed(b: Client, transactional_id: str) -> Answer:
     """Returns the state of the transaction once it is complete; not compared."""
-    deadline = time.monotonic() + DEADLINE_S
-    while True:
-        (state,) = b.quietly("DescribeTransactions", transactional_ids=[transactional_id])["transaction_states"]
-        if not state["transaction_state"].startswith("Prepare"):
-            return dict(state)
-        assert time.monotonic() < deadline, state
-        time.sleep(0.01)
+    return poll(
+        lambda: dict(b.quietly("DescribeTransactions", transactional_ids=[transactional_id])["transaction_states"][0]),
+        lambda state: not state["transaction_state"].startswith("Prepare"),
+        f"the transaction of {transactional_id} is complete",
+        DEADLINE_S,
+    )
 
 
 def ends(b: Client, v: int, who: dict[str, Any], *, committed: bool) -> dict[str, Any]:

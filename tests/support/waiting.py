@@ -34,8 +34,19 @@ async def until_found(probe: Callable[[], Awaitable[T | None]]) -> T:
 
 def wait_until(condition: Callable[[], T | None], what: str = IT, deadline_s: float = WITH_PROCESSES_S) -> T:
     """Blocks until other processes make the condition true, and returns its value."""
+    return poll(condition, bool, what, deadline_s, pause_s=0.05)
+
+
+def poll(
+    ask: Callable[[], T],
+    is_done: Callable[[T], object],
+    what: str = IT,
+    deadline_s: float = WITH_PROCESSES_S,
+    pause_s: float = 0.01,
+) -> T:
+    """Asks until a response satisfies `is_done`, and returns it. A failure shows the last response."""
     deadline = time.monotonic() + deadline_s
-    while not (found := condition()):
-        assert time.monotonic() < deadline, f"not within {deadline_s} s: {what}"
-        time.sleep(0.05)
-    return found
+    while not is_done(response := ask()):
+        assert time.monotonic() < deadline, f"not within {deadline_s} s: {what}; last response: {response!r}"
+        time.sleep(pause_s)
+    return response
