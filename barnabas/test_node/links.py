@@ -46,7 +46,10 @@ class LinkLoop(_Loop):  # type: ignore[misc]  # uvloop has no types
             return await super().create_connection(lambda: user, host, port, **options)
         link = _Link(user, port, self._links)
         transport, _ = await super().create_connection(lambda: link, host, port, **options)
-        link.set_cut(port in self._cut_ports)
+        # Not in `connection_made`: after a cancelled connect, uvloop never calls `connection_lost`.
+        if not transport.is_closing():
+            self._links.add(link)
+            link.set_cut(port in self._cut_ports)
         return transport, user
 
 
@@ -83,7 +86,6 @@ class _Link(asyncio.BufferedProtocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = transport
-        self._links.add(self)
         self._user.connection_made(cast(asyncio.Transport, _LinkTransport(self, transport)))
 
     def connection_lost(self, error: Exception | None) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
+import struct
 from collections.abc import Coroutine
 from typing import Any
 
@@ -107,5 +108,40 @@ def test_a_connection_that_is_given_up_waits_for_nobody() -> None:
         with pytest.raises(TimeoutError):
             async with asyncio.timeout(0.01):
                 await loop.create_connection(Link, "127.0.0.1", port)
+
+    run(work())
+
+
+def test_a_connection_that_the_peer_has_reset_ends_when_it_is_healed():
+    async def work():
+        loop = asyncio.get_running_loop()
+        with socket.create_server(("127.0.0.1", 0)) as listening:
+            port = listening.getsockname()[1]
+            _, link = await loop.create_connection(Link, "127.0.0.1", port)
+            loop.cut([port])
+            link.transport.write(b"meanwhile")
+            with listening.accept()[0] as peer:
+                peer.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            loop.cut([])
+            await until(lambda: link.is_lost)
+
+    run(work())
+
+
+@pytest.mark.parametrize("steps", range(8))
+def test_a_cancelled_connect_does_not_break_later_cuts(steps):
+    async def work():
+        loop, network = asyncio.get_running_loop(), Network()
+        port = await network.open()
+        connecting = asyncio.ensure_future(loop.create_connection(Link, "127.0.0.1", port))
+        for _ in range(steps):
+            await asyncio.sleep(0)
+        connecting.cancel()
+        await asyncio.wait([connecting])
+        _, link = await loop.create_connection(Link, "127.0.0.1", port)
+        loop.cut([port])
+        link.transport.write(b"meanwhile")
+        loop.cut([])
+        await until(lambda: any(each.received == b"meanwhile" for each in network.accepted))
 
     run(work())
