@@ -34,6 +34,8 @@ class Broker(Helpers):
         self._config = node_settings(config, apply)
         self._cluster: Members | None = None
         self._was_ended = False
+        self._keeps_address = False
+        """Whether `stop` leaves the ports reserved, because session-scoped fixtures have stored the address."""
 
     def start(self) -> Self:
         """Starts the broker, or restarts it after `kill`, and returns it once it is ready."""
@@ -49,6 +51,11 @@ class Broker(Helpers):
 
     def stop(self) -> None:
         """Stops the broker and removes its data."""
+        if self._keeps_address and self._cluster is not None and self._cluster.is_own:
+            self.kill()
+            self._member.process.deferred.clear()
+            self._member.process.remove()
+            return
         cluster, self._cluster = self._cluster, None
         if cluster is not None:
             cluster.close()
@@ -101,7 +108,7 @@ class Broker(Helpers):
 
     @property
     def bootstrap_servers(self) -> str:
-        """The broker's address, as `127.0.0.1:PORT`. It stays the same until `stop`."""
+        """The broker's address, as `127.0.0.1:PORT`. It stays the same until `stop`; in `kafka`, for the session."""
         return self._member.endpoints[0]
 
     @property

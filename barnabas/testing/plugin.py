@@ -57,7 +57,9 @@ def kafka_broker(
         if "kafka" not in request.fixturenames:
             raise
         request.session.stash[_START_TIMEOUT] = timeout
+    broker._keeps_address = True
     yield broker
+    broker._keeps_address = False
     broker.stop()
 
 

@@ -387,6 +387,15 @@ def test_a_reset_starts_a_broker_that_a_test_has_stopped():
         assert broker.produce("orders", "two").offset == 0
 
 
+def test_a_listener_on_port_0_keeps_its_port_after_a_kill():
+    with Broker({"listeners": "PLAINTEXT://127.0.0.1:0"}) as broker:
+        address = broker.bootstrap_servers
+        broker.create_topic("orders")
+        broker.kill()
+        assert broker.start().bootstrap_servers == address
+        assert wire.produce(address, "orders", b"one") == ErrorCode.NONE
+
+
 def test_a_second_pause_does_not_hang(broker):
     broker.pause()
     broker.pause()

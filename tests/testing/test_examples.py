@@ -131,6 +131,7 @@ def test_a_timeout_during_the_first_start_fails_only_that_test(tmp_path):
 
 
 WITH_A_SESSION_FIXTURE = """\
+import multiprocessing
 import pytest
 from confluent_kafka import Producer
 
@@ -148,12 +149,35 @@ def test_that_pauses(kafka):
 
 def test_without_the_pause(kafka_broker):
     kafka_broker.create_topic("payments")
+
+@pytest.fixture(scope="session")
+def address(kafka_broker):
+    return kafka_broker.bootstrap_servers
+
+def test_that_stops(kafka, address):
+    kafka.produce("orders", "one")
+    kafka.stop()
+    assert kafka.start().records("orders") == []
+    kafka.stop()
+
+def test_that_stops_in_a_child(kafka):
+    def restart():
+        kafka.stop()
+        assert kafka.start().records("orders") == []
+
+    kafka.produce("orders", "one")
+    (child := multiprocessing.get_context("fork").Process(target=restart)).start()
+    child.join()
+    assert (child.exitcode, len(kafka.records("orders"))) == (0, 1)
+
+def test_with_the_same_address(kafka, address):
+    assert kafka.bootstrap_servers == address
 """
 
 
 def test_faults_end_for_fixtures_of_a_wider_scope_too(tmp_path):
     (tmp_path / "test_session.py").write_text(WITH_A_SESSION_FIXTURE)
-    assert "4 passed" in (output := run_pytest(tmp_path)), output
+    assert "7 passed" in (output := run_pytest(tmp_path)), output
 
 
 def test_a_run_without_brokers_loads_nothing_of_them(tmp_path: Path) -> None:
