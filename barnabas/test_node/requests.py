@@ -1,4 +1,4 @@
-"""The test API's operations other than faults, as ordinary Kafka requests over the internal listener.
+"""The test API's reads and changes of topics and settings, as ordinary Kafka requests over the internal listener.
 
 A result of None means that another node has the data, or that it is not available yet; the caller then retries.
 """
@@ -10,23 +10,18 @@ import time
 from collections.abc import Sequence
 from typing import Any, Final
 
-from barnabas.testing.messages import Committed, ConfigureGroup, CreateTopic, Leaders, Produce, Read, Record
+from barnabas.testing.messages import ConfigureGroup, CreateTopic, Leaders, Produce, Read, Record
 from broker.environment.environment import Environment
-from broker.metadata.cache import MetadataCache
 from broker.metadata.image import ResourceType
 from broker.network.peer import Peer, PeerSettings
+from broker.node.node import Node
 from client.fetched import Fetched, is_abort, next_offset
 from client.reader import waiting_text
-from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.create_topics import CreateTopicsRequest
-from protocol.messages.describe_transactions import DescribeTransactionsRequest
 from protocol.messages.fetch import FetchRequest
 from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest
-from protocol.messages.list_groups import ListGroupsRequest
-from protocol.messages.list_transactions import ListTransactionsRequest
-from protocol.messages.offset_fetch import OffsetFetchRequest
 from protocol.messages.produce import ProduceRequest
 from protocol.records.batch import RecordBatch, iter_batches
 from protocol.records.builder import build_batch
@@ -36,12 +31,10 @@ from protocol.schema import Message
 CLIENT_ID: Final = "barnabas-testing"
 TIMEOUT_S: Final = 20.0
 RETRY_S: Final = 0.02
-COMMITTING: Final = "PrepareCommit"
 READ_BYTES: Final = 8 * 1024 * 1024
 FETCH_VERSION: Final = 12
 PRODUCE_VERSION: Final = 12
-OFFSET_FETCH_VERSION: Final = 7
-"""The newest versions that identify topics and groups by name, as tests do."""
+"""The newest versions that identify topics by name, as tests do."""
 _ELSEWHERE: Final = frozenset(
     {
         ErrorCode.NOT_LEADER_OR_FOLLOWER,
@@ -56,10 +49,11 @@ _ELSEWHERE: Final = frozenset(
 
 
 class InternalRequests:
-    def __init__(self, host: str, port: int, environment: Environment, metadata: MetadataCache) -> None:
+    def __init__(self, host: str, port: int, environment: Environment, node: Node) -> None:
         settings = PeerSettings(CLIENT_ID, request_timeout_s=TIMEOUT_S)
         self._peer = Peer(host, port, settings, environment.clock, environment.random)
-        self._metadata = metadata
+        self._metadata = node.quorum.cache
+        self._replicas = node.broker.replicas
 
     async def create_topic(self, requested: CreateTopic) -> None:
         """Raises ApiError."""
@@ -100,28 +94,14 @@ class InternalRequests:
             topic_data=[ProduceRequest.TopicProduceData(name=requested.topic, partition_data=[data])],
         )
         result = (await self._ask(request, PRODUCE_VERSION)).responses[0].partition_responses[0]
-        if _is_elsewhere(result.error_code, result.error_message):
+        if is_elsewhere(result.error_code, result.error_message):
             return None
         return result.base_offset, requested.timestamp if result.log_append_time_ms < 0 else result.log_append_time_ms
 
-    async def committing(self, topic: str) -> list[str]:
-        if TRANSACTION_STATE_TOPIC not in self._metadata.image.topics.by_name:
-            return []
-        listed = await self._ask(ListTransactionsRequest(state_filters=[COMMITTING]))
-        names = [each.transactional_id for each in listed.transaction_states]
-        if not names:
-            return []
-        described = await self._ask(DescribeTransactionsRequest(transactional_ids=names))
-        return [
-            each.transactional_id
-            for each in described.transaction_states
-            if each.transaction_state == COMMITTING and any(written.topic == topic for written in each.topics)
-        ]
-
     async def read(self, requested: Read) -> list[Record] | None:
         records: list[Record] = []
-        for partition, offset in requested.offsets.items():
-            part = await self._read_partition(requested, partition, offset)
+        for partition in requested.partitions:
+            part = await self._read_partition(requested, partition, requested.offsets.get(partition, 0))
             if part is None:
                 return None
             records += part
@@ -137,10 +117,10 @@ class InternalRequests:
             )
             request = FetchRequest(topics=[FetchRequest.FetchTopic(topic=requested.topic, partitions=[wanted])])
             found = (await self._ask(request, FETCH_VERSION)).responses[0].partitions[0]
-            if found.error_code == ErrorCode.OFFSET_OUT_OF_RANGE and offset < found.log_start_offset:
-                offset = found.log_start_offset
+            if found.error_code == ErrorCode.OFFSET_OUT_OF_RANGE:
+                offset = self._skip_deleted(requested.topic, partition, offset)
                 continue
-            if _is_elsewhere(found.error_code):
+            if is_elsewhere(found.error_code):
                 return None
             if end_offset is None:
                 # Fix the end, so that concurrent writes cannot keep the read from finishing.
@@ -166,19 +146,13 @@ class InternalRequests:
             else:
                 await asyncio.sleep(RETRY_S)
 
-    async def committed(self, requested: Committed) -> list[tuple[str, int, int]] | None:
-        if GROUP_METADATA_TOPIC not in self._metadata.image.topics.by_name:
-            return []  # No group has existed yet.
-        request = OffsetFetchRequest(group_id=requested.group, topics=None)
-        response = await self._ask(request, OFFSET_FETCH_VERSION)
-        if _is_elsewhere(response.error_code):
-            return None
-        return [
-            (topic.name, partition.partition_index, partition.committed_offset)
-            for topic in response.topics
-            for partition in topic.partitions
-            if partition.committed_offset >= 0
-        ]
+    def _skip_deleted(self, topic: str, partition: int, offset: int) -> int:
+        """Returns the log start offset, which a failed fetch does not report. Raises ApiError."""
+        start_offset = self._replicas.replica(topic, partition).log.log_start_offset
+        if offset >= start_offset:
+            message = f"the committed offset {offset} is past the end of {topic}-{partition}"
+            raise ApiError(ErrorCode.OFFSET_OUT_OF_RANGE, message)
+        return start_offset
 
     async def configure_group(self, requested: ConfigureGroup) -> None:
         """Raises ApiError."""
@@ -188,9 +162,6 @@ class InternalRequests:
         [result] = (await self._ask(request(resources=[resource]))).responses
         if result.error_code:
             raise ApiError(ErrorCode(result.error_code), result.error_message)
-
-    async def groups(self) -> list[str]:
-        return [group.group_id for group in (await self._ask(ListGroupsRequest())).groups]
 
     async def _ask(self, request: Message, version: int | None = None) -> Any:
         return await self._peer.send(request, version=version)
@@ -209,7 +180,7 @@ def _committed_batches(batches: Sequence[RecordBatch]) -> list[RecordBatch]:
     return kept[::-1]
 
 
-def _is_elsewhere(error_code: int, message: str | None = None) -> bool:
+def is_elsewhere(error_code: int, message: str | None = None) -> bool:
     """Whether the request must go to another node. Raises ApiError for other errors."""
     if error_code and error_code not in _ELSEWHERE:
         raise ApiError(ErrorCode(error_code), message)

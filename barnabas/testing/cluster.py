@@ -76,7 +76,7 @@ class Cluster(Helpers):
     @check_arguments
     def leader(self, topic: str, partition: int = 0) -> int:
         """Waits until a partition has a leader that clients can reach, and returns its id."""
-        leaders = self._leaders(topic)
+        leaders = self._queries.leaders(topic)
         if partition not in leaders:
             raise ValueError(f"there is no partition {partition} of topic {topic}")
         return leaders[partition].id
@@ -159,6 +159,10 @@ class Cluster(Helpers):
     @property
     def _members(self) -> list[Member]:
         return [member for member in self._running if member.id not in self._without_clients]
+
+    @property
+    def _connected(self) -> list[Member]:
+        return [member for member in self._members if 2 * sum(member.id in cut for cut in self._cuts) < self._count]
 
     def __enter__(self) -> Self:
         return self.start()

@@ -11,39 +11,20 @@ import json
 import time
 import zlib
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Generator, Iterable, Mapping
+from collections.abc import Generator, Iterable, Mapping
 from difflib import get_close_matches
-from typing import Any, Final, NoReturn, TypeVar
+from typing import Any, NoReturn, TypeVar
 
 from . import clock
 from .arguments import check_arguments, header_pairs, setting_texts, to_bytes
 from .errors import BrokerError
 from .members import Member
-from .messages import (
-    ClearFaults,
-    Committed,
-    Committing,
-    ConfigureGroup,
-    CreateTopic,
-    Decode,
-    Encode,
-    Fault,
-    Groups,
-    Leaders,
-    Produce,
-    Read,
-    Record,
-    Share,
-    Shares,
-    Topics,
-)
+from .messages import ClearFaults, ConfigureGroup, CreateTopic, Decode, Encode, Fault, Produce, Record, Topics
+from .queries import PAUSE_S, Queries, retry
 
 __tracebackhide__ = True  # pytest shows the test's line instead of these frames.
 
 T = TypeVar("T")
-
-LEADER_TIMEOUT_S: Final = 15.0
-PAUSE_S: Final = 0.005
 
 
 class Helpers(ABC):
@@ -60,6 +41,11 @@ class Helpers(ABC):
     def _members(self) -> list[Member]:
         """The nodes that clients reach."""
         return self._running
+
+    @property
+    def _connected(self) -> list[Member]:
+        """Those of them that are not cut off from the majority of the nodes."""
+        return self._members
 
     def __reduce__(self) -> NoReturn:
         raise TypeError("only forked processes can have this object: give others its bootstrap_servers")
@@ -132,7 +118,7 @@ class Helpers(ABC):
         """
         content = to_bytes(key), to_bytes(value), header_pairs(headers)
         at_ms = time.time_ns() // 1_000_000 if timestamp is None else timestamp
-        partitions = len(self._leaders(topic, creates=True))
+        partitions = len(self._queries.leaders(topic, creates=True))
         if partition is None:
             partition = 0 if content[0] is None else zlib.crc32(content[0]) % partitions
         if not 0 <= partition < partitions:
@@ -140,11 +126,11 @@ class Helpers(ABC):
         request = Produce(topic, partition, at_ms, *content)
 
         def write() -> tuple[int, int] | None:
-            leader = self._leaders(topic, creates=True)[request.partition]
+            leader = self._queries.leaders(topic, creates=True)[request.partition]
             stored: tuple[int, int] | None = leader.process.ask(request, tuple[int, int] | None)
             return stored
 
-        offset, at_ms = _retry(write, f"the leader of {topic}-{partition} keeps changing")
+        offset, at_ms = retry(write, f"the leader of {topic}-{partition} keeps changing")
         return Record(topic, partition, offset, at_ms, *content)
 
     @check_arguments
@@ -153,7 +139,8 @@ class Helpers(ABC):
 
         Records of open or aborted transactions are omitted, unless `uncommitted` is set.
         """
-        return self._records(topic, uncommitted=uncommitted)
+        self._queries.await_replication(topic)
+        return self._queries.records(topic, uncommitted=uncommitted)
 
     def wait_for_records(
         self, topic: str, count: int = 1, *, timeout: float = 10.0, uncommitted: bool = False
@@ -173,16 +160,16 @@ class Helpers(ABC):
     def configure_group(self, group: str, config: Mapping[str, str]) -> None:
         """Sets keys of groups, such as `share.auto.offset.reset`. The group need not exist yet."""
         request = ConfigureGroup(group, setting_texts(config))
-        for member in self._members or [self._first]:  # Each node responds once it has applied the change.
+        for member in self._connected or [self._first]:  # Each node responds once it has applied the change.
             member.process.ask(request)
 
     @check_arguments
     def committed(self, group: str) -> dict[tuple[str, int], int]:
         """Returns a group's committed offsets, by topic and partition. Each is the offset of the next record to read;
         for a share group, of the first that is neither accepted nor archived."""
-        if shares := self._shares(group):
+        if shares := self._queries.shares(group):
             return {partition: share.start_offset for partition, share in shares.items()}
-        return _retry(lambda: self._committed(group), f"no node coordinates group {group}")
+        return self._queries.committed(group)
 
     @check_arguments
     def lag(self, group: str, topic: str | None = None) -> dict[tuple[str, int], int]:
@@ -192,13 +179,14 @@ class Helpers(ABC):
         record once it is accepted or archived.
         """
         committed = self.committed(group)
-        done = {partition: share.done for partition, share in self._shares(group).items()}
+        done = {partition: share.done for partition, share in self._queries.shares(group).items()}
         topics = {name for name, _ in committed} if topic is None else {topic}
         lag: dict[tuple[str, int], int] = {}
         for name in sorted(topics):
-            offsets = {partition: committed.get((name, partition), 0) for partition in self._leaders(name)}
+            self._queries.await_replication(name)
+            offsets = {partition: committed.get((name, partition), 0) for partition in self._queries.leaders(name)}
             lag.update({(name, partition): 0 for partition in offsets})
-            for record in self._records(name, offsets):
+            for record in self._queries.records(name, offsets):
                 runs = done.get((name, record.partition), ())
                 lag[name, record.partition] += not any(first <= record.offset <= last for first, last in runs)
         return lag
@@ -250,8 +238,8 @@ class Helpers(ABC):
 
     def summary(self) -> str:
         """Returns a short summary of the topics with their records and the groups with their lag."""
-        lines = [f"topic {topic}: {len(self.records(topic))} record(s)" for topic in self._topics()]
-        for group in self._groups():
+        lines = [f"topic {topic}: {len(self._queries.records(topic))} record(s)" for topic in self._topics()]
+        for group in self._queries.groups():
             lag = ", ".join(f"{topic}-{partition} {count}" for (topic, partition), count in self.lag(group).items())
             lines.append(f"group {group}: {f'lag {lag}' if lag else 'nothing committed'}")
         return "\n".join(lines)
@@ -269,86 +257,24 @@ class Helpers(ABC):
     # Internals.
 
     @property
+    def _queries(self) -> Queries:
+        return Queries(self._reachable)
+
+    @property
     def _first(self) -> Member:
-        """Raises BrokerError if no node is available."""
-        members = self._members
+        return self._reachable()[0]
+
+    def _reachable(self) -> list[Member]:
+        """Returns the nodes that clients reach, isolated ones last. Raises BrokerError if there is none."""
+        members, connected = self._members, self._connected
         if not members:
             states = ", ".join(f"node {each.id} is {_describe_unreachable(each)}" for each in self._all_members)
             raise BrokerError(f"no node can be reached: {states or 'none is started'}")
-        return members[0]
-
-    def _leaders(self, topic: str, *, creates: bool = False) -> dict[int, Member]:
-        """Returns the leader of each partition; empty if the topic is missing."""
-
-        def find() -> dict[int, Member] | None:
-            first = self._first
-            newest: dict[int, tuple[int, int]] = {}
-            for member in self._members:
-                request = Leaders(topic, creates and member is first)
-                for partition, known in member.process.ask(request, dict[int, tuple[int, int]]).items():
-                    newest[partition] = max(known, newest.get(partition, known))
-            by_id = {member.id: member for member in self._members}
-            if (creates and not newest) or any(leader not in by_id for _, leader in newest.values()):
-                return None
-            return {partition: by_id[leader] for partition, (_, leader) in sorted(newest.items())}
-
-        return _retry(find, f"topic {topic} has partitions without a leader")
-
-    def _records(
-        self, topic: str, offsets: Mapping[int, int] | None = None, *, uncommitted: bool = False
-    ) -> list[Record]:
-        """Returns the records from these offsets on, or all."""
-
-        def read() -> list[Record] | None:
-            by_leader: dict[int, dict[int, int]] = {}
-            leaders = self._leaders(topic)
-            for partition, leader in leaders.items():
-                by_leader.setdefault(leader.id, {})[partition] = (offsets or {}).get(partition, 0)
-            records: list[Record] = []
-            for leader in {member.id: member for member in leaders.values()}.values():
-                request = Read(topic, by_leader[leader.id], uncommitted)
-                found: list[Record] | None = leader.process.ask(request, list[Record] | None)
-                if found is None:
-                    return None
-                records += found
-            return sorted(records, key=lambda record: (record.partition, record.offset))
-
-        if not uncommitted:
-            self._await_markers(topic)
-        return _retry(read, f"the leaders of topic {topic} keep changing")
-
-    def _await_markers(self, topic: str) -> None:
-        """A commit returns before its markers are written. Until then, its records look like an open transaction's."""
-
-        def committing() -> set[str]:
-            return {name for member in self._running for name in member.process.ask(Committing(topic), list[str])}
-
-        def check() -> bool | None:
-            waiting.intersection_update(committing())
-            return None if waiting else True
-
-        if waiting := committing():
-            _retry(check, f"a commit has not reached topic {topic} (transactional id {', '.join(sorted(waiting))})")
+        return sorted(members, key=lambda member: member not in connected)
 
     def _topics(self) -> list[str]:
         topics: list[str] = self._first.process.ask(Topics(), list[str])
         return topics
-
-    def _groups(self) -> list[str]:
-        return sorted({group for member in self._members for group in member.process.ask(Groups(), list[str])})
-
-    def _shares(self, group: str) -> dict[tuple[str, int], Share]:
-        found = (share for member in self._members for share in member.process.ask(Shares(group), list[Share]))
-        return dict(sorted({(share.topic, share.partition): share for share in found}.items()))
-
-    def _committed(self, group: str) -> dict[tuple[str, int], int] | None:
-        for member in self._members or [self._first]:
-            found: list[tuple[str, int, int]] | None = member.process.ask(
-                Committed(group), list[tuple[str, int, int]] | None
-            )
-            if found is not None:
-                return {(topic, partition): offset for topic, partition, offset in sorted(found)}
-        return None
 
     @check_arguments
     def _until_records(
@@ -356,7 +282,7 @@ class Helpers(ABC):
     ) -> Generator[None, None, list[Record]]:
         deadline_s = clock.monotonic() + timeout
         while True:
-            records = self.records(topic, uncommitted=uncommitted)
+            records = self._queries.records(topic, uncommitted=uncommitted)
             missing = None if records else self._missing_topic(topic)
             if len(records) >= count and not missing:
                 return records
@@ -374,12 +300,14 @@ class Helpers(ABC):
             yield
 
     def _missing_topic(self, topic: str) -> str | None:
-        return None if self._leaders(topic) else _describe_missing("topic", topic, self._topics())
+        return None if self._queries.leaders(topic) else _describe_missing("topic", topic, self._topics())
 
     def _unconsumed(self, topic: str, group: str) -> str | None:
-        rest = sum(self.lag(group, topic).values())
-        if group not in (groups := self._groups()):
+        if group not in (groups := self._queries.groups()):
             return _describe_missing("group", group, groups)
+        if not self._queries.is_replicated(topic):
+            return f"topic {topic} has records that are not replicated yet"
+        rest = sum(self.lag(group, topic).values())
         return f"group {group} has {rest} record(s) of {topic} left" if rest else None
 
 
@@ -392,16 +320,6 @@ def _describe_unreachable(member: Member) -> str:
 def _describe_missing(kind: str, name: str, known: list[str]) -> str:
     nearest = "".join(f" (did you mean {each}?)" for each in get_close_matches(name, known, 1))
     return f"there is no {kind} {name}{nearest}"
-
-
-def _retry(attempt: Callable[[], T | None], problem: str) -> T:
-    """Retries `attempt` while it returns None, as it does during a leader change, and returns its result."""
-    deadline_s = clock.monotonic() + LEADER_TIMEOUT_S
-    while (found := attempt()) is None:
-        if clock.monotonic() >= deadline_s:
-            raise BrokerError(f"{problem}, for {LEADER_TIMEOUT_S:g} s now")
-        time.sleep(PAUSE_S)
-    return found
 
 
 def _run_blocking(steps: Generator[None, None, T], twin: str) -> T:

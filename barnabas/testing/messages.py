@@ -80,21 +80,40 @@ class Produce:
 
 
 @dataclass
-class Read:
-    """Requests the records of partitions from the given offsets. The response is None unless the node leads them
-    all."""
+class LeaderRequest:
+    """A request to the leader of these partitions. The response is None until the node is ready to lead them all."""
 
     topic: str
+    partitions: list[int]
+
+
+@dataclass
+class LogEnds(LeaderRequest):
+    """Requests a list of `LogEnd`."""
+
+
+@dataclass
+class LogEnd:
+    partition: int
+    high_watermark: int
+    end_offset: int
+    has_open_transaction: bool
+
+
+@dataclass
+class Read(LeaderRequest):
+    """Requests the replicated records from the given offsets, or else from the start."""
+
     offsets: dict[int, int]
     uncommitted: bool = False
     """Whether to return records of transactions that are open or were aborted, too."""
 
 
 @dataclass
-class Committing:
-    """Requests the ids of the transactions that this node has committed, but whose markers the topic may still lack."""
+class Committing(LeaderRequest):
+    """Requests the ids of the transactions that this node has committed, but whose markers a topic may still lack."""
 
-    topic: str
+    written_topic: str
 
 
 @dataclass
@@ -117,15 +136,14 @@ class Encode:
 
 
 @dataclass
-class Committed:
-    """Requests a group's committed offsets as (topic, partition, offset). The response is None if this node does not
-    know them."""
+class Committed(LeaderRequest):
+    """Requests a group's committed offsets as (topic, partition, offset); none if another partition has the group."""
 
     group: str
 
 
 @dataclass
-class Shares:
+class Shares(LeaderRequest):
     """Requests the partitions of a share group whose state this node coordinates, as a list of `Share`."""
 
     group: str
@@ -148,7 +166,7 @@ class ConfigureGroup:
 
 
 @dataclass
-class Groups:
+class Groups(LeaderRequest):
     """Asks for the groups that the node coordinates."""
 
 
@@ -195,6 +213,7 @@ Request = (
     | Topics
     | Leaders
     | Produce
+    | LogEnds
     | Read
     | Committing
     | Decode

@@ -19,6 +19,7 @@ from pathlib import Path
 import psutil
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka.admin import AclBinding, AdminClient
 
 from barnabas.testing import Broker, BrokerError, Record
 from barnabas.testing.messages import Cut
@@ -29,6 +30,7 @@ from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from protocol.messages.list_transactions import ListTransactionsRequest, ListTransactionsResponse
 from tests.support import wire
 from tests.support.waiting import wait_until
+from tests.testing.offsets import commit
 
 ROOT = Path(__file__).resolve().parents[2]
 GROUP_RESOURCE = 32
@@ -338,9 +340,7 @@ def test_a_broker_does_not_outlive_tests_that_are_killed(tmp_path: Path) -> None
 def test_a_wait_for_a_missing_topic_or_group_fails_with_the_nearest_name(broker, topic, group, message):
     broker.create_topic("empty")
     broker.produce("orders", "one")
-    consumer = Consumer({"bootstrap.servers": broker.bootstrap_servers, "group.id": "billing"})
-    consumer.commit(offsets=[TopicPartition("orders", 0, 1)], asynchronous=False)
-    consumer.close()
+    commit(broker.bootstrap_servers, 1)
     broker.wait_until_consumed("orders", "billing")
     with pytest.raises(TimeoutError, match=message):
         broker.wait_until_consumed(topic, group, timeout=0)
@@ -353,6 +353,36 @@ def test_a_wait_for_no_records_still_needs_the_topic(broker):
         broker.wait_for_records("ordres", 0, timeout=0)
     with pytest.raises(TimeoutError, match="no topic ordres"):
         asyncio.run(broker.wait_for_records_async("ordres", 0, timeout=0))
+
+
+@pytest.mark.parametrize("start", [2, 3])
+def test_records_and_lag_skip_deleted_records(broker, start):
+    written = [broker.produce("orders", value) for value in "abc"]
+    admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
+    [deletion] = admin.delete_records([TopicPartition("orders", 0, start)]).values()
+    deletion.result()
+    assert broker.records("orders") == written[start:]
+    assert broker.lag("billing", "orders") == {("orders", 0): 3 - start}
+
+
+def test_an_acl_does_not_make_a_group_look_finished():
+    authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+    with Broker({"authorizer.class.name": authorizer, "allow.everyone.if.no.acl.found": "true"}) as broker:
+        broker.produce("orders", "one")
+        commit(broker.bootstrap_servers, 0)
+        admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
+        acl = AclBinding("topic", "orders", "literal", "User:alice", "*", "all", "allow")
+        admin.create_acls([acl])[acl].result()
+        assert broker.committed("billing") == {("orders", 0): 0}
+        with pytest.raises(BrokerError, match="TOPIC_AUTHORIZATION_FAILED"):
+            broker.lag("billing")
+
+
+def test_lag_names_a_committed_offset_past_the_end(broker):
+    broker.produce("orders", "one")
+    commit(broker.bootstrap_servers, 2)
+    with pytest.raises(BrokerError, match="the committed offset 2 is past the end of orders-0"):
+        broker.lag("billing")
 
 
 def test_a_rejected_record_names_the_cause(broker):
@@ -453,9 +483,7 @@ def test_records_after_an_open_transaction_count(broker):
         return producer
 
     broker.produce("orders", "first")
-    consumer = Consumer({"bootstrap.servers": broker.bootstrap_servers, "group.id": "billing"})
-    consumer.commit(offsets=[TopicPartition("orders", 0, 1)], asynchronous=False)
-    consumer.close()
+    commit(broker.bootstrap_servers, 1)
     unfinished = begin("open")
     broker.produce("orders", "plain")
     producer = begin("aborted")

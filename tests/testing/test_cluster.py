@@ -9,7 +9,7 @@ from itertools import combinations
 import pytest
 from confluent_kafka import Producer
 
-from barnabas.testing import BrokerError, Cluster, helpers
+from barnabas.testing import BrokerError, Cluster, queries
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from tests.support import wire
 
@@ -63,7 +63,7 @@ def test_records_include_a_commit_whose_markers_are_late(monkeypatch):
             cluster.cut(one, other)
         producer.commit_transaction()
         with monkeypatch.context() as patch:
-            patch.setattr(helpers, "LEADER_TIMEOUT_S", 0.1)
+            patch.setattr(queries, "LEADER_TIMEOUT_S", 0.1)
             with pytest.raises(BrokerError, match=r"a commit has not reached topic orders \(transactional id late\)"):
                 cluster.records("orders")
         assert cluster.records("others") == []

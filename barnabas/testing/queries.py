@@ -1,0 +1,135 @@
+"""Reads records, offsets and groups from the nodes that have the current state.
+
+After a fault, an isolated node still answers from its old state, and a new leader does not know yet what was committed.
+So each query goes to the leaders with the newest epoch, and is repeated until all of them are ready.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Any, Final, TypeVar
+
+from . import clock
+from .errors import BrokerError
+from .members import Member
+from .messages import Committed, Committing, Groups, Leaders, LogEnd, LogEnds, Read, Record, Request, Share, Shares
+
+__tracebackhide__ = True  # pytest shows the test's line instead of these frames.
+
+T = TypeVar("T")
+
+LEADER_TIMEOUT_S: Final = 15.0
+REPLICATION_WAIT_S: Final = 1.0
+PAUSE_S: Final = 0.005
+# This package cannot import them from `protocol`.
+GROUP_METADATA_TOPIC: Final = "__consumer_offsets"
+TRANSACTION_STATE_TOPIC: Final = "__transaction_state"
+SHARE_STATE_TOPIC: Final = "__share_group_state"
+
+
+class Queries:
+    def __init__(self, reachable: Callable[[], list[Member]]) -> None:
+        """`reachable` returns at least one node. The first creates topics."""
+        self._reachable = reachable
+
+    def leaders(self, topic: str, *, creates: bool = False) -> dict[int, Member]:
+        """Returns the leader of each partition; empty if the topic is missing."""
+
+        def find() -> dict[int, Member] | None:
+            members = self._reachable()
+            newest: dict[int, tuple[int, int]] = {}
+            for member in members:
+                request = Leaders(topic, creates and member is members[0])
+                for partition, known in member.process.ask(request, dict[int, tuple[int, int]]).items():
+                    newest[partition] = max(known, newest.get(partition, known))
+            by_id = {member.id: member for member in members}
+            if (creates and not newest) or any(leader not in by_id for _, leader in newest.values()):
+                return None
+            return {partition: by_id[leader] for partition, (_, leader) in sorted(newest.items())}
+
+        return retry(find, f"topic {topic} has partitions without a leader")
+
+    def records(
+        self, topic: str, offsets: Mapping[int, int] | None = None, *, uncommitted: bool = False
+    ) -> list[Record]:
+        """Returns the replicated records from these offsets on, or all."""
+        if not uncommitted:
+            self._await_markers(topic)
+        read = partial(Read, offsets=dict(offsets or {}), uncommitted=uncommitted)
+        records = self._ask_leaders(topic, read, list[Record])
+        return sorted(records, key=lambda record: (record.partition, record.offset))
+
+    def committed(self, group: str) -> dict[tuple[str, int], int]:
+        self._await_markers(GROUP_METADATA_TOPIC)
+        found = self._ask_leaders(GROUP_METADATA_TOPIC, partial(Committed, group=group), list[tuple[str, int, int]])
+        return {(topic, partition): offset for topic, partition, offset in sorted(found)}
+
+    def shares(self, group: str) -> dict[tuple[str, int], Share]:
+        found = self._ask_leaders(SHARE_STATE_TOPIC, partial(Shares, group=group), list[Share])
+        return dict(sorted({(share.topic, share.partition): share for share in found}.items()))
+
+    def groups(self) -> list[str]:
+        return sorted(set(self._ask_leaders(GROUP_METADATA_TOPIC, Groups, list[str])))
+
+    def is_replicated(self, topic: str) -> bool:
+        return all(end.high_watermark == end.end_offset for end in self._ends(topic))
+
+    def await_replication(self, topic: str) -> None:
+        """A write with acks=1 returns before the followers have it. The wait is short and never fails, because a test
+        may have stopped the replication on purpose."""
+        ends = self._ends(topic)
+        written = {end.partition: end.end_offset for end in ends}
+        deadline_s = clock.monotonic() + REPLICATION_WAIT_S
+        while any(end.high_watermark < written.get(end.partition, 0) for end in ends):
+            if clock.monotonic() >= deadline_s:
+                return
+            time.sleep(PAUSE_S)
+            ends = self._ends(topic)
+
+    def _await_markers(self, topic: str) -> None:
+        """A commit returns before its markers are written. Until then, its records look like an open transaction's."""
+
+        def committing() -> set[str]:
+            return set(self._ask_leaders(TRANSACTION_STATE_TOPIC, partial(Committing, written_topic=topic), list[str]))
+
+        def check() -> bool | None:
+            waiting.intersection_update(committing())
+            return None if waiting else True
+
+        if any(end.has_open_transaction for end in self._ends(topic)) and (waiting := committing()):
+            retry(check, f"a commit has not reached topic {topic} (transactional id {', '.join(sorted(waiting))})")
+
+    def _ends(self, topic: str) -> list[LogEnd]:
+        return self._ask_leaders(topic, LogEnds, list[LogEnd])
+
+    def _ask_leaders(
+        self, topic: str, request: Callable[[str, list[int]], Request], expected: type[list[T]]
+    ) -> list[T]:
+        """Sends each leader a request for its partitions, and joins the results."""
+        optional: Any = expected | None
+
+        def ask() -> list[T] | None:
+            by_leader: dict[Member, list[int]] = {}
+            for partition, leader in self.leaders(topic).items():
+                by_leader.setdefault(leader, []).append(partition)
+            results: list[T] = []
+            for leader, partitions in by_leader.items():
+                found: list[T] | None = leader.process.ask(request(topic, partitions), optional)
+                if found is None:
+                    return None
+                results += found
+            return results
+
+        return retry(ask, f"a new leader of topic {topic} is not ready (too few replicas may be in sync)")
+
+
+def retry(attempt: Callable[[], T | None], problem: str) -> T:
+    """Retries `attempt` while it returns None, as it does during a leader change, and returns its result."""
+    deadline_s = clock.monotonic() + LEADER_TIMEOUT_S
+    while (found := attempt()) is None:
+        if clock.monotonic() >= deadline_s:
+            raise BrokerError(f"{problem}, for {LEADER_TIMEOUT_S:g} s now")
+        time.sleep(PAUSE_S)
+    return found
