@@ -8,6 +8,7 @@ import sys
 
 from confluent_kafka import Consumer, TopicPartition
 
+from tests.support.waiting import wait_until
 from tests.support.workload import RecordedLoad, assert_nothing_lost_or_duplicated
 
 PARTITIONS = 3
@@ -16,6 +17,9 @@ PARTITIONS = 3
 def main(bootstrap, topic, *pairs):
     settings = dict(pair.split("=", 1) for pair in pairs)
     load = RecordedLoad(bootstrap, topic, PARTITIONS, burst=5, pause_s=0.05, **settings).start()
+    wait_until(lambda: load.acknowledged, "the first acknowledgement")
+    sys.stdout.write("writing\n")
+    sys.stdout.flush()
     sys.stdin.read()
     load.finish()
     consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "check", "enable.partition.eof": True, **settings})

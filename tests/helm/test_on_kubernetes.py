@@ -80,6 +80,7 @@ def load(kubernetes, bootstrap, *settings):
     log = kubernetes.directory / "load.log"
     with log.open("w") as errors, subprocess.Popen(command, stdin=-1, stdout=-1, stderr=errors, text=True) as process:
         try:
+            assert process.stdout.readline() == "writing\n", log.read_text()[-3000:]
             yield
             output, _ = process.communicate(timeout=DEADLINE_S)
         finally:
@@ -269,11 +270,17 @@ def test_the_api_server_accepts_every_field(kubernetes):
 
 
 def test_without_the_hook_writes_are_rejected(kubernetes):
-    """Shows that the other tests can fail."""
-    helm(kubernetes, "restart.waitSeconds=0")
+    """Shows that the other tests can fail. The controllers are dedicated, because an ISR cannot shrink without a
+    quorum."""
+    helm(kubernetes, "layout=dedicated", "restart.waitSeconds=0")
     await_healthy(kubernetes)
-    with pytest.raises(AssertionError, match="in-sync replicas"), load(kubernetes, f"{BOOTSTRAP}:9092"):
+    writing = load(kubernetes, f"{BOOTSTRAP}:9092", "request.timeout.ms=2000")
+    with pytest.raises(AssertionError, match="in-sync replicas"), writing:
+        # A write in flight holds back the later ones until it times out, so the pods must stay down for that long.
+        kubernetes.kubectl("cordon", "host")
         kubernetes.kubectl("delete", "pod", "kafka-0", "kafka-1")
+        until(lambda: "in-sync replicas" in (kubernetes.directory / "load.log").read_text(), "a rejected write")
+        kubernetes.kubectl("uncordon", "host")
         await_healthy(kubernetes)
 
 
