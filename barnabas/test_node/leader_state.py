@@ -39,9 +39,7 @@ def is_ready(node: Node, request: LeaderRequest) -> bool:
     coordinator = coordinators.get(request.topic)
     for partition in request.partitions:
         replica = broker.replicas.by_name.get((request.topic, partition))
-        if replica is None or not replica.state.is_leader:
-            return False
-        if replica.log.high_watermark < (replica.state.leader_epoch_start_offset or 0):
+        if replica is None or not replica.state.is_leader or replica.is_high_watermark_behind:
             return False
         if coordinator is not None and coordinator.runtime.active_shard(partition) is None:
             return False

@@ -233,7 +233,7 @@ class _LocalLeader:
                 offsets[cursor] = ErrorCode.NOT_LEADER_OR_FOLLOWER
             elif timestamp == EARLIEST:
                 offsets[cursor] = replica.log.log_start_offset
-            elif replica.log.high_watermark < (replica.state.leader_epoch_start_offset or 0):
+            elif replica.is_high_watermark_behind:
                 offsets[cursor] = ErrorCode.OFFSET_NOT_AVAILABLE  # The previous leader may have committed more.
             else:
                 offsets[cursor] = replica.log.high_watermark
