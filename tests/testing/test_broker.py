@@ -19,7 +19,7 @@ from pathlib import Path
 import psutil
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
-from confluent_kafka.admin import AclBinding, AdminClient
+from confluent_kafka.admin import AclBinding
 
 from barnabas.testing import Broker, BrokerError, Record
 from barnabas.testing.messages import Cut
@@ -29,6 +29,7 @@ from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsR
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 from protocol.messages.list_transactions import ListTransactionsRequest, ListTransactionsResponse
 from tests.support import wire
+from tests.support.librdkafka import admin
 from tests.support.waiting import wait_until
 from tests.testing.offsets import commit
 
@@ -358,8 +359,8 @@ def test_a_wait_for_no_records_still_needs_the_topic(broker):
 @pytest.mark.parametrize("start", [2, 3])
 def test_records_and_lag_skip_deleted_records(broker, start):
     written = [broker.produce("orders", value) for value in "abc"]
-    admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
-    [deletion] = admin.delete_records([TopicPartition("orders", 0, start)]).values()
+    client = admin(broker.bootstrap_servers)
+    [deletion] = client.delete_records([TopicPartition("orders", 0, start)]).values()
     deletion.result()
     assert broker.records("orders") == written[start:]
     assert broker.lag("billing", "orders") == {("orders", 0): 3 - start}
@@ -370,9 +371,9 @@ def test_an_acl_does_not_make_a_group_look_finished():
     with Broker({"authorizer.class.name": authorizer, "allow.everyone.if.no.acl.found": "true"}) as broker:
         broker.produce("orders", "one")
         commit(broker.bootstrap_servers, 0)
-        admin = AdminClient({"bootstrap.servers": broker.bootstrap_servers})
+        client = admin(broker.bootstrap_servers)
         acl = AclBinding("topic", "orders", "literal", "User:alice", "*", "all", "allow")
-        admin.create_acls([acl])[acl].result()
+        client.create_acls([acl])[acl].result()
         assert broker.committed("billing") == {("orders", 0): 0}
         with pytest.raises(BrokerError, match="TOPIC_AUTHORIZATION_FAILED"):
             broker.lag("billing")

@@ -4,10 +4,11 @@ import threading
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, NewTopic
+from confluent_kafka.admin import NewTopic
 
 from barnabas.testing import BrokerError, Cluster, queries
 from tests.support.kafka_commands import Commands
+from tests.support.librdkafka import admin, cluster_of
 from tests.support.waiting import wait_until
 from tests.testing.offsets import commit
 
@@ -24,18 +25,18 @@ def cluster():
 
 def restart(cluster):
     cluster.start()
-    admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers})
+    client = admin(cluster.bootstrap_servers)
 
     def is_in_sync():
-        topics = admin.list_topics(timeout=60).topics.values()
+        topics = cluster_of(client).topics.values()
         return all(len(each.isrs) == len(each.replicas) for topic in topics for each in topic.partitions.values())
 
     wait_until(is_in_sync, "all replicas are in sync")
 
 
 def place(cluster, topic, replicas):
-    admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers})
-    admin.create_topics([NewTopic(topic, 1, replica_assignment=[replicas])])[topic].result()
+    client = admin(cluster.bootstrap_servers)
+    client.create_topics([NewTopic(topic, 1, replica_assignment=[replicas])])[topic].result()
 
 
 def begin_with_offset(cluster, offset):
