@@ -91,6 +91,14 @@ async def test_the_dirtiest_log_comes_first(cleans: Cleaning, node: MiniNode, cl
     await fill(client, "v")
     await fill(client, "u")
     await fill(client, "t", 20)
+
+    def is_all_cleanable(topic):
+        replica = replica_of(node, topic)
+        found = cleans.cleaner._found.get(replica)
+        return found is not None and found.cleanable.end_offset == replica.log.active.base_offset
+
+    # A pass takes only synced segments, and the dirty ratio of u allows no second pass.
+    await until(lambda: all(map(is_all_cleanable, "uv")), "the cleaner has seen all closed segments")
     cleans.compactors.jobs.clear()
     cleans.go_on()
     for topic in "tuv":
