@@ -16,6 +16,7 @@ from tests.support.launcher import CLUSTER_ID as CLUSTER_ID
 from tests.support.launcher import ServerProcess, is_listening
 from tests.support.ports import free_ports
 from tests.support.wire import ask
+from tests.support.zookeeper import SESSION_TIMEOUT_MS
 
 MEASURED = (
     "-server",
@@ -91,6 +92,7 @@ class ApacheKafka(ServerProcess):
         """As until Kafka 3.9, instead of a quorum."""
         self.properties |= {
             "zookeeper.connect": address,
+            "zookeeper.session.timeout.ms": str(SESSION_TIMEOUT_MS),
             "listeners": f"PLAINTEXT://{self.bootstrap}",
             "broker.id": str(self.node_id),
             **dict.fromkeys(("process.roles", "node.id", "controller.listener.names"), ""),

@@ -23,6 +23,8 @@ ARTIFACTS: Final = (
     "org.slf4j:slf4j-simple:1.7.36",
 )
 START_DEADLINE_S = 60.0
+SESSION_TIMEOUT_MS: Final = 18_000
+"""Kafka's default since 2.5. A broker exits if its session expires during startup, as short ones do under load."""
 
 
 class ZooKeeperServer:
@@ -48,6 +50,7 @@ class ZooKeeperServer:
         self.directory.mkdir(parents=True, exist_ok=True)
         settings = {
             "tickTime": "500",
+            "maxSessionTimeout": str(SESSION_TIMEOUT_MS),
             "dataDir": str(self.directory / "data"),
             "clientPort": str(self.port),
             "clientPortAddress": "127.0.0.1",

@@ -31,7 +31,6 @@ OLD_PROPERTIES = {
     "transaction.state.log.min.isr": "2",
     "share.coordinator.state.topic.replication.factor": "",
     "share.coordinator.state.topic.min.isr": "",
-    "zookeeper.session.timeout.ms": "4000",
     "authorizer.class.name": "kafka.security.authorizer.AclAuthorizer",
     "super.users": "User:ANONYMOUS",
     "allow.everyone.if.no.acl.found": "true",
