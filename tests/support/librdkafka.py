@@ -111,7 +111,8 @@ def read_topics(
     bootstrap: str, topics: Mapping[str, int], isolation: str = "read_uncommitted", settings: Settings | None = None
 ) -> dict[str, list[Read]]:
     """Like `read_all`, for topics given with their partition counts. The result is ordered by partition."""
-    settings = {"isolation.level": isolation, "enable.partition.eof": True, **(settings or {})}
+    # librdkafka reports the end of a partition only after an empty fetch, which waits 500 ms by default.
+    settings = {"isolation.level": isolation, "enable.partition.eof": True, "fetch.wait.max.ms": 20, **(settings or {})}
     consumer = group_consumer(bootstrap, "read-all", settings)
     unfinished = {(topic, partition) for topic, partitions in topics.items() for partition in range(partitions)}
     consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING) for topic, partition in unfinished])
@@ -120,7 +121,7 @@ def read_topics(
     try:
         while unfinished:
             assert time.monotonic() < deadline, f"no end of partitions {unfinished}"
-            for message in consumer.consume(2000, timeout=0.2):
+            for message in consumer.consume(2000, timeout=0.05):
                 error, topic = message.error(), message.topic()
                 assert topic is not None
                 if error is None:
