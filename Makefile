@@ -111,7 +111,7 @@ pythons: setup
 	$(BIN)/python -m tests.pythons $(PYTHONS)
 
 conformance: setup
-	$(PYTEST) tests/oracle tests/conformance
+	$(PYTEST) -m '' tests/oracle tests/conformance
 
 # Records the cases' requests and Apache Kafka's responses again. Run it after adding or changing a case.
 conformance-table: setup
@@ -129,7 +129,7 @@ directories: setup
 	$(BIN)/pytest -n 0 -m '' tests/oracle/directories tests/oracle/compaction/test_random_logs.py --all-versions --random-logs 200
 
 crash: setup
-	$(PYTEST) tests/crash
+	$(PYTEST) -m '' tests/crash
 
 # Whole clusters in virtual time: a fixed set, including planted bugs, then random seeds for SECONDS.
 SECONDS ?= 300
