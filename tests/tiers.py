@@ -129,6 +129,7 @@ LONG = (
     "oracle/raft/test_handover.py::test_kafka_loads_a_snapshot*",
     "oracle/test_dump_log.py::*kafkas-*",
     "oracle/test_dump_log.py::test_damage_is_reported*",
+    "released/test_directories.py::*-core-clean*",
     "simulation/test_simulation.py::test_other_seed_other_trace",
     "testing/test_broker.py::test_members_share_a_topic*classic*",
     "testing/test_examples.py::*two_hundred_tests*",

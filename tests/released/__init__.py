@@ -7,7 +7,10 @@ files on disk change, one more is made from a checkout of the commit before:
     git worktree add --detach /tmp/before COMMIT
     .venv/bin/python -m tests.released.make /tmp/before
 
-`backups/` has a backup of each format version. `python -m tests.released.backup` adds the current one.
+`COMMIT-core.tar.xz` (`--core`) has only what every release supports. These archives contain aborted records, which the
+full ones up to cf06b05 lack.
+
+`backups/` has a backup of each format version. `python -m tests.released.backup CHECKOUT` adds one.
 
 `clusters/` has directories of several nodes, with metadata that a bug left behind (`stale_elr.py`).
 """

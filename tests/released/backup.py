@@ -1,4 +1,4 @@
-"""Writes a backup with this checkout, and keeps it as `backups/format-VERSION.tar.xz`. See the package."""
+"""Writes a backup with the given checkout, and keeps it as `backups/COMMIT.tar.xz`. See the package."""
 
 from __future__ import annotations
 
@@ -9,9 +9,8 @@ import tarfile
 import tempfile
 from pathlib import Path
 
-from storage.backup.encoding import FORMAT_VERSION
 from tests.released import history
-from tests.released.make import PROPERTIES, without_owner
+from tests.released.make import PROPERTIES, read_commit, without_owner
 from tests.support.node import BarnabasNode
 from tests.support.ports import free_ports
 
@@ -33,14 +32,15 @@ def everything_seen(node):
     }
 
 
-def make() -> Path:
+def make(checkout: Path) -> Path:
     """The backup has two generations, so it includes the plan of a restore."""
-    archive = FOLDER / f"format-{FORMAT_VERSION}.tar.xz"
+    archive = FOLDER / f"{read_commit(checkout)}.tar.xz"
     with tempfile.TemporaryDirectory() as name:
         folder, (port,) = Path(name) / "backup", free_ports(1)
         folder.mkdir()
         backup = {"barnabas.backup.url": f"file://{folder}", "barnabas.backup.interval.ms": "1000"}
         node = BarnabasNode(Path(name), {**PROPERTIES, **SECURED, **backup, "gateway.registry.port": str(port)})
+        node.checkout = checkout
         try:
             node.start()
             history.write(node.bootstrap)
@@ -63,4 +63,4 @@ def make() -> Path:
 
 
 if __name__ == "__main__":
-    sys.stdout.write(f"{make()}\n")
+    sys.stdout.write(f"{make(Path(sys.argv[1]).resolve())}\n")

@@ -57,6 +57,7 @@ def write(bootstrap: str) -> None:
         producer.begin_transaction()
         for part in (0, 1):
             producer.produce("transfers", f"transfer {number} part {part}".encode(), partition=0)
+        assert producer.flush(DEADLINE_S) == 0  # An abort discards the records that have not been sent.
         end = producer.abort_transaction if number % 3 == 1 else producer.commit_transaction
         end(DEADLINE_S)
     consumer = group_consumer(bootstrap, GROUP)

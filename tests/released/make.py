@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import argparse
 import json
 import subprocess
 import sys
@@ -31,33 +32,19 @@ HERE = Path(__file__).parent
 PROPERTIES = {"transaction.state.log.num.partitions": "2", "share.coordinator.state.topic.num.partitions": "2"}
 
 
-def make(checkout: Path) -> Path:
-    line = ["git", "-C", str(checkout), "rev-parse", "--short=7", "HEAD"]
-    archive = HERE / f"{subprocess.run(line, capture_output=True, text=True, check=True).stdout.strip()}.tar.xz"
+def make(checkout: Path, *, is_core_only: bool) -> Path:
+    archive = HERE / f"{read_commit(checkout)}{'-core' if is_core_only else ''}.tar.xz"
     with tempfile.TemporaryDirectory() as name:
         expected: dict[str, object] = {}
         for end in ("clean", "killed"):
-            (registry_port,) = free_ports(1)
-            node = BarnabasNode(Path(name) / end, {**PROPERTIES, "gateway.registry.port": str(registry_port)})
-            node.properties |= tiered_settings(Path(name) / end / "store")
+            node = BarnabasNode(Path(name) / end, PROPERTIES)
             node.checkout = checkout
             try:
-                node.start()
-                create_tiered(node.bootstrap)
-                write_tiered(node.bootstrap, "first epoch")
-                node.stop()
-                node.start()
-                write_tiered(node.bootstrap, "second epoch")
-                expected["tiered"] = tiered_seen(node.bootstrap)
-                write(node.bootstrap)
-                expected["levels"] = found = levels(node.bootstrap)
-                if "share.version" in found:
-                    write_queue(node.bootstrap)
-                    expected["queue"] = queue_seen(node.bootstrap)
-                write_members(node.bootstrap)
-                expected["members"] = members_seen(node.bootstrap)
-                write_schemas(registry_port)
-                expected["schemas"] = schemas_seen(registry_port)
+                if is_core_only:
+                    write(node.start().bootstrap)
+                else:
+                    expected |= _write_all_features(node)
+                expected["levels"] = levels(node.bootstrap)
                 expected[end] = seen(node.bootstrap)
                 _ = node.stop() if end == "clean" else node.kill()
             finally:
@@ -67,8 +54,37 @@ def make(checkout: Path) -> Path:
             kept.add(Path(name) / "expected.json", "expected.json", filter=without_owner)
             for end in ("clean", "killed"):
                 kept.add(Path(name) / end / "data", end, filter=without_owner)
-                kept.add(Path(name) / end / "store", f"{end}-store", filter=without_owner)
+                if not is_core_only:
+                    kept.add(Path(name) / end / "store", f"{end}-store", filter=without_owner)
     return archive
+
+
+def _write_all_features(node: BarnabasNode) -> dict[str, object]:
+    """Starts the node, and returns what clients see of the features that `seen` does not cover."""
+    (registry_port,) = free_ports(1)
+    store = tiered_settings(node.directory / "store")
+    node.properties = {**node.properties, **store, "gateway.registry.port": str(registry_port)}
+    node.start()
+    create_tiered(node.bootstrap)
+    write_tiered(node.bootstrap, "first epoch")
+    node.stop()
+    node.start()
+    write_tiered(node.bootstrap, "second epoch")
+    expected: dict[str, object] = {"tiered": tiered_seen(node.bootstrap)}
+    write(node.bootstrap)
+    if "share.version" in levels(node.bootstrap):
+        write_queue(node.bootstrap)
+        expected["queue"] = queue_seen(node.bootstrap)
+    write_members(node.bootstrap)
+    expected["members"] = members_seen(node.bootstrap)
+    write_schemas(registry_port)
+    expected["schemas"] = schemas_seen(registry_port)
+    return expected
+
+
+def read_commit(checkout: Path) -> str:
+    line = ["git", "-C", str(checkout), "rev-parse", "--short=7", "HEAD"]
+    return subprocess.run(line, capture_output=True, text=True, check=True).stdout.strip()
 
 
 def without_owner(entry: tarfile.TarInfo) -> tarfile.TarInfo:
@@ -78,4 +94,8 @@ def without_owner(entry: tarfile.TarInfo) -> tarfile.TarInfo:
 
 
 if __name__ == "__main__":
-    sys.stdout.write(f"{make(Path(sys.argv[1]).resolve())}\n")
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("checkout", type=Path)
+    parser.add_argument("--core", action="store_true", help="write only what every release supports")
+    arguments = parser.parse_args()
+    sys.stdout.write(f"{make(arguments.checkout.resolve(), is_core_only=arguments.core)}\n")

@@ -78,6 +78,14 @@ def test_it_opens_whole(tmp_path: Path, archive: Path, end: str) -> None:
         node.kill()
 
 
+@pytest.mark.parametrize("release", ["ea74ee6", "95ba3d5", "e1f2ca8", "cf06b05"])
+def test_the_data_of_each_release_includes_aborted_records(tmp_path: Path, release: str) -> None:
+    unpack(Path(__file__).with_name(f"{release}-core.tar.xz"), tmp_path / "kept")
+    for end in ("clean", "killed"):
+        expected = kept(tmp_path)[end]
+        assert [len(expected[each]["transfers"]) for each in ("read_committed", "read_uncommitted")] == [8, 12]
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("end", ["clean", "killed"])
 def test_it_goes_back_to_the_earlier_apache_kafka(tmp_path: Path, end: str) -> None:
