@@ -91,6 +91,7 @@ def write_transactions(bootstrap: str, topic: str, numbers: range) -> None:
     for number in numbers:
         writer.begin_transaction()
         writer.produce(topic, b"transaction %d" % number, partition=number % 2)
+        assert writer.flush(DEADLINE_S) == 0  # An abort discards the records that have not been sent.
         if number % 3 == 2:
             writer.abort_transaction(DEADLINE_S)
         else:
