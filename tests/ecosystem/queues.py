@@ -29,7 +29,7 @@ from tests.ecosystem.faults import DEADLINE_S, Faults, Node
 from tests.ecosystem.program import AnyProgram, kill_all
 from tests.ecosystem.queue_worker import ACCEPT, RELEASE, is_hopeless
 from tests.support import wire
-from tests.support.librdkafka import admin
+from tests.support.librdkafka import admin, read_all
 from tests.support.waiting import wait_until
 
 GROUP, TOPIC, DEAD_LETTERS = "workers", "jobs", "dlq.jobs"
@@ -60,14 +60,14 @@ class Delivery(NamedTuple):
 class Queue:
     """Writes jobs until `finish`, and collects its workers' output."""
 
-    def __init__(self, bootstrap: str, workers: list[AnyProgram]) -> None:
+    def __init__(self, bootstrap: str, workers: list[AnyProgram], producer_class: type[Producer]) -> None:
         self.workers = workers
         self.jobs = 0
         self._bootstrap = bootstrap
         self._failures: list[str] = []
         self._stopping = threading.Event()
         settings = {"enable.idempotence": True, "message.timeout.ms": 600_000, "log_level": 2}
-        self._producer = Producer({"bootstrap.servers": bootstrap, **settings})
+        self._producer = producer_class({"bootstrap.servers": bootstrap, **settings})
         self._thread = threading.Thread(target=self._write, daemon=True)
         self._thread.start()
 
@@ -94,6 +94,8 @@ class Queue:
         """Waits until the group has no lag, checks all that has happened, and returns a summary."""
         self.stop_writing()
         assert self._producer.flush(DEADLINE_S) == 0 and self._failures == []
+        stored = len(read_all(self._bootstrap, TOPIC, PARTITIONS))
+        assert stored == self.jobs, f"the topic has {stored} records for {self.jobs} jobs"
         wait_until(self._has_no_lag, "the queue is empty", DEADLINE_S)
         deliveries = [
             Delivery(kind == "confirmed", int(job), int(verdict), float(asked), float(got), float(sent))
@@ -144,7 +146,7 @@ def check_queue(jobs: int, deliveries: Iterable[Delivery], set_aside: set[int]) 
 
 
 @contextmanager
-def working_queue(directory: Path, bootstrap: str) -> Iterator[Queue]:
+def working_queue(directory: Path, bootstrap: str, producer_class: type[Producer] = Producer) -> Iterator[Queue]:
     client = admin(bootstrap)
     topics = [
         NewTopic(TOPIC, PARTITIONS),
@@ -158,7 +160,8 @@ def working_queue(directory: Path, bootstrap: str) -> Iterator[Queue]:
     group = ConfigResource(ResourceType.GROUP, GROUP, incremental_configs=entries)
     client.incremental_alter_configs([group])[group].result(DEADLINE_S)
     command = [sys.executable, "-P", queue_worker.__file__, bootstrap, GROUP, TOPIC]
-    queue = Queue(bootstrap, [AnyProgram(directory / f"worker{number}", command) for number in range(WORKERS)])
+    workers = [AnyProgram(directory / f"worker{number}", command) for number in range(WORKERS)]
+    queue = Queue(bootstrap, workers, producer_class)
     try:
         for worker in queue.workers:
             worker.start()

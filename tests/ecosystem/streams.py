@@ -57,7 +57,12 @@ class Input:
     """Writes to the topics until stopped, and tracks the application's expected output."""
 
     def __init__(
-        self, bootstrap: str, draw: random.Random, lines_a_second: int = 50, reader: Reader | None = None
+        self,
+        bootstrap: str,
+        draw: random.Random,
+        lines_a_second: int = 50,
+        reader: Reader | None = None,
+        producer_class: type[Producer] = Producer,
     ) -> None:
         """With a `reader` of the results, it keeps to `BACKLOG_MAX`."""
         self._reader = reader
@@ -73,7 +78,7 @@ class Input:
         self._begin_ms = int(time.time() * 1000)
         self._stopping = threading.Event()
         settings = {"enable.idempotence": True, "linger.ms": 5, "partitioner": "murmur2_random", "log_level": 2}
-        self._producer = Producer({"bootstrap.servers": bootstrap, "message.timeout.ms": 600_000, **settings})
+        self._producer = producer_class({"bootstrap.servers": bootstrap, "message.timeout.ms": 600_000, **settings})
         self._thread = threading.Thread(target=self._run, daemon=True)
 
     def start(self) -> Input:

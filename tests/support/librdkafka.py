@@ -24,6 +24,20 @@ class Read(NamedTuple):
     value: bytes
 
 
+class SynchronousProducer(Producer):
+    """Sends its records in `poll` and waits for them, so a partition never has two batches in flight.
+
+    A new leader that runs Apache Kafka can reject the first of two batches, and call the second out of order.
+    librdkafka then bumps its epoch and duplicates records: see broker/replication/leader/rejected_batches.py.
+    """
+
+    def __init__(self, settings: Settings) -> None:
+        super().__init__({**settings, "linger.ms": DEADLINE_S * 1000})
+
+    def poll(self, _timeout_s: float) -> None:
+        self.flush()
+
+
 def admin(bootstrap: str) -> AdminClient:
     return AdminClient({"bootstrap.servers": bootstrap})
 

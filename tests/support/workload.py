@@ -32,6 +32,7 @@ class RecordedLoad:
         first: int = 0,
         burst: int = 64,
         pause_s: float = 0.002,
+        producer_class: type[Producer] = Producer,
         **settings: object,
     ) -> None:
         """After `burst` records it pauses. `settings` are librdkafka's."""
@@ -45,7 +46,7 @@ class RecordedLoad:
         self.next_value = first
         self._stopping = threading.Event()
         defaults = {"enable.idempotence": True, "linger.ms": 1, "message.timeout.ms": 120_000}
-        self._producer = Producer({"bootstrap.servers": bootstrap, "log_level": 0, **defaults, **settings})
+        self._producer = producer_class({"bootstrap.servers": bootstrap, "log_level": 0, **defaults, **settings})
         self._thread = threading.Thread(target=self._run, daemon=True)
 
     def start(self) -> RecordedLoad:

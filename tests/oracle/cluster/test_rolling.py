@@ -22,7 +22,7 @@ from tests.support.apache_kafka import ApacheKafka
 from tests.support.kafka_cluster import KafkaCluster, running_kafka_cluster
 from tests.support.kafka_peer import VERSION
 from tests.support.launcher import BARNABAS
-from tests.support.librdkafka import cluster_of, read_all
+from tests.support.librdkafka import SynchronousProducer, cluster_of, read_all
 from tests.support.long_runs import say
 from tests.support.waiting import wait_until
 from tests.support.workload import RecordedLoad, assert_nothing_lost_or_duplicated, read_values
@@ -60,7 +60,9 @@ def test_a_running_cluster_is_rolled_to_barnabas_and_back(tmp_path: Path) -> Non
     with running_kafka_cluster(cluster):
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap, "log_level": 2})
         admin.create_topics([NewTopic(TOPIC, PARTITIONS)])[TOPIC].result(60)
-        load = RecordedLoad(cluster.bootstrap, TOPIC, PARTITIONS, burst=20, pause_s=0.05, acks="all").start()
+        load = RecordedLoad(
+            cluster.bootstrap, TOPIC, PARTITIONS, burst=20, pause_s=0.05, producer_class=SynchronousProducer, acks="all"
+        ).start()
         programs: list[Callable[[ApacheKafka], object]] = [start_barnabas, ApacheKafka.start]
         with groups_at_work(tmp_path, cluster) as until_they_go_on:
             for program in programs:
@@ -82,10 +84,10 @@ def groups_at_work(directory: Path, cluster: KafkaCluster) -> Iterator[Callable[
     streams.create_topics(bootstrap)
     with (
         streams.application(directory, bootstrap, VERSION, STREAMS, processes=1) as programs,
-        queues.working_queue(directory, bootstrap) as queue,
+        queues.working_queue(directory, bootstrap, SynchronousProducer) as queue,
         closing(Reader(bootstrap, streams.OUTPUTS)) as reader,
     ):
-        source = streams.Input(bootstrap, draw, lines_a_second=5).start()
+        source = streams.Input(bootstrap, draw, lines_a_second=5, producer_class=SynchronousProducer).start()
         of_streams = Faults(nodes, programs, streams.APPLICATION, reader.count, draw)
         of_queue = Faults(nodes, queue.workers, queues.GROUP, queue.count, draw)
 
