@@ -3,6 +3,7 @@
 import shutil
 import sys
 from contextlib import closing
+from statistics import median
 
 import pytest
 
@@ -38,10 +39,15 @@ def broker(tmp_path_factory):
 def test_every_row_runs(broker, tmp_path):
     needs(shutil.which("cc") is not None, "a C compiler")
     plan = Plan(rounds=1, seconds=0, warm_up_max_s=0, floor_program=compile_floor(tmp_path))
+    cpu_us = {broker.name: [], FLOOR: []}
     for row in ROWS:
         series = measure(row, [broker], plan)
-        assert all(each.cpu_us[0] > 0 for each in series.values()), row.name
+        for server, each in series.items():
+            cpu_us[server] += each.cpu_us
         assert FLOOR in series or row.group not in ("produce", "produce, compressed", "fetch"), row.name
+    assert len(cpu_us[broker.name]) == len(ROWS)
+    # Linux updates a running process's CPU time once per scheduler tick, so a single short round can measure zero.
+    assert all(median(each) > 0 for each in cpu_us.values()), cpu_us
 
 
 @pytest.mark.extended
