@@ -27,7 +27,7 @@ from commands.kafka.options import (
     UsageError,
     ValueMode,
 )
-from commands.records.writer import Writer
+from commands.records.writer import RecordRejectedError, Writer
 
 OPTIONS: Final = Options(
     "kafka-producer-perf-test",
@@ -75,6 +75,8 @@ def run(arguments: Sequence[str]) -> int:
             writer.write(topic, ProducerRecord(payload))
             if report.failure:
                 break
+    except RecordRejectedError as error:
+        report.failure = report.failure or str(error)
     finally:
         writer.flush()
         if report.total.records:

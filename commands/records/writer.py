@@ -9,17 +9,23 @@ from contextlib import contextmanager
 from typing import Any, Final
 
 from admin.records import ProducerRecord
-from client.errors import RefusedError
+from client.errors import ClientError, RefusedError
 from commands.connecting.librdkafka import as_client_errors, is_refusal, library, text_of, warn
+from common.escaping import escape
 from common.quantities import pluralize
 from protocol.errors import ErrorCode
 
 SLICE_S: Final = 0.2
-"""The longest wait inside librdkafka, which delays Ctrl-C."""
+"""The longest wait for deliveries inside librdkafka, which delays Ctrl-C."""
 EXPLAIN_AFTER_WAITS: Final = 5
 """After this many waits, an interrupted command prints why it is still running."""
+METADATA_TIMEOUT_S: Final = 5
 ANY_PARTITION: Final = -1
 NOW: Final = 0
+
+
+class RecordRejectedError(ClientError):
+    """librdkafka did not queue a record, so it gets no delivery callback. The writer remains usable."""
 
 
 class Writer:
@@ -40,11 +46,15 @@ class Writer:
     def write(self, topic: str, record: ProducerRecord) -> None:
         self._topic = topic
         with self._translate_errors():
-            while not self._try_produce(topic, record):
-                self._producer.poll(SLICE_S)
-                self._drop_refused()
+            error = self._enqueue(topic, record)
+            if error is not None and error.code() not in (error.MSG_SIZE_TOO_LARGE, error._INVALID_ARG):
+                # librdkafka caches a topic's error for minutes, even if the topic or an ACL has been created since.
+                error = self._refresh_metadata(topic) or self._enqueue(topic, record)
             self._producer.poll(0)
             self._drop_refused()
+        if error is not None:
+            text = error.str().removeprefix("Unable to produce message: ")
+            raise RecordRejectedError(escape(str(RefusedError(error.code(), text, "write", topic=topic))))
 
     def poll(self, timeout_s: float) -> None:
         """Waits for outcomes of records, for at most this long."""
@@ -117,18 +127,33 @@ class Writer:
                 error = errors(errors._AUTHENTICATION, self._refusal)
         self._on_delivery(error, message)
 
-    def _try_produce(self, topic: str, record: ProducerRecord) -> bool:
-        """Passes a record to librdkafka, and returns False if its queue is full."""
+    def _refresh_metadata(self, topic: str) -> Any:
+        """Returns the topic's current error, or None."""
         try:
-            self._producer.produce(
-                topic,
-                record.value,
-                record.key,
-                ANY_PARTITION if record.partition is None else record.partition,
-                headers=record.headers,
-                timestamp=NOW if record.timestamp is None else record.timestamp,
-                on_delivery=self._report_delivery,
-            )
-        except BufferError:
-            return False
-        return True
+            return self._producer.list_topics(topic, METADATA_TIMEOUT_S).topics[topic].error
+        except library().KafkaException as error:
+            return error.args[0]
+
+    def _enqueue(self, topic: str, record: ProducerRecord) -> Any:
+        """Passes a record to librdkafka, waiting while its queue is full. Returns why it was rejected, or None."""
+        while True:
+            try:
+                self._producer.produce(
+                    topic,
+                    record.value,
+                    record.key,
+                    ANY_PARTITION if record.partition is None else record.partition,
+                    headers=record.headers,
+                    timestamp=NOW if record.timestamp is None else record.timestamp,
+                    on_delivery=self._report_delivery,
+                )
+            except BufferError:
+                self._producer.poll(SLICE_S)
+                self._drop_refused()
+            except library().KafkaException as error:
+                if error.args[0].code() != library().KafkaError._FATAL:
+                    return error.args[0]
+                self._producer.poll(0)  # Raises the cause, which this exception does not name.
+                raise
+            else:
+                return None
