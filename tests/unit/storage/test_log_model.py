@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from itertools import product
 from typing import NamedTuple
 
+import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import invariant, rule
@@ -205,3 +207,20 @@ class LogMachine(MachineOfOneLog):
 
 LogMachine.TestCase.settings = settings(max_examples=60, stateful_step_count=30, deadline=None)
 TestLog = LogMachine.TestCase
+
+
+@pytest.mark.parametrize("stops", list(product(["kill", "power_cut", "stop_cleanly"], repeat=2)), ids="-".join)
+@pytest.mark.parametrize("where", [0.0, 0.5])
+@pytest.mark.parametrize("start_offset", [0, 5])
+def test_a_truncated_log_opens_after_any_stops(start_offset, where, stops):
+    machine = LogMachine()
+    machine.begin(seed=None)
+    if start_offset:
+        machine.start_over(start_offset)
+    for _ in range(5):
+        machine.append_as_follower(1)
+    machine.stop_cleanly()
+    machine.truncate(where)
+    for stop in *stops, "stop_cleanly":
+        getattr(machine, stop)()
+        machine.same_batches()
