@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from itertools import product
+from operator import methodcaller
 from typing import NamedTuple
 
 import pytest
@@ -224,3 +225,35 @@ def test_a_truncated_log_opens_after_any_stops(start_offset, where, stops):
     for stop in *stops, "stop_cleanly":
         getattr(machine, stop)()
         machine.same_batches()
+
+
+OPERATIONS = (
+    methodcaller("append", count=4, new_epoch=True, timestamp=5),
+    methodcaller("truncate", where=0.0),
+    methodcaller("truncate", where=0.5),
+    methodcaller("start_over", ahead=0),
+    methodcaller("start_over", ahead=3),
+    methodcaller("advance_log_start", where=1.0),
+    *map(methodcaller, ["roll", "flush", "checkpoint", "retention", "stop_cleanly", "kill", "power_cut"]),
+)
+
+
+@pytest.mark.parametrize("length", [2, pytest.param(4, marks=pytest.mark.long)])
+@pytest.mark.parametrize("batches", [3, 12], ids=["one segment", "two segments"])
+@pytest.mark.parametrize("first", ["stop_cleanly", "checkpoint"])
+def test_every_short_sequence_of_operations(first, batches, length):
+    """Random examples rarely reach a bug that needs several specific operations in a row."""
+    for seed, operations in enumerate(product(OPERATIONS, repeat=length)):
+        machine = LogMachine()
+        machine.begin(seed=seed)
+        for _ in range(batches):
+            machine.append_as_follower(1)
+        try:
+            for operation in methodcaller(first), *operations, methodcaller("stop_cleanly"):
+                operation(machine)
+                machine.same_batches()
+            machine.look_up(6)
+            machine.epochs(0)
+        except Exception as error:
+            error.add_note(f"{seed=}, {operations=}")
+            raise
