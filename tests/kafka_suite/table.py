@@ -1,7 +1,7 @@
 """The outcome of each test on Apache Kafka and on Barnabas, and the document that lists them: `outcomes.md`.
 
 `outcomes.tsv` holds class, test, the outcome on Apache Kafka and here, and is written by the runner. `reasons.tsv` is
-kept by hand: a pattern of `class#test`, whether the tests are run here at all, and why they do not pass.
+kept by hand: a pattern of `class#test`, `run`, `flaky` or `not run`, and why the tests do not pass.
 """
 
 from __future__ import annotations
@@ -34,6 +34,7 @@ Outcomes = dict[Test, dict[str, str]]
 class Reason:
     pattern: str
     is_run: bool
+    is_flaky: bool
     text: str
 
     def covers(self, test: Test) -> bool:
@@ -42,7 +43,7 @@ class Reason:
 
 @cache
 def reasons() -> tuple[Reason, ...]:
-    return tuple(Reason(pattern, run == "run", text) for pattern, run, text in _rows(REASONS))
+    return tuple(Reason(pattern, run != NOT_RUN, run == "flaky", text) for pattern, run, text in _rows(REASONS))
 
 
 def reason_of(test: Test) -> Reason | None:

@@ -54,7 +54,7 @@ def _needs_reason(by_broker: dict[str, str]) -> bool:
 def test_no_reason_is_left_over() -> None:
     used = {table.reason_of(test) for test, each in table.read_outcomes().items() if _needs_reason(each)}
     # The reason of a flaky test still applies after a run in which it passed.
-    used |= {reason for reason in table.reasons() if reason.text.startswith("It fails in some runs")}
+    used |= {reason for reason in table.reasons() if reason.is_flaky}
     assert [reason.pattern for reason in table.reasons() if reason.is_run and reason not in used] == []
 
 
