@@ -105,11 +105,17 @@ class Bank:
                 self._retrying(teller.commit_transaction)
                 if not self._stopping.is_set():
                     self.committed_at_ms[number] = time.time_ns() // 1_000_000
-            except (KafkaException, SystemError):
-                try:
-                    self._retrying(teller.abort_transaction)
-                except KafkaException:
-                    teller = self._transactional("teller")
+            except (KafkaException, SystemError) as error:
+                teller = self._recover(teller, error)
+
+    def _recover(self, teller, error):
+        """Returns a producer that can begin a transaction."""
+        # After a fatal error during a commit, librdkafka can reject every abort with a retriable error.
+        if not (isinstance(error, KafkaException) and error.args[0].fatal()):
+            with suppress(KafkaException):
+                self._retrying(teller.abort_transaction)
+                return teller
+        return self._transactional("teller")
 
     def _read(self, protocol):
         settings = {"group.protocol": protocol, "enable.auto.commit": True, "auto.commit.interval.ms": 100}
