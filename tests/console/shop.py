@@ -10,7 +10,7 @@ from confluent_kafka import Producer
 
 from client.client import CONTROLLER, Client
 from client.groups import commit
-from client.offsets import LATEST, leaders, offsets_from
+from client.offsets import LATEST, leaders, list_offsets, offsets_from
 from client.schemas.registry import PROTOBUF, Definition, Registry
 from client.schemas.serde import Serde, Target
 from client.topics import NewTopic, create_topic
@@ -43,7 +43,13 @@ def create(client: Client, *topics: NewTopic) -> None:
     """Waits for their leaders."""
     for topic in topics:
         create_topic(client, topic)
-        wait_until(lambda: None not in (leaders(client, [topic.name]).values() or [None]))  # noqa: B023
+        await_leaders(client, topic.name)
+
+
+def await_leaders(client: Client, topic: str) -> None:
+    """Waits until they serve the topic. Apache Kafka names a leader in its metadata before that has opened the log."""
+    partitions = wait_until(lambda: leaders(client, [topic]))
+    wait_until(lambda: list_offsets(client, dict.fromkeys(partitions, LATEST)).keys() == partitions.keys())
 
 
 def create_many(client: Client, count: int) -> None:

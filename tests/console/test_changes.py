@@ -23,6 +23,7 @@ from protocol.records.record import Header, Record
 from tests.console import shop
 from tests.console.conftest import Served
 from tests.console.forms import ORIGIN, filled, send
+from tests.console.shop import await_leaders
 from tests.support.asgi import ask
 from tests.support.hanging_transaction import make_hanging
 from tests.support.queues import queue_with_dead_letters, reject_all
@@ -32,6 +33,8 @@ from tests.support.waiting import wait_until
 def create(served: Served, name: str, **fields: str) -> None:
     answer = send(served.app, "/new-topic", name=name, **fields)
     assert (answer.status, answer.headers["location"]) == (303, f"/topics/{name}")
+    with served.connect() as client:
+        await_leaders(client, name)
 
 
 def test_a_topic_is_created_changed_and_deleted(served: Served) -> None:
