@@ -96,7 +96,7 @@ def test_a_log_that_cannot_be_compacted_is_named_with_the_reason(
     producer = Producer({"bootstrap.servers": node.bootstrap})
     producer.produce("users", b"one", b"alice")
     producer.flush()
-    (log,) = node.directory.glob("**/users-0/*.log")
+    (log,) = (node.data / "users-0").glob("*.log")
     with log.open("r+b") as file:
         file.seek(-1, SEEK_END)
         file.write(b"!")

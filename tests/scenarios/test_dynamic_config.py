@@ -109,7 +109,8 @@ class Topic:
         self.name = name
         self.id = topic_id
         self.timestamp = 0
-        self.directory = next(data.glob(f"**/{name}-0"))
+        self.directory = data / f"{name}-0"
+        assert self.directory.is_dir()
 
     def set(self, key: str, value: str) -> None:
         alter(self.client, TOPIC, self.name, (key, SET, value))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import glob
 import subprocess
 from contextlib import suppress
 from pathlib import Path
@@ -67,6 +68,12 @@ def store_processes(node_pid: int) -> list[psutil.Process]:
         with suppress(psutil.Error):
             found += [child] if "store-for-node" in child.cmdline() else []
     return found
+
+
+def objects_in(folder: Path, pattern: str = "*/*/*") -> set[Path]:
+    """Returns the files of a folder store. `Path.glob` would raise if a broker removed a folder during the listing."""
+    names = glob.glob(pattern, root_dir=folder, recursive=True, include_hidden=True)
+    return {folder / name for name in names if (folder / name).is_file()}
 
 
 def wait_until_remote(bootstrap: str, topic: str, offset: int) -> None:

@@ -27,6 +27,7 @@ from tests.support.tiering import (
     LATEST,
     QUICK_TIERING,
     TIERED_TOPIC,
+    objects_in,
     offset_at,
     wait_until_remote,
 )
@@ -39,10 +40,6 @@ TOPIC = "events"
 def settings_for(folder):
     folder.mkdir(exist_ok=True)
     return {**QUICK_TIERING, "barnabas.tiered.url": folder.as_uri()}
-
-
-def objects_in(folder):
-    return {path for path in folder.glob("*/*/*") if path.is_file()}
 
 
 def write_transactions(bootstrap):

@@ -17,6 +17,7 @@ from tests.support.tiering import (
     LATEST,
     TIERED_TOPIC,
     aiven_settings,
+    objects_in,
     offset_at,
     wait_until_remote,
 )
@@ -84,8 +85,12 @@ def settings_of(tmp_path, compresses, encrypts):
     }
 
 
+def manifest_files(tmp_path):
+    return sorted(objects_in(tmp_path / "objects", "**/*.rsm-manifest"))
+
+
 def manifests(tmp_path):
-    return [json.loads(path.read_text()) for path in sorted((tmp_path / "objects").rglob("*.rsm-manifest"))]
+    return [json.loads(path.read_text()) for path in manifest_files(tmp_path)]
 
 
 def segment_files(tmp_path):
@@ -175,4 +180,4 @@ def test_barnabas_and_kafka_run_in_one_cluster(tmp_path):
 
         end = offset_at(kafka.bootstrap, TOPIC, LATEST)
         assert run_line(f"topic trim {TOPIC} --before {end} --yes", kafka.bootstrap).code == 0
-        wait_until(lambda: not manifests(tmp_path), "Kafka deletes the objects of both")
+        wait_until(lambda: not manifest_files(tmp_path), "Kafka deletes the objects of both")
