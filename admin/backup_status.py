@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
-_PREFIX: Final = "barnabas.backup.status."
+from protocol.extensions.backup_status import BACKUP_STATUS_PREFIX
+
 _FIELDS: Final = (
     "state",
     "reason",
@@ -17,7 +18,7 @@ _FIELDS: Final = (
     "proven.age.ms",
     "unproven.ms",
 )
-STATUS_KEYS: Final = tuple(_PREFIX + each for each in _FIELDS)
+STATUS_KEYS: Final = tuple(BACKUP_STATUS_PREFIX + each for each in _FIELDS)
 OK: Final = "ok"
 STARTING: Final = "starting"
 

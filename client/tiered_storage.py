@@ -13,9 +13,9 @@ from client.configs import BROKER
 from client.errors import ClientError, RefusedError, check
 from client.offsets import leaders
 from protocol.errors import ErrorCode
+from protocol.extensions.tiering_status import PARTITIONS_KEY, VERIFY_KEY, TieredPartition, VerifiedPart
 from protocol.ids import TopicPartition
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
-from protocol.tiering_status import PARTITIONS_KEY, VERIFY_KEY, TieredPartition, VerifiedPart
 
 T = TypeVar("T")
 

@@ -110,9 +110,9 @@ STREAMS_GROUP_TOPOLOGY_DESCRIPTION_UPDATE: Final = 93
 UNREGISTER_CONTROLLER: Final = 94
 
 BARNABAS_BACKUP: Final = 32000
+"""The one private API (extensions/backup_api.py). Its key is far from Kafka's."""
 NODE_SOFTWARE: Final = "barnabas-node"
 """Controllers advertise the private API to clients of this name."""
-"""The one private API (backup_api.py). Its key is far from Kafka's."""
 BACKUP_CLIENT_ID: Final = "__barnabas_backup"
 """ApiVersions lists the private API only for this client id."""
 
@@ -255,7 +255,7 @@ APIS: Final[dict[int, ApiSpec]] = _ApiTable(
 
 def _classes(kind: str) -> LazyClasses:
     places = {key: f"protocol.messages.{api.module}:{api.name}{kind}" for key, api in APIS.items()}
-    return LazyClasses({**places, BARNABAS_BACKUP: f"protocol.backup_api:BarnabasBackup{kind}"})
+    return LazyClasses({**places, BARNABAS_BACKUP: f"protocol.extensions.backup_api:BarnabasBackup{kind}"})
 
 
 _REQUESTS: Final = _classes("Request")

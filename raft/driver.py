@@ -21,6 +21,7 @@ from typing import Any, NamedTuple, Protocol
 
 from common.peer_errors import PeerErrorLog
 from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.voter_conditions import Conditions
 from protocol.ids import OffsetAndEpoch
 from protocol.messages.fetch import FetchResponse
 from protocol.messages.fetch_snapshot import FetchSnapshotResponse
@@ -140,8 +141,7 @@ class RaftDriver:
         transport: Transport | None = None,
         append_linger_ms: float = 0,
         peer_errors: PeerErrorLog | None = None,
-        is_disk_full: Callable[[], bool] = lambda: False,
-        is_certificate_expired: Callable[[], bool] = lambda: False,
+        conditions: Callable[[], Conditions] = tuple,
     ) -> None:
         self.config = config
         self._log = replicated_log
@@ -153,8 +153,7 @@ class RaftDriver:
         self._on_fault = on_fault
         self._transport: Transport = transport or NoTransport()
         self._peer_errors = peer_errors
-        self._is_disk_full = is_disk_full
-        self._is_certificate_expired = is_certificate_expired
+        self._conditions = conditions
         self._addresses = AddressBook()
         self._quorum: Quorum | None = None
         self._effects: deque[Effect] = deque()
@@ -479,8 +478,7 @@ class RaftDriver:
     def _step(self, event: Event) -> None:
         if self._fault is not None or self._quorum is None:
             return
-        self._quorum.is_disk_full = self._is_disk_full()
-        self._quorum.is_certificate_expired = self._is_certificate_expired()
+        self._quorum.conditions = self._conditions()
         try:
             effects = self._quorum.step(event, self._now())
         except Exception as fault:

@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
+from protocol.extensions.voter_conditions import Conditions
 from protocol.ids import Uuid
 from raft.events import Now
 from raft.voters import NO_ENDPOINTS, Endpoints, ReplicaKey, VoterNode, VoterSet
@@ -36,8 +37,7 @@ class ReplicaProgress:
     last_fetch_timestamp: int = -1
     last_caught_up_timestamp: int = -1
     leader_end_at_last_fetch: int = -1
-    is_disk_full: bool = False
-    is_certificate_expired: bool = False
+    conditions: Conditions = ()
 
     def on_fetch(self, fetch_offset: int, leader_end_offset: int, now: Now) -> None:
         if fetch_offset >= leader_end_offset:

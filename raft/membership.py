@@ -15,8 +15,9 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from protocol.errors import ErrorCode, error_code
 from protocol.exchange import first_request
-from protocol.expired_certificates import mark_certificate_expired
-from protocol.full_directories import mark_metadata_disk_full
+from protocol.extensions.voter_conditions import (
+    set_conditions,
+)
 from protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
 from protocol.messages.api_versions import ApiVersionsResponse
 from protocol.messages.describe_quorum import DescribeQuorumRequest, DescribeQuorumResponse
@@ -95,10 +96,7 @@ def _replica_state(
     )
     if version >= 2:
         state.replica_directory_id = progress.key.wire_directory_id
-    if quorum.is_disk_full if is_leader else progress.is_disk_full:
-        mark_metadata_disk_full(state)
-    if quorum.is_certificate_expired if is_leader else progress.is_certificate_expired:
-        mark_certificate_expired(state)
+    set_conditions(state, quorum.conditions if is_leader else progress.conditions)
     return state
 
 

@@ -28,6 +28,7 @@ from typing import Final, TypeAlias
 from common.log_throttle import LogThrottle
 from common.peer_errors import PeerErrorLog
 from protocol.errors import ErrorCode
+from protocol.extensions.voter_conditions import Conditions
 from protocol.schema import Message
 from raft import dispatch, elections, membership, replication
 from raft.candidate import Candidate, EpochElection, Nominee, Prospective
@@ -115,7 +116,7 @@ class Quorum:
         self.committed_offset = outline.start_offset  # the highest high watermark ever known here
         self.synced_offset = outline.start_offset  # the log is durable below this
         self.truncations = 0
-        self.is_disk_full = self.is_certificate_expired = False  # set by the driver, and only reported
+        self.conditions: Conditions = ()  # set by the driver, and only reported
         self.installing = False  # a snapshot is being frozen; no fetch or election until then
         self.leader_heard_ms = -INFINITY  # when a leader last served a fetch, or we last had a majority
         self.upgrade_error: ErrorCode | None = None

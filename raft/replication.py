@@ -15,8 +15,10 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from protocol.errors import DecodeError, ErrorCode, error_code
-from protocol.expired_certificates import is_certificate_expired, mark_certificate_expired
-from protocol.full_directories import is_metadata_disk_full, mark_metadata_disk_full
+from protocol.extensions.voter_conditions import (
+    read_conditions,
+    set_conditions,
+)
 from protocol.ids import METADATA_TOPIC_ID, OffsetAndEpoch
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.fetch_snapshot import FetchSnapshotRequest, FetchSnapshotResponse
@@ -134,8 +136,7 @@ def _on_progress(quorum: Quorum, request: FetchRequest, partition: FetchRequest.
     duplicate_directories = leader.duplicate_directories(key)
     if duplicate_directories is not None:
         disagreements.on_duplicate_id(quorum, replica_id, duplicate_directories)
-    leader.progress(key).is_disk_full = is_metadata_disk_full(request)
-    leader.progress(key).is_certificate_expired = is_certificate_expired(request)
+    leader.progress(key).conditions = read_conditions(request)
     if leader.on_fetch(key, partition.fetch_offset, quorum.outline.end_offset, quorum.now):
         quorum.on_high_watermark(leader)
 
@@ -255,10 +256,7 @@ def _send_fetch(quorum: Quorum, node: Node) -> float:
             max_bytes=config.fetch_max_bytes,
             max_wait_ms=config.fetch_max_wait_ms,
         )
-        if quorum.is_disk_full:
-            mark_metadata_disk_full(request)
-        if quorum.is_certificate_expired:
-            mark_certificate_expired(request)
+        set_conditions(request, quorum.conditions)
         return request
 
     return quorum.send(node, make)

@@ -27,6 +27,7 @@ from broker.node.formatting import METADATA_DIRECTORY
 from broker.process.format_command import check_new
 from broker.process.process_folders import problem_without_processes
 from config.node_config import NodeConfig
+from protocol.extensions.files import RESTORE_GENERATION, RESTORE_IN_PROGRESS
 from protocol.ids import TopicPartition
 from raft.quorum_state import FILE_NAME as QUORUM_STATE
 from raft.quorum_state import ElectionState, QuorumStateFile
@@ -38,7 +39,7 @@ from restore.logs import BuiltLog
 from restore.plan import RestorePlan
 from restore.segments import Hole
 from storage import checkpoints
-from storage.checkpoints import LOCK, META_PROPERTIES, RESTORE_GENERATION, RESTORE_IN_PROGRESS, MetaProperties
+from storage.checkpoints import LOCK, META_PROPERTIES, MetaProperties
 from storage.directory_names import parse_name
 from storage.files import Files, make_dirs_durably
 from storage.identity import read_meta_properties, write_meta_properties

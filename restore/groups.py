@@ -20,7 +20,7 @@ from broker.coordinator.share_state.stored_state import StoredStates, snapshot_r
 from broker.coordinator.share_state.values import complete_count_from
 from protocol.coordinator import group, share_group, streams_group
 from protocol.coordinator.serde import GROUP_RECORDS, SHARE_RECORDS, CoordinatorRecord, record_types_of
-from protocol.coordinator.topic_id_header import topic_id_in, with_topic_id
+from protocol.extensions.topic_id_header import topic_id_in, with_topic_id
 from protocol.ids import ZERO_UUID, TopicIdPartition, TopicPartition, Uuid
 from protocol.records.batch import RecordBatch
 from protocol.records.control import decode_end_transaction_marker

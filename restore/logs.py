@@ -15,8 +15,8 @@ from msgspec.structs import replace
 
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
 from protocol.coordinator.serde import CoordinatorRecord, encode_key, encode_value
-from protocol.coordinator.topic_id_header import headers_of
 from protocol.errors import ApiError
+from protocol.extensions.topic_id_header import headers_of
 from protocol.ids import TopicIdPartition, TopicPartition
 from protocol.records.batch import RecordBatch
 from protocol.records.builder import RecordsBuilder, build_end_transaction_marker

@@ -31,17 +31,8 @@ CLEANER_OFFSET_CHECKPOINT: Final = "cleaner-offset-checkpoint"
 LEADER_EPOCH_CHECKPOINT: Final = "leader-epoch-checkpoint"
 PARTITION_METADATA: Final = "partition.metadata"
 META_PROPERTIES: Final = "meta.properties"
-MIGRATED_META_PROPERTIES: Final = "meta.properties.migrated"
-"""The node's identity in a directory that can still be rolled back to a ZooKeeper-mode broker, which reads
-meta.properties."""
 CLEAN_SHUTDOWN: Final = ".kafka_cleanshutdown"
 LOCK: Final = ".lock"
-RESTORE_GENERATION: Final = "restore-generation"
-"""The id of the restore, on a restored broker that is no controller and so begins without metadata."""
-RESTORE_IN_PROGRESS: Final = "restore-in-progress"
-"""It is in the metadata directory until `barnabas restore` has finished."""
-SHARED_REMOTE_SEGMENTS: Final = "shared-remote-segments"
-"""In the metadata directory of a broker that must not delete remote segments, because another cluster reads them."""
 
 VERSION: Final = 0
 _CONTROLS: Final = {"t": "\t", "n": "\n", "f": "\f", "r": "\r"}

@@ -18,10 +18,10 @@ import threading
 from contextlib import suppress
 from typing import Final
 
+from protocol.extensions.files import RESERVE_FILE
 from storage.failures import DiskFullError
 from storage.files import Files
 
-RESERVE_FILE: Final = ".reserve"
 AUTOMATIC: Final = -1
 """The reserve is a sixteenth of the disk, and at most AUTOMATIC_BYTES_MAX."""
 AUTOMATIC_BYTES_MAX: Final = 64 << 20

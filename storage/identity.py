@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from protocol.extensions.files import MIGRATED_META_PROPERTIES
 from protocol.ids import Uuid, uuid_to_string
 from storage import checkpoints
 from storage.checkpoints import MetaProperties
@@ -53,7 +54,7 @@ def read_meta_properties(files: ReadableFiles, path: str) -> MetaProperties | No
     found = _read(files, f"{path}/{checkpoints.META_PROPERTIES}")
     if found is not None and found.version > 0:
         return found
-    return _read(files, f"{path}/{checkpoints.MIGRATED_META_PROPERTIES}") or found
+    return _read(files, f"{path}/{MIGRATED_META_PROPERTIES}") or found
 
 
 def ignores_letter_case(files: ReadableFiles, path: str) -> bool:
@@ -70,13 +71,13 @@ def _read(files: ReadableFiles, path: str) -> MetaProperties | None:
 
 def is_returnable(files: ReadableFiles, path: str) -> bool:
     """Whether the directory can still be given back to a broker with ZooKeeper."""
-    return files.exists(f"{path}/{checkpoints.MIGRATED_META_PROPERTIES}")
+    return files.exists(f"{path}/{MIGRATED_META_PROPERTIES}")
 
 
 def keep_for_good(files: Files, path: str) -> None:
     """Makes the node's identity the only one. The ZooKeeper-era file is kept under another name."""
     current = f"{path}/{checkpoints.META_PROPERTIES}"
-    beside = f"{path}/{checkpoints.MIGRATED_META_PROPERTIES}"
+    beside = f"{path}/{MIGRATED_META_PROPERTIES}"
     found = _read(files, current)
     if found is None or found.version == 0:
         if found is not None:

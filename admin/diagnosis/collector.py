@@ -51,14 +51,13 @@ from client.tiered_storage import tiered_partitions_of
 from client.topics import describe_topics, find_hidden_topics
 from common.quantities import pluralize
 from protocol.errors import ErrorCode
-from protocol.expired_certificates import is_certificate_expired
-from protocol.full_directories import is_metadata_disk_full
+from protocol.extensions.safeguards import SAFEGUARDS_KEY, Safeguard
+from protocol.extensions.tiering_status import STORE_ERROR_KEY
+from protocol.extensions.voter_conditions import is_certificate_expired, is_metadata_disk_full
 from protocol.ids import TopicPartition
 from protocol.internal_topics import COORDINATOR_TOPICS, INTERNAL_TOPICS, REMOTE_LOG_METADATA_TOPIC
 from protocol.messages.describe_quorum import DescribeQuorumResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
-from protocol.safeguards import SAFEGUARDS_KEY, Safeguard
-from protocol.tiering_status import STORE_ERROR_KEY
 
 RETRY_TIMEOUT_S: Final = 5.0
 """How long a part is retried after a retriable error."""

@@ -11,8 +11,8 @@ from typing import Final
 
 import msgspec
 
-from protocol.safeguards import Safeguard
-from protocol.tiering_status import TieredPartition
+from protocol.extensions.safeguards import Safeguard
+from protocol.extensions.tiering_status import TieredPartition
 
 FORMAT: Final = 1
 

@@ -13,8 +13,8 @@ from broker.backup.messages import Call, Reply
 from broker.backup.status import BackupError, UnsupportedError
 from broker.metadata.registrations import Endpoint
 from broker.network.peer import Peer
-from protocol.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
 from protocol.errors import ErrorCode
+from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
 from protocol.schema import UnsupportedVersionError
 
 T = TypeVar("T")

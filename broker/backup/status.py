@@ -7,6 +7,8 @@ from typing import ClassVar
 
 import msgspec
 
+from protocol.extensions.backup_status import BACKUP_STATUS_PREFIX
+
 
 class State(enum.StrEnum):
     STARTING = "starting"
@@ -58,7 +60,7 @@ class BackupStatus(msgspec.Struct, frozen=True):
             "proven.age.ms": self.proven_age_ms,
             "unproven.ms": self.unproven_ms,
         }
-        return {f"barnabas.backup.status.{name}": str(value) for name, value in values.items()}
+        return {BACKUP_STATUS_PREFIX + name: str(value) for name, value in values.items()}
 
 
 class BackupError(Exception):

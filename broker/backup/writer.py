@@ -25,8 +25,8 @@ from broker.backup.take_over import adopt, may_take_over
 from broker.environment.retention_clock import TRUSTED_AFTER_S
 from broker.environment.time_slicing import in_slices
 from broker.metadata.image import MetadataImage
+from protocol.extensions.safeguards import Reason
 from protocol.ids import ZERO_UUID
-from protocol.safeguards import Reason
 from storage.backup.encoding import decode_point, encode_point
 from storage.backup.points import (
     FIRST_NUMBER,

@@ -30,8 +30,8 @@ from broker.metadata.publishers import LoaderManifest
 from broker.metadata.registrations import Endpoint
 from common.peer_errors import LOG_AFTER_S, PeerErrorLog
 from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.full_directories import set_full_directories
 from protocol.features import VersionRange
-from protocol.full_directories import set_full_directories
 from protocol.ids import Uuid
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 from protocol.messages.broker_registration import BrokerRegistrationRequest, BrokerRegistrationResponse

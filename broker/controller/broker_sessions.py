@@ -19,7 +19,7 @@ from broker.environment.environment import Clock
 from broker.metadata.image import MetadataImage
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.registrations import BrokerRegistration, Endpoint
-from protocol.full_directories import read_full_directories
+from protocol.extensions.full_directories import read_full_directories
 from protocol.ids import Uuid
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest
 from protocol.messages.broker_registration import BrokerRegistrationRequest

@@ -11,7 +11,7 @@ from typing import Final
 
 from broker.environment.environment import Clock
 from broker.environment.safeguards import Safeguards
-from protocol.safeguards import Reason
+from protocol.extensions.safeguards import Reason
 
 STEP_MS: Final = 5 * 60_000
 """Smaller changes are ordinary corrections."""

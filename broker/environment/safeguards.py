@@ -1,4 +1,5 @@
-"""Keeps the node's active data safeguards (`protocol/safeguards.py`) for the log, the metric and `doctor`."""
+"""Keeps the node's active data safeguards
+(`protocol/extensions/safeguards.py`) for the log, the metric and `doctor`."""
 
 from __future__ import annotations
 
@@ -9,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from protocol.safeguards import Reason, Safeguard
+from protocol.extensions.safeguards import Reason, Safeguard
 
 logger = logging.getLogger(__name__)
 

@@ -22,7 +22,7 @@ from config.mistakes import similar_key
 from config.node_config import NodeConfig
 from config.stored_settings import KEEPING_VALUES, topic_problems
 from config.tiered_topics import ENABLE, is_tiered_and_compacted
-from protocol.safeguards import Reason
+from protocol.extensions.safeguards import Reason
 
 logger = logging.getLogger(__name__)
 

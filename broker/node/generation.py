@@ -8,9 +8,9 @@ from broker.metadata.image import MetadataImage
 from broker.metadata.raft_log import KafkaMetadataLog
 from broker.network.generations import ORIGINAL, UNKNOWN
 from config.restore_keys import GENERATION, METADATA_OFFSET_GAP
+from protocol.extensions.files import RESTORE_GENERATION
 from protocol.metadata.configs import ConfigRecord
 from raft.snapshots import LoadedSnapshot, read_all
-from storage.checkpoints import RESTORE_GENERATION
 from storage.files import Files
 
 

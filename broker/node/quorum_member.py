@@ -41,6 +41,8 @@ from broker.security.quotas.node_quotas import NodeQuotas
 from common.peer_errors import PeerErrorLog
 from config.node_config import NodeConfig
 from credentials.outgoing import Outgoing
+from protocol.extensions.tags import Tag
+from protocol.extensions.voter_conditions import Conditions
 from protocol.features import supported_features
 from protocol.ids import Uuid
 from raft.driver import RaftDriver
@@ -172,8 +174,7 @@ class QuorumMember:
             transport=self._transport,
             append_linger_ms=_append_linger_ms(config),
             peer_errors=self.peer_errors,
-            is_disk_full=lambda: self._space.is_full,
-            is_certificate_expired=self._is_certificate_expired,
+            conditions=self._conditions,
         )
         self.majority = MajorityMonitor(
             config.node_id, lambda: self.raft.voters, config.controller_listener_names[0], _is_refused
@@ -233,6 +234,10 @@ class QuorumMember:
                 config.controller_quorum_retry_backoff_ms / 1000,
             )
             self.loader.add_rest_listener(self._register_controller)
+
+    def _conditions(self) -> Conditions:
+        full = (Tag.DISK_FULL,) if self._space.is_full else ()
+        return (*full, Tag.CERTIFICATE_EXPIRED) if self._is_certificate_expired() else full
 
     @property
     def traffic(self) -> Traffic:

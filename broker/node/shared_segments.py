@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from protocol.safeguards import Reason
-from storage.checkpoints import SHARED_REMOTE_SEGMENTS
+from protocol.extensions.files import SHARED_REMOTE_SEGMENTS
+from protocol.extensions.safeguards import Reason
 
 if TYPE_CHECKING:
     from broker.backup.service import BackupService

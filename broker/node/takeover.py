@@ -15,12 +15,12 @@ from __future__ import annotations
 import logging
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
-from typing import Final
 
 from broker.environment.errors import StartupError
 from broker.metadata.raft_log import DIRECTORY_NAME
 from config.node_config import NodeConfig
 from protocol.errors import DecodeError
+from protocol.extensions.files import MIGRATED_META_PROPERTIES, MIGRATION_DONE
 from protocol.ids import OffsetAndEpoch, Uuid, derived_id
 from protocol.metadata.topics import TopicRecord
 from raft.quorum_state import FILE_NAME as QUORUM_STATE
@@ -29,7 +29,6 @@ from raft.snapshots import SUFFIX, LoadedSnapshot, SnapshotError, file_name, par
 from storage.checkpoints import (
     LOCK,
     META_PROPERTIES,
-    MIGRATED_META_PROPERTIES,
     PARTITION_METADATA,
     MetaProperties,
     decode_meta_properties,
@@ -39,8 +38,6 @@ from storage.checkpoints import (
 from storage.directory_names import DirectoryKind, parse_name
 from storage.files import Files, make_dirs_durably
 from storage.log_folders import describe_foreign
-
-DONE: Final = "migrated-metadata"
 
 logger = logging.getLogger(__name__)
 
@@ -79,7 +76,7 @@ def take_over(config: NodeConfig, files: Files, new_uuid: Callable[[], Uuid]) ->
             _write_topic_ids(files, directory, topic_ids)
             if directory == config.metadata_log_dir:
                 _install_metadata(config, files, directory, parsed.snapshot_id, name, content)
-            files.write_atomically(f"{directory}/{DONE}", name.encode())
+            files.write_atomically(f"{directory}/{MIGRATION_DONE}", name.encode())
     logger.info("%s of cluster %s taken over from ZooKeeper", ", ".join(directories), cluster_id)
 
 
@@ -121,7 +118,7 @@ def _directory_id(files: Files, config: NodeConfig, cluster_id: str, directory: 
 def _done_with(files: Files, directory: str) -> str | None:
     """Returns the name of the snapshot with which the directory was taken over last."""
     try:
-        return files.read_bytes(f"{directory}/{DONE}").decode(errors="replace")
+        return files.read_bytes(f"{directory}/{MIGRATION_DONE}").decode(errors="replace")
     except FileNotFoundError:
         return None
 
@@ -145,7 +142,8 @@ def _refuse_another(files: Files, directory: str, snapshot_id: OffsetAndEpoch) -
         raise StartupError(
             f"{directory} has the cluster's metadata since it left ZooKeeper, and began with {name}. The property file "
             f"names {file_name(snapshot_id)}, as the cluster was long ago: take the file that the node had before. "
-            f"Only if the new nodes have never served, remove {directory}/{DONE}, and this one begins with the other"
+            f"Only if the new nodes have never served, remove {directory}/{MIGRATION_DONE}, and this one "
+            "begins with the other"
         )
 
 

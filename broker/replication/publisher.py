@@ -46,8 +46,8 @@ from broker.replication.topic_settings import TopicSettings, effective_overrides
 from common.log_throttle import LogThrottle
 from config.dynamic import ConfigLayers
 from protocol.errors import ApiError, ErrorCode, StorageError
+from protocol.extensions.safeguards import Reason
 from protocol.ids import TopicPartition, Uuid, uuid_to_string
-from protocol.safeguards import Reason
 from storage.directory import LoadJob, LogDirectory
 from storage.failures import ForeignFolderError, TransientStorageError
 from storage.log import Log

@@ -11,7 +11,7 @@ from storage.transaction_index import AbortedTransaction
 
 if TYPE_CHECKING:
     from broker.replication.replica import Replica
-    from protocol.tiering_status import TieredPartition, VerifiedPart
+    from protocol.extensions.tiering_status import TieredPartition, VerifiedPart
 
 
 class RemoteRecords(NamedTuple):

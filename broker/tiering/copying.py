@@ -26,8 +26,8 @@ from broker.tiering.storage_manager import RemoteStorageManager
 from broker.tiering.work_queue import WorkQueue
 from common.log_throttle import LogThrottle
 from protocol.errors import ApiError, ErrorCode, StorageError
+from protocol.extensions.safeguards import Reason
 from protocol.ids import uuid_to_string
-from protocol.safeguards import Reason
 from storage.log import Log
 from storage.log_config import LogConfig
 from storage.readable_log import floor_of

@@ -28,8 +28,8 @@ from broker.tiering.work_queue import WorkQueue
 from common.log_throttle import LogThrottle
 from config.tiered_topics import ENABLE
 from protocol.errors import ApiError, StorageError
+from protocol.extensions.safeguards import Reason
 from protocol.ids import Uuid
-from protocol.safeguards import Reason
 from storage.log import Log
 from storage.remote.errors import StoreError
 from storage.remote.expiration import LocalPart, expired_unreferenced, failed_copies, obsolete_segments, retained_start

@@ -19,8 +19,8 @@ from broker.tiering.metadata_topic import MetadataTopic
 from broker.tiering.storage_manager import RemoteStorageManager
 from broker.tiering.work_queue import WorkQueue
 from protocol.errors import ApiError, StorageError
+from protocol.extensions.safeguards import Reason
 from protocol.ids import Uuid
-from protocol.safeguards import Reason
 from storage.remote.errors import DamagedCopyError, StoreError
 
 CHECKED_AT_ONCE: Final = 32

@@ -13,8 +13,8 @@ from typing import NamedTuple
 from broker.replication.replica import Replica
 from broker.tiering.context import TieringContext, advance_log_start, lineage_of
 from broker.tiering.metadata_topic import MetadataTopic, key_of
+from protocol.extensions.safeguards import Reason
 from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
-from protocol.safeguards import Reason
 from storage.remote.remote_part import RemotePart, inspect_remote_part
 from storage.remote.segment_metadata import RemoteSegment
 

@@ -9,8 +9,8 @@ from broker.tiering.metadata_topic import MetadataTopic, key_of
 from broker.tiering.reading import RemoteLogReader
 from broker.tiering.storage_manager import RemoteStorageManager
 from broker.tiering.verification import verify_part
+from protocol.extensions.tiering_status import TieredPartition, VerifiedPart
 from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
-from protocol.tiering_status import TieredPartition, VerifiedPart
 
 
 class TieringStatus:

@@ -11,8 +11,8 @@ from broker.tiering.context import lineage_of
 from broker.tiering.metadata_topic import MetadataTopic
 from broker.tiering.storage_manager import RemoteStorageManager
 from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.tiering_status import UnreadableRange, VerifiedPart
 from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
-from protocol.tiering_status import UnreadableRange, VerifiedPart
 from storage.remote.errors import DamagedCopyError, StoreError
 from storage.remote.segment_metadata import RemoteSegment
 

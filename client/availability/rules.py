@@ -10,8 +10,7 @@ from typing import Final, NamedTuple
 
 from client.cluster import observers_of
 from common.listing import some_of
-from protocol.expired_certificates import is_certificate_expired
-from protocol.full_directories import is_metadata_disk_full
+from protocol.extensions.voter_conditions import is_certificate_expired, is_metadata_disk_full
 from protocol.messages.describe_quorum import DescribeQuorumResponse
 
 FETCH_WAIT_MS: Final = 500

@@ -15,8 +15,8 @@ from commands.terminal.rows import Column, Row, note, show
 from common.exits import FAILED, OK
 from common.quantities import pluralize
 from config.tiered_topics import ENABLE
+from protocol.extensions.tiering_status import UnreadableRange
 from protocol.ids import TopicPartition
-from protocol.tiering_status import UnreadableRange
 
 _COLUMNS = (
     Column("topic"),

@@ -14,8 +14,8 @@ from typing import Final, NamedTuple
 
 from broker.metadata.bootstrap import BOOTSTRAP_CHECKPOINT
 from fsck.checks.findings import Finding, FindingKind
-from fsck.repairs.archive import PREFIX
 from fsck.repairs.directory import CHECKPOINTS
+from protocol.extensions.files import REPAIR_ARCHIVE_PREFIX
 from storage.checkpoints import CLEAN_SHUTDOWN, LOCK, META_PROPERTIES
 from storage.directory_names import parse_name
 
@@ -42,7 +42,7 @@ def find_permission_problems(directory: str) -> Iterator[PermissionProblem]:
         if entry.is_symlink():
             continue
         if entry.is_file():
-            if entry.name in _KNOWN or entry.name.startswith(PREFIX):
+            if entry.name in _KNOWN or entry.name.startswith(REPAIR_ARCHIVE_PREFIX):
                 yield from _look_at(entry.path, owner)
         elif parse_name(entry.name) is not None:
             yield from _look_at(entry.path, owner)

@@ -10,9 +10,9 @@ import tarfile
 from itertools import chain, count
 from typing import Final
 
+from protocol.extensions.files import REPAIR_ARCHIVE_PREFIX
 from storage.files import File, Files
 
-PREFIX: Final = "fsck-"
 SUFFIX: Final = ".tar"
 CHUNK_BYTES: Final = 1 << 20
 _BLOCK_BYTES: Final = 512
@@ -93,4 +93,4 @@ def copy(source: File, start: int, end: int, target: File, position: int) -> int
 
 
 def archive_name(at: str) -> str:
-    return f"{PREFIX}{at}{SUFFIX}"
+    return f"{REPAIR_ARCHIVE_PREFIX}{at}{SUFFIX}"

@@ -1,4 +1,4 @@
-/* The record header with the topic id of a committed offset. protocol/coordinator/topic_id_header.py documents it. */
+/* The record header with the topic id of a committed offset. protocol/extensions/topic_id_header.py documents it. */
 
 #define TOPIC_ID_HEADER "topicId"
 enum { TOPIC_ID_HEADER_BYTES = sizeof TOPIC_ID_HEADER - 1, TOPIC_ID_BYTES = 16, TOPIC_ID_VALUE_VERSION = 4 };

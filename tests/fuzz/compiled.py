@@ -30,8 +30,8 @@ from protocol.apis import request_header_version
 from protocol.compiler import holds_records
 from protocol.coordinator.group import OffsetCommitKey, OffsetCommitValue
 from protocol.coordinator.serde import encode_key, encode_value
-from protocol.coordinator.topic_id_header import TOPIC_ID_HEADER
 from protocol.decoder import compile_decoder
+from protocol.extensions.topic_id_header import TOPIC_ID_HEADER
 from protocol.ids import Uuid
 from protocol.messages.fetch import FetchRequest
 from protocol.messages.header import RequestHeader

@@ -1,4 +1,5 @@
-"""Reports the brokers' active data safeguards (`protocol/safeguards.py`), each with the command that resolves it."""
+"""Reports the brokers' active data safeguards
+(`protocol/extensions/safeguards.py`), each with the command that resolves it."""
 
 from __future__ import annotations
 
@@ -10,7 +11,7 @@ from typing import Final, NamedTuple
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.snapshot import Snapshot
-from protocol.safeguards import Reason, Safeguard
+from protocol.extensions.safeguards import Reason, Safeguard
 
 
 class Case(NamedTuple):

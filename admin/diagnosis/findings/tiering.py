@@ -9,7 +9,7 @@ from typing import Final
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.snapshot import Snapshot
 from common.quantities import duration_text, pluralize, size_text
-from protocol.tiering_status import STORE_ERROR_KEY, TieredPartition
+from protocol.extensions.tiering_status import STORE_ERROR_KEY, TieredPartition
 
 STALLED_MS: Final = 10 * 60 * 1000
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
-from protocol.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
+from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
 
 
 async def handle(request: BarnabasBackupRequest, context: RequestContext) -> BarnabasBackupResponse:

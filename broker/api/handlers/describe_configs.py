@@ -24,9 +24,9 @@ from config.definition import Type
 from config.dynamic import ConfigEntry, ConfigSource
 from protocol.acls import Operation
 from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.safeguards import SAFEGUARDS_KEY
+from protocol.extensions.tiering_status import PARTITIONS_KEY, STORE_ERROR_KEY, VERIFY_KEY
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
-from protocol.safeguards import SAFEGUARDS_KEY
-from protocol.tiering_status import PARTITIONS_KEY, STORE_ERROR_KEY, VERIFY_KEY
 from protocol.topic_names import topic_name_problem
 
 if TYPE_CHECKING:

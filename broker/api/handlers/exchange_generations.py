@@ -7,8 +7,8 @@ from typing import Final
 
 from broker.api.handlers.context import ControllerContext
 from broker.network.server.outcome import CloseConnectionError
-from protocol.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
 from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
 
 GENERATION_BYTES_MAX: Final = 64
 

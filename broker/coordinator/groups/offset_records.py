@@ -2,7 +2,7 @@
 
 One departure from Kafka 4.3.1: positions are written as OffsetCommitValue version 3, not 4. They differ in one tagged
 field, the topic id; and the tools that read this topic themselves (CMAK, Burrow, kminion) know version 3 at the most.
-Kafka reads both. The id is in a record header instead (`protocol/coordinator/topic_id_header.py`).
+Kafka reads both. The id is in a record header instead (`protocol/extensions/topic_id_header.py`).
 
 Counterpart: GroupCoordinatorRecordHelpers.
 """

@@ -8,7 +8,7 @@ from typing import Final, TypeAlias
 from broker.coordinator.runtime.shard import TransactionContext
 from protocol.coordinator.group import OffsetCommitValue
 from protocol.coordinator.serde import CoordinatorRecord, encode_key, encode_value
-from protocol.coordinator.topic_id_header import TOPIC_ID_HEADER_BYTES, headers_of
+from protocol.extensions.topic_id_header import TOPIC_ID_HEADER_BYTES, headers_of
 from protocol.records.batch import (
     HEADER_BYTES,
     NO_PARTITION_LEADER_EPOCH,

@@ -19,8 +19,8 @@ from broker.coordinator.runtime.shard import CoordinatorShard
 from broker.environment.environment import Clock
 from broker.environment.time_slicing import TimeSlicer
 from protocol.coordinator.serde import UnknownRecordTypeError
-from protocol.coordinator.topic_id_header import topic_id_in, with_topic_id
 from protocol.errors import DecodeError
+from protocol.extensions.topic_id_header import topic_id_in, with_topic_id
 from protocol.ids import TopicPartition
 from protocol.records.batch import NO_PRODUCER_ID, RecordBatch, iter_batches, read_batch
 from protocol.records.crc import crc32c

@@ -10,7 +10,7 @@ from typing import Final
 
 from broker.environment.environment import Executor
 from broker.environment.safeguards import Safeguards
-from protocol.safeguards import Reason
+from protocol.extensions.safeguards import Reason
 from storage.directory import LogDirectories
 
 KEPT_FOLDERS_CHECK_S: Final = 10.0

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 
 from broker.environment.safeguards import Safeguards
 from broker.replication.replica import Replica
-from protocol.safeguards import Reason
+from protocol.extensions.safeguards import Reason
 from storage.log import Log
 
 

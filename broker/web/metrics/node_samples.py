@@ -30,7 +30,7 @@ from broker.web.metrics.request_samples import connection_samples, request_sampl
 from broker.web.metrics.tiering_samples import tiering_samples
 from common.version import KAFKA_VERSION, __version__
 from config.authorizer import CLASS, STANDARD
-from protocol.safeguards import Reason
+from protocol.extensions.safeguards import Reason
 from storage.directory import LogDirectories
 
 if TYPE_CHECKING:

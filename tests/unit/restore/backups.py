@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from broker.metadata.bootstrap import BootstrapMetadata
 from config.properties import load_node_config
 from protocol.coordinator.serde import CoordinatorRecord, encode_key, encode_value
-from protocol.coordinator.topic_id_header import headers_of
+from protocol.extensions.topic_id_header import headers_of
 from protocol.features import FEATURES, LATEST_METADATA_VERSION, METADATA_VERSION
 from protocol.ids import TopicPartition, derived_id
 from protocol.metadata.brokers import RegisterBrokerRecord

@@ -28,9 +28,9 @@ from admin.diagnosis.snapshot import (
     UnusableLog,
 )
 from client.advice import advising_for
+from protocol.extensions.safeguards import Safeguard
+from protocol.extensions.tiering_status import STORE_ERROR_KEY, TieredPartition
 from protocol.internal_topics import INTERNAL_TOPICS
-from protocol.safeguards import Safeguard
-from protocol.tiering_status import STORE_ERROR_KEY, TieredPartition
 from tests.support.cluster_snapshots import from_json, to_json
 from tests.unit.admin.diagnosis.healthy import DAY, GB, NOW_MS, SECOND, broker, healthy, probe, topic
 

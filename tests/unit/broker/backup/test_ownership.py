@@ -11,8 +11,8 @@ from msgspec.structs import replace
 from broker.backup.messages import GetStatus
 from protocol.acls import Operation, PatternType, Permission, ResourceType
 from protocol.apis import BARNABAS_BACKUP
-from protocol.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
 from protocol.errors import ErrorCode
+from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
 from protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from protocol.messages.create_acls import CreateAclsRequest, CreateAclsResponse
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse

@@ -2,7 +2,7 @@ import pytest
 
 from broker.environment.retention_clock import STEP_MS, TRUSTED_AFTER_S, RetentionClock
 from broker.environment.safeguards import Safeguards
-from protocol.safeguards import Reason
+from protocol.extensions.safeguards import Reason
 
 DAY_MS = 86_400_000
 

@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from broker.environment.safeguards import Safeguards
-from protocol.safeguards import Reason
+from protocol.extensions.safeguards import Reason
 
 REASON = Reason.SETTING_UNUSABLE
 

@@ -1,0 +1,15 @@
+"""The names of the files that Barnabas adds to a log directory.
+
+They are plain files beside the partitions' folders: Apache Kafka ignores those, but refuses an unknown folder.
+"""
+
+from typing import Final
+
+RESERVE_FILE: Final = ".reserve"
+RESTORE_GENERATION: Final = "restore-generation"
+RESTORE_IN_PROGRESS: Final = "restore-in-progress"
+SHARED_REMOTE_SEGMENTS: Final = "shared-remote-segments"
+MIGRATED_META_PROPERTIES: Final = "meta.properties.migrated"
+MIGRATION_DONE: Final = "migrated-metadata"
+LAST_ROSTER: Final = "barnabas-roster.json"
+REPAIR_ARCHIVE_PREFIX: Final = "fsck-"

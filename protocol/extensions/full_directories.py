@@ -1,0 +1,22 @@
+"""The ids of a broker's full log directories, one after the other, as a tagged field of its heartbeat."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Final
+
+from protocol.extensions.tags import Tag, read_tag, set_tag
+from protocol.ids import Uuid
+from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest
+
+_ID_BYTES: Final = 16
+
+
+def set_full_directories(request: BrokerHeartbeatRequest, directories: Collection[Uuid]) -> None:
+    if directories:
+        set_tag(request, Tag.DISK_FULL, b"".join(sorted(directories)))
+
+
+def read_full_directories(request: BrokerHeartbeatRequest) -> frozenset[Uuid]:
+    data = read_tag(request, Tag.DISK_FULL) or b""
+    return frozenset(Uuid(data[start : start + _ID_BYTES]) for start in range(0, len(data), _ID_BYTES))

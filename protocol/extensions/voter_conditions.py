@@ -1,0 +1,34 @@
+"""Troubles of a voter that Raft relays without interpreting them, because clients cannot reach a dedicated controller.
+
+Each is an empty tagged field of the voter's Fetch of the metadata log, and of its replica in the response to
+DescribeQuorum. A voter with an expired certificate looks healthy while its connections stay open, but cannot take part
+in the next election.
+"""
+
+from __future__ import annotations
+
+from typing import Final, TypeAlias
+
+from protocol.extensions.tags import Tag, read_tag, set_tag
+from protocol.schema import Message
+
+Conditions: TypeAlias = tuple[Tag, ...]
+
+_CONDITIONS: Final = (Tag.DISK_FULL, Tag.CERTIFICATE_EXPIRED)
+
+
+def set_conditions(message: Message, conditions: Conditions) -> None:
+    for tag in conditions:
+        set_tag(message, tag)
+
+
+def read_conditions(message: Message) -> Conditions:
+    return tuple(tag for tag in _CONDITIONS if read_tag(message, tag) is not None)
+
+
+def is_metadata_disk_full(message: Message) -> bool:
+    return Tag.DISK_FULL in read_conditions(message)
+
+
+def is_certificate_expired(message: Message) -> bool:
+    return Tag.CERTIFICATE_EXPIRED in read_conditions(message)

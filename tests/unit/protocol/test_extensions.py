@@ -1,0 +1,41 @@
+"""The table of extensions is complete, and released bytes stay."""
+
+import importlib
+import pkgutil
+import re
+from pathlib import Path
+
+from protocol import extensions
+from protocol.apis import BARNABAS_BACKUP
+from protocol.extensions.full_directories import set_full_directories
+from protocol.extensions.tags import Tag
+from protocol.extensions.voter_conditions import set_conditions
+from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest
+from protocol.messages.fetch import FetchRequest
+
+ROOT = Path(extensions.__file__).parents[2]
+
+
+def test_the_table_has_exactly_the_names_of_the_package():
+    names = {str(int(each)) for each in (*Tag, BARNABAS_BACKUP)}
+    for each in pkgutil.iter_modules(extensions.__path__):
+        module = importlib.import_module(f"{extensions.__name__}.{each.name}")
+        own = (getattr(module, name) for name in module.__annotations__ if not name.startswith("_"))
+        names |= {value for value in own if isinstance(value, str)}
+    rows = [line.split("|") for line in (ROOT / "docs/extensions.md").read_text().splitlines() if line[:2] == "| "]
+    assert {name.partition("*")[0] for row in rows for name in re.findall("`(.*?)`", row[2])} == names
+
+
+def test_no_other_package_defines_tagged_fields():
+    packages = ("admin", "broker", "client", "commands", "raft", "restore", "storage")
+    sources = [path for package in packages for path in (ROOT / package).rglob("*.py")]
+    assert sources
+    assert [path for path in sources if "unknown_tagged_fields" in path.read_text()] == []
+
+
+def test_released_tags_keep_their_bytes():
+    heartbeat, fetch = BrokerHeartbeatRequest(), FetchRequest()
+    set_full_directories(heartbeat, [b"b" * 16, b"a" * 16])
+    set_conditions(fetch, (Tag.DISK_FULL, Tag.CERTIFICATE_EXPIRED))
+    assert heartbeat.unknown_tagged_fields == {10_000: b"a" * 16 + b"b" * 16}
+    assert fetch.unknown_tagged_fields == {10_000: b"", 10_001: b""}
