@@ -10,6 +10,8 @@ files on disk change, one more is made from a checkout of the commit before:
 `COMMIT-core.tar.xz` (`--core`) has only what every release supports. These archives contain aborted records, which the
 full ones up to cf06b05 lack.
 
+From e9c24e5 on, the full archives and the backups have the cluster file that the node applied, in `apply/`.
+
 `backups/` has a backup of each format version. `python -m tests.released.backup CHECKOUT` adds one.
 
 `clusters/` has directories of several nodes, with metadata that a bug left behind (`stale_elr.py`).

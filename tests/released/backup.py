@@ -40,6 +40,7 @@ def make(checkout: Path) -> Path:
         folder.mkdir()
         backup = {"barnabas.backup.url": f"file://{folder}", "barnabas.backup.interval.ms": "1000"}
         node = BarnabasNode(Path(name), {**PROPERTIES, **SECURED, **backup, "gateway.registry.port": str(port)})
+        node.properties |= history.write_cluster_file(Path(name))
         node.checkout = checkout
         try:
             node.start()
@@ -57,7 +58,7 @@ def make(checkout: Path) -> Path:
             node.kill()
         FOLDER.mkdir(exist_ok=True)
         with tarfile.open(archive, "w:xz", preset=9) as kept:
-            for path in ("backup", "expected.json"):
+            for path in ("apply", "backup", "expected.json"):
                 kept.add(Path(name) / path, path, filter=without_owner)
     return archive
 

@@ -37,6 +37,24 @@ GROUP = "readers"
 QUEUE = "workers"
 TIERED = "archive"
 PROTOCOLS = ("classic", "consumer")
+CLUSTER_FILE = """\
+cluster:
+  config: {max.connections: 5000}
+topics:
+  declared:
+    partitions: 2
+    config: {retention.ms: -1}
+    value-schema: {type: avro, text: '"string"'}
+groups:
+  declared:
+    config: {share.auto.offset.reset: earliest}
+users:
+  shop: {password-file: password}
+acls:
+  - allow: User:shop produce topic declared
+quotas:
+  user shop: {producer_byte_rate: 10MB}
+"""
 
 
 def write(bootstrap: str) -> None:
@@ -69,6 +87,14 @@ def write(bootstrap: str) -> None:
     client = admin(bootstrap)  # its futures fail when it goes
     for answer in client.incremental_alter_configs([resource]).values():
         answer.result(DEADLINE_S)
+
+
+def write_cluster_file(directory: Path) -> dict[str, str]:
+    """Writes the folder `apply`, and returns the setting that makes a node apply it."""
+    (directory / "apply").mkdir(parents=True)
+    (directory / "apply/password").write_text("password\n")
+    (directory / "apply/cluster.yaml").write_text(CLUSTER_FILE)
+    return {"barnabas.apply.file": str(directory / "apply/cluster.yaml")}
 
 
 def write_queue(bootstrap: str) -> None:

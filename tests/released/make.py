@@ -20,6 +20,7 @@ from tests.released.history import (
     tiered_seen,
     tiered_settings,
     write,
+    write_cluster_file,
     write_members,
     write_queue,
     write_schemas,
@@ -56,6 +57,8 @@ def make(checkout: Path, *, is_core_only: bool) -> Path:
                 kept.add(Path(name) / end / "data", end, filter=without_owner)
                 if not is_core_only:
                     kept.add(Path(name) / end / "store", f"{end}-store", filter=without_owner)
+            if not is_core_only:
+                kept.add(Path(name) / "clean/apply", "apply", filter=without_owner)
     return archive
 
 
@@ -64,6 +67,7 @@ def _write_all_features(node: BarnabasNode) -> dict[str, object]:
     (registry_port,) = free_ports(1)
     store = tiered_settings(node.directory / "store")
     node.properties = {**node.properties, **store, "gateway.registry.port": str(registry_port)}
+    node.properties |= write_cluster_file(node.directory)
     node.start()
     create_tiered(node.bootstrap)
     write_tiered(node.bootstrap, "first epoch")
