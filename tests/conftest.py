@@ -14,8 +14,7 @@ import pytest
 from hypothesis import settings
 
 from broker.environment.logs import SUBSYSTEMS
-from tests import tiers
-from tests.support import needs
+from tests.support import marks, needs
 from tests.support.node import BarnabasNode, running_node
 
 # A noisy machine is not a failure: examples may take as long as they take.
@@ -80,11 +79,9 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """A tier does not even import the files of the slower ones."""
-    if not collection_path.match("test_*.py") or not collection_path.is_relative_to(config.rootpath):
+    if not collection_path.match("test_*.py"):
         return None
-    path, marks = collection_path.relative_to(config.rootpath).as_posix(), config.option.markexpr
-    is_too_slow = marks.startswith("not extended") and not tiers.has_quick_tests(path)
-    return True if is_too_slow or (marks.endswith("not long") and tiers.is_long(path)) else None
+    return marks.is_deselected(collection_path.read_text(encoding="utf-8"), config.option.markexpr) or None
 
 
 def pytest_collection_finish() -> None:
@@ -107,10 +104,6 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     The short tests come last, so that all workers finish together."""
     items.sort(key=lambda item: item.nodeid.startswith("tests/unit/"))
     for item in items:
-        if tiers.is_long(item.nodeid):
-            item.add_marker("long")
-        if not tiers.is_quick(item.nodeid):
-            item.add_marker("extended")
         group = _group(item)
         if group is not None:
             item.add_marker(pytest.mark.xdist_group(group))

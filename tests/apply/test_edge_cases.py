@@ -26,6 +26,8 @@ from tests.support.node import BarnabasNode, NodeFailedError
 from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.extended
+
 
 def record(name, **fields):
     return json.dumps({"type": "record", "name": name, "fields": [{"name": k, "type": v} for k, v in fields.items()]})
@@ -258,7 +260,6 @@ def test_a_single_test_broker_does_not_wait_for_more_brokers(tmp_path):
         pass
 
 
-@pytest.mark.extended
 @pytest.mark.parametrize("is_named", [False, True])
 def test_a_node_refuses_a_pipe_as_its_file_and_does_not_hang(tmp_path, is_named):
     os.mkfifo(pipe := tmp_path / "pipe")
@@ -270,7 +271,6 @@ def test_a_node_refuses_a_pipe_as_its_file_and_does_not_hang(tmp_path, is_named)
         node.kill()
 
 
-@pytest.mark.extended
 def test_several_processes_start_with_a_file_that_has_schemas(tmp_path):
     (file := tmp_path / "start.yaml").write_text("""topics: {a: {replicas: 2, value-schema: {text: '"int"'}}}""")
     listeners = f"listeners=PLAINTEXT://127.0.0.1:0,CONTROLLER://127.0.0.1:{free_ports(1)[0]}"

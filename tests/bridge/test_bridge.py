@@ -30,6 +30,8 @@ from tests.support.waiting import wait_until
 from tests.support.zookeeper import ZooKeeperServer, running_zookeeper
 from tests.support.zookeeper_in_memory import MemoryZooKeeper, outcomes
 
+pytestmark = pytest.mark.long
+
 KAFKA = "2.8.2"
 CHROOT = "/tools"
 

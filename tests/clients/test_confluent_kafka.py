@@ -51,6 +51,7 @@ def test_idempotent_produce_and_group_consume(node: BarnabasNode, unique: Callab
         consumer.close()
 
 
+@pytest.mark.extended
 @protocols
 def test_two_members_share_the_partitions_and_the_second_takes_over(
     node: BarnabasNode, unique: Callable[[str], str], protocol: str

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
+import pytest
 from confluent_kafka import TopicPartition
 
 from protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
@@ -16,6 +17,8 @@ from tests.support.librdkafka import DEADLINE_S, admin, create_topic, group_cons
 from tests.support.node import BarnabasNode, running_node
 from tests.support.waiting import wait_until
 from tests.support.wire import ask
+
+pytestmark = pytest.mark.extended
 
 OFFSETS, TRANSACTIONS = "__consumer_offsets", "__transaction_state"
 LOG = {

@@ -58,6 +58,7 @@ def seek_back(consumer: Consumer) -> None:
         consumer.seek(TopicPartition(partition.topic, partition.partition, offset))
 
 
+@pytest.mark.extended
 def test_everything_is_copied_once_over_aborts_and_new_copiers(
     node: BarnabasNode, unique: Callable[[str], str]
 ) -> None:

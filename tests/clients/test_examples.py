@@ -7,11 +7,15 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from commands.clusters import COMMANDS
 from commands.examples import examples
 from tests.support.kafka_commands import DEADLINE_S
 from tests.support.node import ROOT, running_node
 from tests.support.ports import free_ports
+
+pytestmark = pytest.mark.long
 
 ELSEWHERE = (
     *(

@@ -15,9 +15,12 @@ import pytest
 from tests.support.corpus import write_json_lines
 from tests.support.java_tools import VERSIONS, attempt, command, run
 from tests.support.kcat import kcat_command
+from tests.support.marks import mark_long
 from tests.support.node import BarnabasNode
 
-versions = pytest.mark.parametrize("version", VERSIONS)
+pytestmark = pytest.mark.extended
+
+versions = pytest.mark.parametrize("version", mark_long(VERSIONS, "3.6.2"))
 # The main job on real input.
 LINES = 100_000
 

@@ -15,6 +15,8 @@ import pytest
 from tests.support.kafka_commands import DEADLINE_S, command, output, started, words
 from tests.support.node import ROOT, BarnabasNode
 
+pytestmark = pytest.mark.extended
+
 
 def test_a_topic_is_created_once_and_listed(node: BarnabasNode) -> None:
     server = f"--bootstrap-server {node.bootstrap}"

@@ -10,6 +10,8 @@ import pytest
 from tests.support.kcat import kcat
 from tests.support.node import BarnabasNode
 
+pytestmark = pytest.mark.extended
+
 
 def test_metadata_names_the_node_and_its_topics(node: BarnabasNode, unique: Callable[[str], str]) -> None:
     topic = unique("t")

@@ -24,7 +24,10 @@ from credentials.sasl_properties import SaslProperties
 from tests.support.java_tools import attempt, command, run
 from tests.support.kafka_commands import command as command_of_ours
 from tests.support.kafka_commands import output
+from tests.support.marks import mark_long
 from tests.support.node import BarnabasNode, running_node
+
+pytestmark = pytest.mark.extended
 
 KAFKA = "4.4.0"
 PACKAGE = "org.apache.kafka.common.security"
@@ -100,8 +103,7 @@ def run_alone(tool: str, *arguments: str, stdin: bytes = b"") -> str:
     return subprocess.run(line, input=stdin, capture_output=True, check=True, timeout=60).stdout.decode()
 
 
-@mechanisms
-@pytest.mark.extended
+@pytest.mark.parametrize("mechanism", mark_long(MODULES, "OAUTHBEARER"))
 def test_java_clients_authenticate(secured: BarnabasNode, unique: Callable[[str], str], mechanism: str) -> None:
     topic, login = unique("t"), as_(secured, java(mechanism))
     tool = run_alone if mechanism == "OAUTHBEARER" else partial(run, KAFKA)
@@ -148,7 +150,7 @@ async def test_aiokafka_authenticates(secured: BarnabasNode, unique: Callable[[s
         assert (await consumer.getone()).value == b"a"
 
 
-@mechanisms
+@pytest.mark.parametrize("mechanism", mark_long(MODULES, "SCRAM-SHA-256", "SCRAM-SHA-512"))
 def test_barnabas_commands_authenticate(secured: BarnabasNode, unique: Callable[[str], str], mechanism: str) -> None:
     topic, login = unique("t"), " ".join(as_(secured, java(mechanism)))
     output(f"kafka-topics {login} --create --topic {topic}")
@@ -158,7 +160,6 @@ def test_barnabas_commands_authenticate(secured: BarnabasNode, unique: Callable[
 
 
 @pytest.mark.parametrize("mechanism", WITH_PASSWORD)
-@pytest.mark.extended
 def test_wrong_passwords_are_rejected(secured: BarnabasNode, mechanism: str) -> None:
     with pytest.raises(KafkaException):
         AdminClient(librdkafka(secured, mechanism, "wrong")).list_topics(timeout=1)
@@ -176,7 +177,6 @@ def test_a_wrong_password_fails_without_waiting(secured: BarnabasNode) -> None:
         assert done.code == code and "SASL authentication error" in done.errors, done
 
 
-@pytest.mark.extended
 def test_kafkas_tool_manages_scram_users(secured: BarnabasNode) -> None:
     bob = (*as_(secured, java("PLAIN")), "--entity-type", "users", "--entity-name", "bob")
     run(KAFKA, "configs", *bob, "--alter", "--add-config", "SCRAM-SHA-512=[iterations=4096,password=b]")
@@ -187,7 +187,7 @@ def test_kafkas_tool_manages_scram_users(secured: BarnabasNode) -> None:
     assert "Authentication failed" in attempt(KAFKA, "topics", *login, "--list").text
 
 
-@pytest.mark.extended
+@pytest.mark.long
 def test_delegation_tokens_authenticate(secured: BarnabasNode) -> None:
     alice, bob = as_(secured, java("PLAIN")), as_(secured, java("PLAIN", "bob", "other"))
     flags = ("--create", "--max-life-time-period", "-1", "--renewer-principal", "User:bob")

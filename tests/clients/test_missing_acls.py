@@ -15,6 +15,8 @@ from tests.support.lines import run_line
 from tests.support.node import ROOT, BarnabasNode, running_node
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.long
+
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"
 PROPERTIES = {
     "listeners": "CLIENTS://127.0.0.1:0,OPEN://127.0.0.1:0,CONTROLLER://127.0.0.1:0",

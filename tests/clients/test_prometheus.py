@@ -35,6 +35,8 @@ from tests.support.prometheus import Prometheus, prometheus_of, promtool
 from tests.support.queues import PATIENT, holding, new_queue
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.extended
+
 OPS = ROOT / "ops"
 ALERTS = OPS / "prometheus" / "alerts.yml"
 DASHBOARD = json.loads((OPS / "grafana" / "dashboards" / "barnabas.json").read_text())

@@ -14,6 +14,8 @@ from tests.support.certificates import Authority, chain_of
 from tests.support.librdkafka import produce, read_all
 from tests.support.node import BarnabasNode
 
+pytestmark = pytest.mark.extended
+
 WITHOUT_NAMES = """
 import os, sys
 for name in ("memfd_create", "RWF_NOWAIT"):

@@ -7,11 +7,14 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
+import pytest
 from confluent_kafka import Producer
 
 from tests.support.hanging_transaction import UNVERIFIED, make_hanging
 from tests.support.kafka_commands import DEADLINE_S, command, words
 from tests.support.node import ROOT, BarnabasNode
+
+pytestmark = pytest.mark.extended
 
 
 def said(node: BarnabasNode, *line: str, stdin: bytes = b"", code: int = 0) -> bytes:

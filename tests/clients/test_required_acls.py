@@ -10,6 +10,8 @@ from collections import defaultdict
 from contextlib import ExitStack, suppress
 from pathlib import Path
 
+import pytest
+
 from broker.api.api import ListenerKind, served_on
 from config.authorizer import STANDARD
 from protocol.acls import Operation, ResourceType
@@ -22,6 +24,8 @@ from tests.conformance.cases import versions_of
 from tests.conformance.client import Client, ConnectionClosedError
 from tests.conformance.test_shapes import REQUESTS, CaseResources
 from tests.support.node import BarnabasNode, running_node
+
+pytestmark = pytest.mark.extended
 
 ASKED = re.compile(r"operation = (\w+) from host = (\S+) on resource = (\w+):LITERAL:.* for request = (\w+) with")
 SETTINGS = {"authorizer.class.name": STANDARD, "allow.everyone.if.no.acl.found": "true"}

@@ -100,7 +100,7 @@ async def test_aiokafka_reads_records_written_in_plain_text(
         assert [(await consumer.getone()).value for _ in OLD] == OLD
 
 
-@pytest.mark.parametrize("version", ["4.4.0", "3.6.2"])
+@pytest.mark.parametrize("version", ["4.4.0", pytest.param("3.6.2", marks=pytest.mark.long)])
 @pytest.mark.extended
 def test_java_tools_work_over_tls(secured: BarnabasNode, directory: Path, version: str) -> None:
     boot = ("--bootstrap-server", secured.bootstrap)

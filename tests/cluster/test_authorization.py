@@ -15,6 +15,8 @@ from tests.support.cluster import BROKER, CONTROLLER, Cluster, running_cluster
 from tests.support.kafka_commands import Done, command, output
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture(scope="module")
 def directory(tmp_path_factory: pytest.TempPathFactory) -> Path:

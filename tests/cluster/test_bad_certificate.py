@@ -15,6 +15,8 @@ from tests.support.lines import run_line
 from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.long
+
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"
 
 

@@ -114,6 +114,7 @@ def add_second_directory(node):
     return second
 
 
+@pytest.mark.extended
 def test_a_move_to_a_full_disk_is_explained_and_does_not_block_its_decommission(tmp_path):
     cluster = Cluster(tmp_path, (COMBINED, BROKER))
     cluster.nodes[2].extra["barnabas.disk.reserved.bytes"] = str(1 << 60)
@@ -187,6 +188,7 @@ def test_a_cluster_is_balanced_and_shrinks_to_one_node(tmp_path):
         assert len(read_values(bootstrap, "t", 6)) == 12
 
 
+@pytest.mark.extended
 def test_interrupted_runs_other_tools_and_watch(tmp_path):
     properties = {"min.insync.replicas": "1", "replica.fetch.max.bytes": "100000"}
     with running_cluster(Cluster(tmp_path, [COMBINED, BROKER, BROKER], properties)) as cluster:
@@ -236,6 +238,7 @@ def test_interrupted_runs_other_tools_and_watch(tmp_path):
             wait_until(lambda: replica_counts(bootstrap) == {1: 3, 3: 3} and not moving() and not throttles(bootstrap))
 
 
+@pytest.mark.long
 def test_a_controller_that_joins_automatically_loses_its_vote_once_it_has_stopped(tmp_path):
     with running_cluster(Cluster(tmp_path, properties={"controller.quorum.auto.join.enable": "true"})) as cluster:
         bootstrap = cluster.nodes[1].bootstrap
@@ -248,6 +251,7 @@ def test_a_controller_that_joins_automatically_loses_its_vote_once_it_has_stoppe
         assert voters(bootstrap) == {1, 2}
 
 
+@pytest.mark.long
 def test_no_vote_goes_while_another_voter_has_just_stopped_or_if_it_comes_back(tmp_path):
     cluster = Cluster(tmp_path, [COMBINED, CONTROLLER, CONTROLLER], {"controller.quorum.auto.join.enable": "true"})
     with running_cluster(cluster):
@@ -260,6 +264,7 @@ def test_no_vote_goes_while_another_voter_has_just_stopped_or_if_it_comes_back(t
         assert voters(bootstrap) == {1, 2, 3}
 
 
+@pytest.mark.extended
 def test_a_directory_is_emptied_after_a_killed_run_and_despite_a_long_name(tmp_path):
     cluster = Cluster(tmp_path, [COMBINED, BROKER], is_static=True)
     second = add_second_directory(cluster.nodes[1])

@@ -20,6 +20,8 @@ from tests.support.lines import run_line
 from tests.support.node import ROOT
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.long
+
 GROUPS = ("a", "b", "c")
 """Their coordinators are the three brokers."""
 NEVER_FENCED = {"broker.session.timeout.ms": "600000", "metrics.port": "-1"}
@@ -111,7 +113,6 @@ def test_groups_and_transactions_without_a_coordinator_are_not_taken_for_missing
         assert answer.json["error_code"] == 50003 and "there is no coordinator" in answer.json["message"]
 
 
-@pytest.mark.extended
 def test_health_fails_while_a_broker_without_a_vote_hangs(tmp_path):
     with running_cluster(Cluster(tmp_path, (COMBINED, BROKER), NEVER_FENCED)) as cluster:
         cluster.nodes[2].send(signal.SIGSTOP)

@@ -16,6 +16,8 @@ from tests.support.group_members import Group
 from tests.support.views import leader_of
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.extended
+
 PARTITIONS = 12
 MEMBERS = 5
 PROPERTIES = {

@@ -19,6 +19,8 @@ from tests.support.lines import run_line
 from tests.support.secured_cluster import SecuredCluster
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.extended
+
 Run = Callable[[str], Done]
 
 
@@ -38,7 +40,8 @@ def lose_disk(node: ClusterNode) -> None:
     shutil.rmtree(node.data)
 
 
-@pytest.mark.parametrize("kind", [Cluster, SecuredCluster])
+@pytest.mark.long
+@pytest.mark.parametrize("kind", [Cluster, pytest.param(SecuredCluster, marks=pytest.mark.long)])
 def test_a_controller_is_replaced_by_one_command(kind: type[Cluster], tmp_path: Path) -> None:
     with running_cluster(kind(tmp_path)) as cluster:
         first, _, third = cluster.nodes.values()
@@ -90,7 +93,7 @@ def has_caught_up(describe: str, node: str) -> bool:
     )
 
 
-@pytest.mark.parametrize("kind", [Cluster, SecuredCluster])
+@pytest.mark.parametrize("kind", [Cluster, pytest.param(SecuredCluster, marks=pytest.mark.long)])
 def test_kafkas_command_takes_the_nodes_own_file(kind: type[Cluster], tmp_path: Path) -> None:
     with running_cluster(kind(tmp_path)) as cluster:
         third = cluster.nodes[3]

@@ -18,6 +18,8 @@ from tests.support.librdkafka import admin, cluster_of
 from tests.support.node import ROOT
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def site(tmp_path):
@@ -42,7 +44,6 @@ def test_records_groups_transactions_and_queues_work(site, name):
     site.use_all_features("first")
 
 
-@pytest.mark.long
 def test_from_one_node_to_three(site):
     first = site.start(NODE_FILES["operate-1"])
     site.use_all_features("before")

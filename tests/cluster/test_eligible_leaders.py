@@ -17,6 +17,8 @@ from tests.support.views import NO_LEADER, leader_of, partitions_at
 from tests.support.waiting import wait_until
 from tests.support.workload import RecordedLoad, assert_nothing_lost_or_duplicated, read_values
 
+pytestmark = pytest.mark.extended
+
 ROLES = {1: BROKER, 2: BROKER, 3: BROKER, 9: CONTROLLER}
 
 

@@ -27,6 +27,8 @@ from tests.support.views import NO_LEADER, leader_of, partitions_at
 from tests.support.waiting import wait_until
 from tests.support.workload import RecordedLoad, assert_nothing_lost_or_duplicated, read_values
 
+pytestmark = pytest.mark.extended
+
 TOPIC = "t"
 SILENT = {"broker.session.timeout.ms": "3000", "broker.heartbeat.interval.ms": "500"}
 """Short timeouts, so that a silent node is detected quickly."""
@@ -95,7 +97,6 @@ def test_a_hanging_leader_is_replaced_without_loss(tmp_path: Path) -> None:
         check(cluster, signal.SIGSTOP)
 
 
-@pytest.mark.extended
 def test_an_isolated_leader_is_replaced_without_loss(on_hosts: Cluster) -> None:
     check(on_hosts, None)
 

@@ -2,12 +2,16 @@
 
 import json
 
+import pytest
+
 from tests.support.cluster import COMBINED, Cluster, running_cluster
 from tests.support.lines import run_line
 from tests.support.needs import needs_tool
 from tests.support.small_disks import can_mount, filled, small_disk
 from tests.support.waiting import wait_until
 from tests.support.workload import RecordedLoad, assert_nothing_lost_or_duplicated, read_values
+
+pytestmark = pytest.mark.extended
 
 PARTITIONS = 3
 

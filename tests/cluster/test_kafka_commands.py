@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from tests.support.cluster import COMBINED, Cluster, running_cluster
 from tests.support.kafka_commands import command, output
+
+pytestmark = pytest.mark.long
 
 GROUPS = ("a", "b", "c", "d")
 """With three partitions of offsets they have several coordinators."""

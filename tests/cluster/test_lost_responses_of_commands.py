@@ -2,9 +2,13 @@
 
 from unittest import mock
 
+import pytest
+
 from client.connection import Connection
 from tests.support.lines import run_line
 from tests.support.node import running_node
+
+pytestmark = pytest.mark.extended
 
 CHANGES = {"CreateTopicsRequest", "CreatePartitionsRequest", "DeleteTopicsRequest"}
 

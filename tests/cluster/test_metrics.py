@@ -21,6 +21,8 @@ from tests.support.ports import free_ports
 from tests.support.views import partitions_at
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.extended
+
 DEADLINE_S = 60.0
 LEADER = "kafka_server_raftmetrics_current_leader"
 PARTITIONS = 6
@@ -137,6 +139,7 @@ def readiness(node: ClusterNode) -> tuple[int, str]:
         return error.code, error.read().decode()
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("survivor_led", [False, True], ids=["a follower", "the leader"])
 def test_a_node_without_a_quorum_is_not_ready_and_names_no_leader(cluster: Cluster, survivor_led: bool) -> None:
     nodes = cluster.brokers

@@ -20,6 +20,8 @@ from tests.support.ports import free_ports
 from tests.support.raft_simulation import directory_id
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.long
+
 
 @contextmanager
 def launched(*nodes: ClusterNode) -> Iterator[None]:

@@ -8,6 +8,8 @@ from tests.support.cluster import BROKER, COMBINED, Cluster, running_cluster
 from tests.support.kafka_commands import Commands, command
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.extended
+
 
 class Tools:
     def __init__(self, cluster, directory):

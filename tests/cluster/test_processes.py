@@ -15,6 +15,7 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import psutil
+import pytest
 from confluent_kafka import Consumer, KafkaError, Producer
 from confluent_kafka.admin import AdminClient, TopicMetadata  # type: ignore[attr-defined]
 from confluent_kafka.cimpl import NewTopic
@@ -26,6 +27,8 @@ from tests.support.librdkafka import cluster_of
 from tests.support.node import ROOT, STOP_DEADLINE_S
 from tests.support.ports import free_range
 from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.long
 
 PROCESSES = 4
 IDS = {7, 1007, 2007, 3007}

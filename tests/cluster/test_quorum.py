@@ -23,6 +23,8 @@ from tests.support.raft_simulation import directory_id
 from tests.support.views import brokers_at, in_sync, partitions_at
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.extended
+
 KAFKA = "4.4.0"
 DEADLINE_S = 30.0
 

@@ -18,6 +18,8 @@ from tests.cluster.documented_site import NODE_FILES, Site
 from tests.support.node import ROOT
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.extended
+
 SECTIONS = {
     text.partition("\n")[0]: re.findall(r"^ *```sh\n(.*?)^ *```", text, re.M | re.S)
     for text in (ROOT / "docs/operate.md").read_text().split("\n## ")

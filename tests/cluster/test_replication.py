@@ -74,6 +74,7 @@ def test_leaders_are_killed_under_load(cluster: Cluster) -> None:
     assert_equal(cluster, "t")
 
 
+@pytest.mark.extended
 def test_writes_are_rejected_with_too_few_in_sync_replicas(cluster: Cluster) -> None:
     create(admin_of(*cluster.brokers), "t", 1, min_insync_replicas="3")
     leader = leader_of(cluster, "t")
@@ -97,6 +98,7 @@ def test_writes_are_rejected_with_too_few_in_sync_replicas(cluster: Cluster) -> 
     assert_equal(cluster, "t", 1)
 
 
+@pytest.mark.extended
 def test_a_partition_moves_to_another_broker_under_load(cluster: Cluster, tmp_path: Path) -> None:
     admin = admin_of(*cluster.brokers)
     topic = NewTopic("t", num_partitions=1, replica_assignment=[[1, 2]])
@@ -117,6 +119,7 @@ def test_a_partition_moves_to_another_broker_under_load(cluster: Cluster, tmp_pa
     wait_until(lambda: not (cluster.nodes[1].data / "t-0").exists(), "where it was nothing is left")
 
 
+@pytest.mark.extended
 def test_a_group_resumes_at_its_committed_offsets(cluster: Cluster) -> None:
     admin = admin_of(*cluster.brokers)
     create(admin, "t", 1)
@@ -139,6 +142,7 @@ def test_a_group_resumes_at_its_committed_offsets(cluster: Cluster) -> None:
     again.close()
 
 
+@pytest.mark.extended
 def test_an_append_is_not_acknowledged_if_the_isr_shrinks_while_it_waits(tmp_path: Path) -> None:
     """Nothing is acknowledged while too few replicas are in sync.
 

@@ -14,7 +14,10 @@ from tests.support.waiting import wait_until
 from tests.support.wire import produce
 from tests.support.workload import RecordedLoad, assert_nothing_lost_or_duplicated, read_values
 
+pytestmark = pytest.mark.extended
 
+
+@pytest.mark.long
 def test_health_and_can_stop_see_dedicated_controllers(tmp_path):
     with running_cluster(Cluster(tmp_path, (CONTROLLER,) * 3 + (BROKER,), is_static=True)) as cluster:
 

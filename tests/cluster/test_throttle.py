@@ -7,6 +7,7 @@ import re
 import subprocess
 from pathlib import Path
 
+import pytest
 from confluent_kafka import Producer
 from confluent_kafka.cimpl import NewTopic
 
@@ -15,6 +16,8 @@ from tests.support import java_tools
 from tests.support.cluster import COMBINED, Cluster, running_cluster
 from tests.support.kafka_peer import java_command
 from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.extended
 
 RECORDS, RECORD = 60, bytes(100_000)
 

@@ -5,9 +5,13 @@ from __future__ import annotations
 import random
 from pathlib import Path
 
+import pytest
+
 from tests.cluster.transactions.kills import run
 from tests.cluster.transactions.rounds import CLIENT, COORDINATOR, LEADER, TAKEN_OVER
 from tests.cluster.transactions.steps import STEPS
+
+pytestmark = pytest.mark.long
 
 VICTIMS = {
     "the end is asked for": TAKEN_OVER,

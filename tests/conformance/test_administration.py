@@ -3,10 +3,14 @@ expectations. ACLs are left out, because this cluster has none."""
 
 from __future__ import annotations
 
+import pytest
+
 from tests.conformance.brokers import Pair
 from tests.conformance.client import Client
 from tests.support.administration import CLUSTER, CONFIGS, QUOTAS, TOPICS, USERS, prepare
 from tests.support.lines import problems
+
+pytestmark = pytest.mark.extended
 
 
 def test_every_action_does_what_it_says(pair: Pair) -> None:

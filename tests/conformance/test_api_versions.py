@@ -10,6 +10,8 @@ from tests.conformance.cases import ALL, ENDS, SERVED, Case, Cases
 from tests.conformance.client import CLOSED, KEYS, Client, ConnectionClosedError, Exchange
 from tests.conformance.differences import UNSERVED
 
+pytestmark = pytest.mark.extended
+
 cases = Cases()
 
 

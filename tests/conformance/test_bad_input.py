@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import struct
 
+import pytest
+
 from protocol.apis import APIS, request_class, request_header_version
 from protocol.messages.header import RequestHeader
 from protocol.schema import encode
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import SERVED, Case, Cases, versions_of
 from tests.conformance.client import Client, framed
+
+pytestmark = pytest.mark.extended
 
 cases = Cases()
 API_VERSIONS = 18

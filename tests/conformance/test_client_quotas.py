@@ -11,10 +11,14 @@ import time
 from collections.abc import Mapping
 from typing import Any
 
+import pytest
+
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, LAST, Case, Cases
 from tests.conformance.client import Answer, Client, Connection, Exchange
 from tests.conformance.records import batch, fill
+
+pytestmark = pytest.mark.extended
 
 cases = Cases()
 

@@ -5,9 +5,13 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, ENDS, LAST, Case, Cases
 from tests.conformance.client import Answer, Client
+
+pytestmark = pytest.mark.extended
 
 cases = Cases()
 

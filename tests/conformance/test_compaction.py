@@ -12,6 +12,8 @@ from contextlib import contextmanager
 from itertools import count
 from typing import Any, Final
 
+import pytest
+
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, TRANSACTION_STATE_TOPIC, partition_for
 from protocol.coordinator.serde import GROUP_RECORDS, TRANSACTION_RECORDS, RecordTypes
 from protocol.records.batch import iter_batches
@@ -23,6 +25,8 @@ from tests.conformance.client import Client
 from tests.conformance.records import fill, produced, stored
 from tests.conformance.transactions import completed, producer
 from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.extended
 
 cases = Cases()
 

@@ -5,11 +5,15 @@ from __future__ import annotations
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import pytest
+
 from config.keys import OWN_KEYS
 from tests.conformance.brokers import Pair
 from tests.conformance.client import Client
 from tests.conformance.test_configs import SET_BY_THE_TEST
 from tests.support.kafka_tools import kafka_tools
+
+pytestmark = pytest.mark.extended
 
 COMMANDS = """
 --describe --entity-type brokers --entity-name 1 --all

@@ -8,11 +8,15 @@ which it accepts and Barnabas rejects until it supports them (docs/configuration
 
 from __future__ import annotations
 
+import pytest
+
 from config.definition import ConfigKey, Effect, UpdateMode
 from config.keys import BROKER_KEYS, GROUP_KEYS, OWN_KEYS, TOPIC_KEYS
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, ENDS, LAST, Case, Cases
 from tests.conformance.client import Client
+
+pytestmark = pytest.mark.extended
 
 cases = Cases()
 TOPIC, BROKER, LOGGER, CLIENT_METRICS, GROUP = 2, 4, 8, 16, 32

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, ENDS, LAST, Case, Cases
 from tests.conformance.client import Answer, Client
 from tests.conformance.groups import alone, values_of_join
 from tests.conformance.inventory import UNKNOWN_ID, UNKNOWN_INDEX, UNKNOWN_NAME
 from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.extended
 
 cases = Cases()
 

@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, ENDS, LAST, Case, Cases
 from tests.conformance.client import Client
 from tests.conformance.records import batch, fill, stored
+
+pytestmark = pytest.mark.extended
 
 cases = Cases()
 

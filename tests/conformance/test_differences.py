@@ -8,6 +8,8 @@ from bench.pages import ROOT
 from tests.conformance.brokers import has_compared_all
 from tests.conformance.differences import DIFFERENCES, sections, seen
 
+pytestmark = pytest.mark.extended
+
 
 def test_the_document_is_up_to_date() -> None:
     for section in sections():

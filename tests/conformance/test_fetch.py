@@ -5,10 +5,14 @@ from __future__ import annotations
 import time
 from typing import Any
 
+import pytest
+
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, ENDS, LAST, Case, Cases
 from tests.conformance.client import Answer, Client
 from tests.conformance.records import batch, fill
+
+pytestmark = pytest.mark.extended
 
 cases = Cases()
 UNKNOWN_ID = bytes(range(16))

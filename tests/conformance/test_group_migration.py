@@ -26,6 +26,8 @@ from tests.conformance.client import Client
 from tests.conformance.transactions import completed, producer
 from tests.support.waiting import poll
 
+pytestmark = pytest.mark.extended
+
 PARTITIONS = 6
 MEMBERS_MAX = 3
 SHORT_SESSION_MS = 500

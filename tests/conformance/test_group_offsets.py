@@ -5,10 +5,14 @@ from __future__ import annotations
 import struct
 from typing import Any
 
+import pytest
+
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, ENDS, Case, Cases
 from tests.conformance.client import Client
 from tests.conformance.groups import alone
+
+pytestmark = pytest.mark.extended
 
 cases = Cases()
 UNKNOWN_ID = bytes(range(16))

@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, ENDS, LAST, Case, Cases
 from tests.conformance.client import Answer, Client, Pending
 from tests.conformance.groups import alone, await_group, join, joins, sync, values_of_join
+
+pytestmark = pytest.mark.extended
 
 cases = Cases()
 PROTOCOLS = [{"name": "range", "metadata": b"\0\0"}, {"name": "roundrobin", "metadata": b"\0\1"}]

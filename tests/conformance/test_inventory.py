@@ -9,6 +9,8 @@ from tests.conformance.error_codes import ANSWERS, WITHOUT_SUCCESS, reason
 from tests.conformance.inventory import gathered, recorded
 from tests.conformance.table import APIS_SERVED, DOCUMENT, Coverage, document
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture(scope="module")
 def coverage() -> Coverage:

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, ENDS, LAST, Case, Cases
 from tests.conformance.client import Client
 from tests.support.waiting import poll
+
+pytestmark = pytest.mark.extended
 
 cases = Cases()
 UNKNOWN_ID = bytes(range(16))

@@ -9,6 +9,7 @@ import struct
 import time
 from typing import Any
 
+import pytest
 from crc32c import crc32c
 
 from protocol.records.builder import RecordsBuilder
@@ -16,6 +17,8 @@ from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, ENDS, LAST, Case, Cases
 from tests.conformance.client import Answer, Client
 from tests.conformance.records import batch, produced, stored
+
+pytestmark = pytest.mark.extended
 
 cases = Cases()
 UNKNOWN_ID = bytes(range(16))

@@ -5,9 +5,13 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
+import pytest
+
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, Case, Cases
 from tests.conformance.client import Client
+
+pytestmark = pytest.mark.extended
 
 cases = Cases()
 

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, ENDS, Case, Cases
 from tests.conformance.client import Client, Pending
 from tests.conformance.groups import MEMBER_ID_REQUIRED, await_group, join, joins, values_of_join
 from tests.conformance.records import batch, produced
+
+pytestmark = pytest.mark.extended
 
 cases = Cases()
 

@@ -11,6 +11,8 @@ from collections.abc import Callable, Iterator
 from functools import cached_property
 from typing import Any
 
+import pytest
+
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, Case, Cases
 from tests.conformance.client import READY_DEADLINE_S, Client
@@ -22,6 +24,8 @@ from tests.conformance.share_members import ACCEPT, Member, Queue
 from tests.conformance.table import APIS_SERVED, listeners_of
 from tests.conformance.test_raft_voters import NOBODY, SOME_ID, UNREACHABLE, quorum_of
 from tests.conformance.transactions import partitions_to_add, producer, transaction
+
+pytestmark = pytest.mark.extended
 
 cases = Cases()
 

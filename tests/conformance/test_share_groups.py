@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, Case, Cases
 from tests.conformance.client import READY_DEADLINE_S, Answer, Client
@@ -12,6 +14,8 @@ from tests.conformance.inventory import UNKNOWN_INDEX
 from tests.conformance.records import batch, produced
 from tests.conformance.test_consumer_groups import topic_to_read
 from tests.support.waiting import poll
+
+pytestmark = pytest.mark.extended
 
 cases = Cases()
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import random
 import time
 
+import pytest
+
 from protocol.records.batch import iter_batches
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, Case, Cases
@@ -12,6 +14,8 @@ from tests.conformance.client import READY_DEADLINE_S, Client
 from tests.conformance.records import batch, fill
 from tests.conformance.share_members import ACCEPT, GAP, REJECT, RELEASE, RENEW, Member, Queue, acquired
 from tests.support.waiting import poll
+
+pytestmark = pytest.mark.extended
 
 cases = Cases()
 

@@ -4,11 +4,15 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, LAST, Case, Cases
 from tests.conformance.client import Answer, Client
 from tests.conformance.groups import alone, values_of_join
 from tests.conformance.test_consumer_groups import topic_to_read
+
+pytestmark = pytest.mark.extended
 
 cases = Cases()
 

@@ -7,9 +7,13 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, ENDS, Case, Cases
 from tests.conformance.client import Client
+
+pytestmark = pytest.mark.extended
 
 cases = Cases()
 UNKNOWN_ID = bytes(range(16))

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from protocol.ids import ZERO_UUID
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, Case, Cases
 from tests.conformance.client import Answer, Client
 from tests.conformance.groups import alone, values_of_join
 from tests.conformance.transactions import ends, producer
+
+pytestmark = pytest.mark.extended
 
 cases = Cases()
 

@@ -4,11 +4,15 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, ENDS, Case, Cases
 from tests.conformance.client import Client
 from tests.conformance.records import batch, produced, stored
 from tests.conformance.transactions import completed, ends, partitions_to_add, producer
+
+pytestmark = pytest.mark.extended
 
 cases = Cases()
 

@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from tests.conformance.brokers import Pair
 from tests.conformance.cases import ALL, Case, Cases
 from tests.conformance.client import Answer, Client
 from tests.conformance.transactions import completed, ends, partitions_to_add, producer, transaction
+
+pytestmark = pytest.mark.extended
 
 cases = Cases()
 

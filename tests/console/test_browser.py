@@ -34,6 +34,8 @@ from tests.support.queues import busy_queue, holding, new_queue
 from tests.support.streams_member import StreamsMember
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.extended
+
 ROWS: Final = "#records tbody tr:not(.opened)"
 FOR_EVER: Final = {"retention.ms": "-1"}
 """The record of the transaction that hangs is from 1970."""
@@ -189,6 +191,7 @@ def test_older_records_follow_and_all_can_be_saved(page: Page) -> None:
     assert len(Path(download.value.path()).read_text().splitlines()) == shop.ORDERS
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("kind", "text", "count"),
     [("Text", "KRAKÓW", 100), ("Regular expression", r'"id": 1\d,', 10), ("JSON field", "customer.city=Oslo", 100)],
@@ -202,6 +205,7 @@ def test_a_search_continues_automatically(page: Page, kind: str, text: str, coun
     assert page.locator(ROWS).count() == count and "zone" not in page.url
 
 
+@pytest.mark.long
 def test_a_search_shows_its_progress_stops_and_resumes(page: Page) -> None:
     held: list[Route] = []
     page.route("**/*cursor=*", lambda route: held.append(route))
@@ -246,6 +250,7 @@ def test_a_group_without_consumers_has_a_page(page: Page) -> None:
     expect(page.locator("#list td").nth(2)).to_have_text("0")
 
 
+@pytest.mark.long
 def test_the_console_works_with_the_keyboard_alone(page: Page) -> None:
     visit(page, "/")
     page.keyboard.type("gt")
@@ -306,6 +311,7 @@ def test_records_with_a_schema_are_searched_and_saved_as_json(page: Page) -> Non
     assert "cents" not in page.request.get("/topics/payments/download?raw=1").text()
 
 
+@pytest.mark.long
 def test_a_record_is_written_with_a_schema(page: Page, served: Served) -> None:
     visit(page, "/topics/orders-dead-letters/produce")
     page.get_by_label("Form of the value").select_option("subject")
@@ -325,6 +331,7 @@ def test_a_record_is_written_with_a_schema(page: Page, served: Served) -> None:
     assert first == again
 
 
+@pytest.mark.long
 def test_a_schema_is_checked_before_it_is_registered(page: Page) -> None:
     def check(schema: str, text: str) -> None:
         page.get_by_role("textbox", name="Schema").fill(schema)

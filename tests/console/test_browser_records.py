@@ -29,6 +29,8 @@ from tests.support.node import ROOT, running_node
 from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.long
+
 ROWS = "#records > tbody > tr:not(.opened, .gap)"
 VALUES = f"{ROWS} > td:last-child"
 KEYS = f"{ROWS} > [data-label=key]"
@@ -391,7 +393,6 @@ def test_under_a_base_path_no_link_leaves_it(browser, under_base_path):
         page.wait_for_url("**/kafka/login*")
 
 
-@pytest.mark.long
 def test_a_thousand_partitions_behind_nginx_as_the_manual_configures_it(browser, under_base_path, fill, tmp_path):
     program = shutil.which("nginx") or shutil.which("nginx", path="/usr/sbin")
     needs_tool(program is not None, "nginx: apt install nginx-light")

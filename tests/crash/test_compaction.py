@@ -27,6 +27,8 @@ from tests.support.node_in_memory import DATA, Client, Life, Machine, MachineDie
 from tests.support.requests_in_memory import create, produce_keyed, read_latest
 from tests.support.waiting import until, wait_until
 
+pytestmark = pytest.mark.extended
+
 STRIDE = int(os.environ.get("BARNABAS_STEP_STRIDE", "211"))
 SEED = int(os.environ.get("BARNABAS_SEED", "1"))
 KILLS = int(os.environ.get("BARNABAS_KILLS", "2"))

@@ -16,9 +16,12 @@ from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.delete_records import DeleteRecordsRequest, DeleteRecordsResponse
 from tests.crash.test_steps import FATES, KEPT
+from tests.support.marks import mark_long
 from tests.support.node_in_memory import DATA, Client, Life, Machine, MachineDiedError
 from tests.support.requests_in_memory import Batch, Expected, create, produce, read_all, topic_ids
 from tests.support.waiting import until_found
+
+pytestmark = pytest.mark.extended
 
 STRIDE = int(os.environ.get("BARNABAS_STEP_STRIDE", "61"))
 SEED = int(os.environ.get("BARNABAS_SEED", "1"))
@@ -123,7 +126,7 @@ def crash_at(step: int, fate: str) -> bool:
     return False
 
 
-@pytest.mark.parametrize("fate", FATES)
+@pytest.mark.parametrize("fate", mark_long(FATES, "power cut", "torn"))
 def test_a_crash_at_any_step_of_a_move_loses_nothing(fate: str) -> None:
     whole = Machine(SEED, PROPERTIES)
     whole.run(_nothing)

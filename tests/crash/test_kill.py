@@ -11,12 +11,15 @@ import random
 import time
 from pathlib import Path
 
+import pytest
 from confluent_kafka import Consumer, TopicPartition
 
 from tests.support.librdkafka import create_topic
 from tests.support.node import running_node
 from tests.support.wire import init_producer_id
 from tests.support.workload import RecordedLoad, assert_nothing_lost_or_duplicated, read_values
+
+pytestmark = pytest.mark.extended
 
 KILLS = int(os.environ.get("BARNABAS_KILLS", "5"))
 SEED = int(os.environ.get("BARNABAS_SEED", "1"))

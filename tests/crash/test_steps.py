@@ -20,6 +20,7 @@ import pytest
 from protocol.errors import ErrorCode
 from protocol.ids import Uuid
 from storage.checkpoints import CLEAN_SHUTDOWN
+from tests.support.marks import mark_long
 from tests.support.node_in_memory import DATA, Client, Life, Machine, MachineDiedError
 from tests.support.requests_in_memory import (
     Batch,
@@ -34,6 +35,8 @@ from tests.support.requests_in_memory import (
     read_all,
     topic_ids,
 )
+
+pytestmark = pytest.mark.extended
 
 STRIDE = int(os.environ.get("BARNABAS_STEP_STRIDE", "37"))
 SEED = int(os.environ.get("BARNABAS_SEED", "1"))
@@ -220,7 +223,7 @@ def frequent_cleaning(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raft.driver.CLEAN_INTERVAL_MS", 5)
 
 
-@pytest.mark.parametrize("fate", FATES)
+@pytest.mark.parametrize("fate", mark_long(FATES, "power cut", "torn"))
 def test_a_crash_at_any_step_loses_nothing_acknowledged(fate: str) -> None:
     whole = Machine(SEED, PROPERTIES)
     Scenario(whole).play()

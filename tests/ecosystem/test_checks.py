@@ -12,6 +12,8 @@ from tests.ecosystem.queue_worker import ACCEPT, RELEASE
 from tests.ecosystem.queues import Delivery, check_queue
 from tests.support.librdkafka import Read
 
+pytestmark = pytest.mark.extended
+
 
 def counts(*numbers: int) -> list[Read]:
     return [Read(0, offset, b"word", number.to_bytes(8, "big")) for offset, number in enumerate(numbers)]

@@ -11,6 +11,8 @@ from tests.ecosystem import connect, queues, streams
 from tests.ecosystem.brokers import broker_settings
 from tests.support.cluster import Cluster, running_cluster
 
+pytestmark = pytest.mark.extended
+
 KILLS = 2
 
 

@@ -10,6 +10,8 @@ from protocol.metadata.topics import ClearElrRecord, PartitionChangeRecord
 from tests.elections import invariants
 from tests.elections.search import explore
 
+pytestmark = pytest.mark.long
+
 
 @pytest.mark.parametrize(
     ("brokers", "directories", "depth"), [(2, 1, 4), pytest.param(4, 2, 2, marks=pytest.mark.long)]

@@ -8,7 +8,11 @@ import shutil
 import subprocess
 import sys
 
+import pytest
+
 from tests.support.needs import needs
+
+pytestmark = pytest.mark.long
 
 
 def test_damaged_requests_and_batches_cause_no_fault() -> None:

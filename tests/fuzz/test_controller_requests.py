@@ -6,6 +6,7 @@ import asyncio
 import copy
 from typing import Any
 
+import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
@@ -16,6 +17,8 @@ from protocol.schema import Message, encode
 from tests.fuzz.mutations import random_message
 from tests.support.controller import CLUSTER_ID, uuid
 from tests.unit.broker.controller.test_controller import Node, creation
+
+pytestmark = pytest.mark.extended
 
 APIS = tuple(
     api for api in served_on(ListenerKind.CONTROLLER).values() if api.on_controller == CONTROL or api.key == 63

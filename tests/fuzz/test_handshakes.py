@@ -24,6 +24,8 @@ from tests.fuzz.test_running_node import MEGABYTE, is_closed, resident_bytes
 from tests.support.node import BarnabasNode, running_node
 from tests.support.sasl import plain, scram
 
+pytestmark = pytest.mark.long
+
 PRE_AUTHENTICATION_BYTES = 524288
 QUICK_S = 5.0
 """Much longer than any refusal takes: a node that waits for more than it was promised would stay silent."""

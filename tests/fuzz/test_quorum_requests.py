@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
@@ -15,6 +16,8 @@ from raft.events import METADATA_TOPIC_PARTITION, Effect, RequestArrived, SendRe
 from tests.fuzz.mutations import random_message
 from tests.support.raft_simulation import CLUSTER_ID, LISTENER
 from tests.unit.raft.test_quorum import Machine, elected, following
+
+pytestmark = pytest.mark.extended
 
 APIS = tuple(api for api in served_on(ListenerKind.CONTROLLER).values() if api.on_controller == RAFT)
 EPOCHS = st.sampled_from((-1, 0, 1, 2, 5, 6, 7, 2**31 - 1))

@@ -19,6 +19,8 @@ from tests.fuzz.mutations import damaged_frames, recorded
 from tests.support.node import BarnabasNode, running_node
 from tests.support.wire import ask, frame
 
+pytestmark = pytest.mark.extended
+
 MEGABYTE = 1 << 20
 
 

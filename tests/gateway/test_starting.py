@@ -30,6 +30,8 @@ from tests.support.node import ROOT, running_node
 from tests.support.ports import free_ports
 from tests.support.secured_cluster import ADMIN, MECHANISM, PASSWORD, SecuredCluster
 
+pytestmark = pytest.mark.long
+
 AVRO = "application/vnd.kafka.avro.v2+json"
 TEXT = {"schema": '"string"'}
 
@@ -165,7 +167,6 @@ def test_a_secured_node_speaks_https_and_asks_for_logins(tmp_path: Path) -> None
             assert answer.status in (303, 401) and b"words" not in answer.read()
 
 
-@pytest.mark.extended
 def test_containers_with_confluents_variables_are_registry_and_proxy() -> None:
     said = image_script("""
         env=(KAFKA_METRICS_PORT=9500 SCHEMA_REGISTRY_URL=http://registry:8081 KAFKA_REST_HOST_NAME=rest)

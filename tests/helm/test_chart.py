@@ -16,6 +16,8 @@ from config.properties import load_node_config
 from tests.support.needs import needs_tool
 from tests.support.node import ROOT
 
+pytestmark = pytest.mark.extended
+
 CHART = ROOT / "ops/helm/barnabas"
 EVERYTHING = (
     "tls.secretName=tls,auth.nodeSecretName=nodes,auth.usersSecretName=users,auth.acls=true,external.enabled=true,"

@@ -11,6 +11,8 @@ from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic  # type:
 
 from tests.kafka_suite.host import Host, Properties
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture
 def host(tmp_path: Path) -> Iterator[Host]:

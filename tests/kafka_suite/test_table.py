@@ -4,11 +4,15 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from bench.pages import ROOT
 from tests.kafka_suite import table
 from tests.kafka_suite.run import read_report
 from tests.kafka_suite.selections import SELECTIONS, selected
 from tests.kafka_suite.table import BARNABAS, FAIL, KAFKA, LACKS, NOT_RUN, PASS, SKIP
+
+pytestmark = pytest.mark.extended
 
 
 def case(name: str, display: str = "", inside: str = "") -> str:

@@ -20,6 +20,8 @@ from tests.support.needs import needs_tool
 from tests.support.node import BarnabasNode
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.long
+
 MODULE = "com.sun.security.auth.module.Krb5LoginModule required useKeyTab=true storeKey=true"
 KAFKA = "4.4.0"
 

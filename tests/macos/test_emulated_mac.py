@@ -14,6 +14,8 @@ from tests.support import librdkafka
 from tests.support.needs import needs_linux
 from tests.support.node import ROOT, BarnabasNode, running_node
 
+pytestmark = pytest.mark.long
+
 OF_A_TEST = """
 from barnabas.testing import Broker
 

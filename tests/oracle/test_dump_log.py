@@ -20,6 +20,8 @@ from tests.support.librdkafka import DEADLINE_S, create_topic
 from tests.support.node import running_node
 from tests.unit.protocol.records.test_legacy import compress_old, message
 
+pytestmark = pytest.mark.extended
+
 STATES = {state.title for state in TransactionState}
 """States of transactions, as in the log."""
 
@@ -110,7 +112,7 @@ def files_of(data: Path) -> dict[str, list[Path]]:
 
 
 @pytest.mark.parametrize("detail", [[], ["--print-data-log"]], ids=["batches", "records"])
-@pytest.mark.parametrize("author", ["kafkas", "barnabases"])
+@pytest.mark.parametrize("author", [pytest.param("kafkas", marks=pytest.mark.long), "barnabases"])
 def test_output_matches_apache_kafkas_tool(author: str, detail: list[str], request: pytest.FixtureRequest) -> None:
     files = files_of(request.getfixturevalue(author))
     suffixes = {path.suffix for paths in files.values() for path in paths}
@@ -163,6 +165,7 @@ def test_messages_of_old_formats(tmp_path: Path) -> None:
     assert lines_of(done.stdout) == lines_of(run("4.4.0", "dump-log", "--print-data-log", "--files", str(path)))
 
 
+@pytest.mark.long
 def test_damage_is_reported(kafkas: Path, tmp_path: Path) -> None:
     segment = next((kafkas / "gzip-0").glob("*.log"))
     content = bytearray(segment.read_bytes())

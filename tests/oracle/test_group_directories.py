@@ -9,6 +9,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+import pytest
 from confluent_kafka import Consumer, TopicPartition
 
 from tests.conformance.client import Client
@@ -17,6 +18,8 @@ from tests.support.kafka_commands import Commands
 from tests.support.kafka_tools import run_java
 from tests.support.librdkafka import DEADLINE_S, create_topic, group_consumer, produce
 from tests.support.node import BarnabasNode
+
+pytestmark = pytest.mark.long
 
 TOPIC = "letters"
 QUEUE_KEYS = " ".join(

@@ -11,6 +11,8 @@ import pytest
 from tests.support.apache_kafka import ApacheKafka
 from tests.support.kafka_commands import DEADLINE_S, command, output, started
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture
 def server(tmp_path: Path) -> Iterator[str]:

@@ -12,6 +12,8 @@ from tests.support.apache_kafka import running_kafka
 from tests.support.kafka_peer import java_available
 from tests.support.needs import needs
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture(scope="module")
 def proxy(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Proxy]:

@@ -22,6 +22,8 @@ import yaml
 from commands.kafka.names import TOOL_NAMES
 from config.properties import load_node_config
 
+pytestmark = pytest.mark.extended
+
 ROOT = Path(__file__).resolve().parents[2]
 COMPOSE_FILE = ROOT / "docker-compose.yml"
 NODES = ("node1", "node2", "node3")

@@ -9,6 +9,8 @@ import pytest
 from common.version import __version__
 from tests.packaging.programs import ROOT, run
 
+pytestmark = pytest.mark.extended
+
 PROGRAM = """\
 from pytest_barnabas import Broker, BrokerError
 

@@ -18,6 +18,8 @@ from tests.support.image import image_script
 from tests.support.key_stores import PASSWORD, key_store, trust_store
 from tests.support.node import ROOT
 
+pytestmark = pytest.mark.extended
+
 TOPICS = "image kafka-topics.sh --bootstrap-server localhost:9092"
 
 
@@ -81,6 +83,7 @@ CONTAINERS = {
 }
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", CONTAINERS)
 def test_a_container_starts_like_the_image_that_it_replaces(name: str) -> None:
     environ, command, volume, folder = CONTAINERS[name]

@@ -8,11 +8,14 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
+import pytest
 import yaml
 
 from commands.cluster_file.declarations import read_declarations
 from config.properties import load_node_config
 from tests.packaging.test_compose import ROOT, image_environment
+
+pytestmark = pytest.mark.extended
 
 NODES = ("node1", "node2", "node3")
 

@@ -2,11 +2,14 @@
 
 import re
 
+import pytest
 import yaml
 
 from broker.tiering.store_settings import tiered_location
 from config.properties import load_node_config
 from tests.packaging.test_compose import ROOT, image_environment
+
+pytestmark = pytest.mark.extended
 
 
 def test_the_node_has_the_bucket_and_the_keys_of_the_s3_server():

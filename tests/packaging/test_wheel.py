@@ -16,6 +16,8 @@ from packaging.requirements import Requirement
 from barnabas.__main__ import PACKAGES as APP_PACKAGES
 from tests.packaging.programs import ROOT, run
 
+pytestmark = pytest.mark.extended
+
 PACKAGES = ("barnabas", *APP_PACKAGES)
 HELPER = "protocol/records/_native.abi3.so"
 

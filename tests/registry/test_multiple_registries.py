@@ -5,10 +5,14 @@ from __future__ import annotations
 import signal
 from pathlib import Path
 
+import pytest
+
 from tests.support.node import BarnabasNode, running_node
 from tests.support.ports import free_ports
 from tests.support.registry import RegistryProcess, record_schema, running_registry
 from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.extended
 
 ONE, TWO, THREE = (record_schema("R", *"abc"[:count]) for count in (1, 2, 3))
 QUICK = {"kafkagroup.session.timeout.ms": "3000", "kafkagroup.heartbeat.interval.ms": "100"}

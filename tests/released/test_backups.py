@@ -15,6 +15,8 @@ from tests.support.librdkafka import create_topic, produce
 from tests.support.node import running_node
 from tests.support.ports import free_ports
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.parametrize("archive", sorted(FOLDER.iterdir()), ids=lambda path: path.name.partition(".")[0])
 def test_a_released_backup_is_restored_whole(tmp_path, archive):

@@ -25,6 +25,8 @@ from tests.support.librdkafka import produce
 from tests.support.node import BarnabasNode
 from tests.support.ports import free_ports
 
+pytestmark = pytest.mark.extended
+
 KEPT = sorted(Path(__file__).parent.glob("*.tar.xz"))
 # The records and offsets are as old as the archive.
 PROPERTIES = {"offsets.retention.minutes": str(2**31 - 1), "transaction.state.log.num.partitions": "2"}
@@ -46,8 +48,14 @@ def kept(directory: Path) -> Any:
     return json.loads((directory / "kept/expected.json").read_text())
 
 
-@pytest.mark.parametrize("end", ["clean", "killed"])
-@pytest.mark.parametrize("archive", KEPT, ids=lambda path: path.name.partition(".")[0])
+def list_cases():
+    for archive in KEPT:
+        for end in ("clean", "killed"):
+            name = f"{archive.name.partition('.')[0]}-{end}"
+            yield pytest.param(archive, end, id=name, marks=pytest.mark.long if name.endswith("-core-clean") else ())
+
+
+@pytest.mark.parametrize(("archive", "end"), list(list_cases()))
 def test_it_opens_whole(tmp_path: Path, archive: Path, end: str) -> None:
     node, expected = unpacked(archive, end, tmp_path)
     assert expected["read_committed"]["transfers"], "or it would prove nothing"

@@ -12,6 +12,8 @@ from tests.rest.languages import AVRO, LANGUAGES, ORDER
 from tests.rest.proxy import Proxy, proxy_here
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:

@@ -12,6 +12,8 @@ from gateway.rest.formats import content_type_of
 from tests.rest.proxy import proxy_here
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.extended
+
 MANY = 50
 """More than the threads that a key can have, and than the default pool of the HTTP library."""
 

@@ -16,6 +16,8 @@ from tests.support.node import TEST_PROPERTIES
 from tests.support.secured_cluster import ADMIN, MECHANISM, PASSWORD, SecuredCluster
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.extended
+
 Unique = Callable[[str], str]
 
 

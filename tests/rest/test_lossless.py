@@ -30,6 +30,8 @@ from tests.support import written_values
 from tests.support.asgi import ask
 from tests.unit.schemas.support import record
 
+pytestmark = pytest.mark.long
+
 FORMATS = {schema_type: name for name, schema_type in SCHEMA_TYPES.items()}
 
 

@@ -22,6 +22,8 @@ from tests.support.librdkafka import produce, read_all
 from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.extended
+
 Unique = Callable[[str], str]
 Schema = Callable[..., Done]
 OTHER_AVRO = AVRO.replace(json.dumps(FIELDS), json.dumps([*FIELDS, {"name": "city", "type": "string"}]))

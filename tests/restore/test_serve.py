@@ -10,6 +10,8 @@ import pytest
 from tests.support.librdkafka import create_topic, produce, read_all
 from tests.support.node import ROOT, NodeFailedError, running_node
 
+pytestmark = pytest.mark.extended
+
 
 def test_it_restores_itself_after_a_clean_stop_and_refuses_after_a_crash(tmp_path):
     (tmp_path / "backup").mkdir()

@@ -21,6 +21,8 @@ from tests.support.librdkafka import DEADLINE_S
 from tests.support.node import running_node
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.extended
+
 
 @contextmanager
 def librdkafka(bootstrap):

@@ -18,6 +18,8 @@ from tests.support.ports import free_ports
 from tests.support.two_directories import topic_in
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.long
+
 
 def _node(directory: Path, *log_dirs: str) -> BarnabasNode:
     return BarnabasNode(directory, {"log.dirs": ",".join(str(directory / each) for each in log_dirs)})
@@ -118,7 +120,6 @@ def test_partitions_of_a_missing_directory_are_offline_and_not_recreated(tmp_pat
         node.kill()
 
 
-@pytest.mark.extended
 def test_kafkas_tool_moves_a_partition_between_directories(tmp_path: Path) -> None:
     node = _node(tmp_path, "a", "b")
     plan = tmp_path / "moves.json"

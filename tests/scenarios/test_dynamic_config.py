@@ -24,6 +24,8 @@ from tests.support.node import BarnabasNode, running_node
 from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.extended
+
 DEADLINE_S = 60.0
 TOPIC, BROKER = 2, 4
 SET, DELETE = 0, 1

@@ -6,6 +6,7 @@ import re
 import urllib.request
 
 import psutil
+import pytest
 
 from client.addresses import Address
 from client.client import Client
@@ -17,6 +18,8 @@ from tests.support.node import BarnabasNode, running_node
 from tests.support.ports import free_ports
 from tests.support.tiering import QUICK_TIERING, TIERED_TOPIC, store_processes, wait_until_remote
 from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.extended
 
 
 def rows(line, node):

@@ -10,6 +10,8 @@ import pytest
 
 from tests.simulation.batch import COUNTED, read_report, run_batch, seed_range, summary
 
+pytestmark = pytest.mark.extended
+
 
 def _line(seed: int, **changes: Any) -> dict[str, Any]:
     line = {

@@ -13,6 +13,8 @@ from tests.support import requests_in_memory as requests
 from tests.support.virtual_cluster import DATA
 from tests.support.virtual_topics import TopicCluster
 
+pytestmark = pytest.mark.extended
+
 CAPACITY = 8 << 20
 BALANCE_S = 10
 TOPIC = requests.TOPIC_OF_COMMITS

@@ -18,6 +18,8 @@ from protocol.records.record import Record
 from tests.support import requests_in_memory as requests
 from tests.support.virtual_cluster import DATA, VirtualCluster
 
+pytestmark = pytest.mark.extended
+
 CAPACITY = 2 << 20
 RESERVE = CAPACITY // 16
 TOPIC = requests.TOPIC_OF_COMMITS

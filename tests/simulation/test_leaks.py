@@ -10,12 +10,16 @@ import sys
 import types
 from collections import Counter, deque
 
+import pytest
+
 from bench.churn_load import EXPIRY_S, SETTINGS, ChurnLoad
 from broker.environment.local_compactor import LocalCompactor
 from tests.simulation.loop import VirtualLoop
 from tests.simulation.network import Network
 from tests.support.memory_files import MemoryFile, MemoryFiles
 from tests.support.virtual_cluster import PORT, VirtualCluster
+
+pytestmark = pytest.mark.extended
 
 ROUNDS = 16
 PACKAGES = "broker.", "storage.", "raft."

@@ -11,6 +11,8 @@ from tests.simulation.lineage import Descendant, Lineage
 from tests.simulation.loop import Life, VirtualLoop
 from tests.simulation.transactional_producer import FencedError, TransactionalProducer
 
+pytestmark = pytest.mark.extended
+
 
 class Worker(Descendant):
     """Ends at once, with the given outcome."""

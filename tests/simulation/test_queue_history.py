@@ -8,6 +8,8 @@ import pytest
 
 from tests.simulation.queue_history import QueueHistory, Verdict
 
+pytestmark = pytest.mark.extended
+
 LOCK_S = 10.0
 Event = Callable[[QueueHistory], None]
 

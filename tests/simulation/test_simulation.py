@@ -26,14 +26,22 @@ pytestmark = [
     pytest.mark.filterwarnings("error:(?s).*was never awaited:pytest.PytestUnraisableExceptionWarning"),
 ]
 
+QUICK = (4, 2003725, 3000001)
+SEEDS = [
+    *QUICK,
+    *(pytest.param(each, marks=pytest.mark.extended) for each in SHORT if each not in QUICK),
+    *(pytest.param(each, marks=pytest.mark.long) for each in REGRESSIONS),
+]
 
-@pytest.mark.parametrize("seed", (*SHORT, *(pytest.param(each, marks=pytest.mark.long) for each in REGRESSIONS)))
+
+@pytest.mark.parametrize("seed", SEEDS)
 def test_promises_are_kept_whatever_goes_wrong(seed: int) -> None:
     result = World(seed).run()
     assert result.is_good, result.violations
     assert result.meets_floor() or result.nodes == 1, result.counts
 
 
+@pytest.mark.extended
 def test_same_seed_same_trace_whatever_the_order_of_hashes() -> None:
     traces: Counter[str] = Counter()
     for hash_seed in ("1", "2"):
@@ -51,14 +59,17 @@ def test_same_seed_same_trace_whatever_the_order_of_hashes() -> None:
     assert list(traces.values()) == [2]
 
 
+@pytest.mark.long
 def test_other_seed_other_trace() -> None:
     assert World(SHORT[1]).run().trace != World(SHORT[2]).run().trace
 
 
+@pytest.mark.extended
 def test_every_fault_can_strike() -> None:
     assert all(callable(getattr(DamageFaults, f"_{kind}")) for kind in ALL)
 
 
+@pytest.mark.extended
 def test_every_planted_bug_has_a_seed() -> None:
     assert set(CAUGHT_BY) == set(PLANTED)
 
@@ -67,6 +78,7 @@ def test_every_planted_bug_has_a_seed() -> None:
 ALWAYS_PLANTED = ("ack-before-isr", "no-truncation", "sequence-not-checked", "dead-letters-dropped")
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "name", [pytest.param(each, marks=() if each in ALWAYS_PLANTED else pytest.mark.long) for each in PLANTED]
 )

@@ -12,6 +12,8 @@ from tests.simulation.clients import FetchedData
 from tests.simulation.register import Violation
 from tests.simulation.stable_reads import stable_records
 
+pytestmark = pytest.mark.extended
+
 
 def data(producer_id: int, *offsets: int) -> bytes:
     records = [Record(offset, 0, None, b"%d" % offset) for offset in offsets]

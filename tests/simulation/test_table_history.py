@@ -7,6 +7,8 @@ import pytest
 from tests.simulation.table_history import TableHistory
 from tests.simulation.transaction_history import Outcome
 
+pytestmark = pytest.mark.extended
+
 KEY = b"k"
 
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import asyncio
 
+import pytest
+
 from broker.metadata.image import ResourceType
 from protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
@@ -12,6 +14,8 @@ from protocol.messages.alter_partition_reassignments import (
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.throttled_replicas import FOLLOWER_RATE, FOLLOWER_REPLICAS, LEADER_RATE, LEADER_REPLICAS
 from tests.support.virtual_topics import TopicCluster
+
+pytestmark = pytest.mark.extended
 
 RATE = 100_000
 BATCH_BYTES = 50_000

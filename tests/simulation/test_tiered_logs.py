@@ -20,6 +20,8 @@ from storage.checkpoints import decode_leader_epochs, decode_offsets
 from tests.support import requests_in_memory as requests
 from tests.support.virtual_cluster import DATA, VirtualCluster
 
+pytestmark = pytest.mark.extended
+
 NAME = TopicPartition("tiered", 0)
 LOG = f"{DATA}/{NAME}"
 START, LOCAL_START, END = 1, 4, 6

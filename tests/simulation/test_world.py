@@ -13,6 +13,8 @@ import pytest
 from tests.simulation.loop import Life, LifeClock, StuckError, VirtualLoop
 from tests.simulation.network import Network
 
+pytestmark = pytest.mark.extended
+
 SERVER, CLIENT = "10.0.0.1", "10.0.1.1"
 PORT = 9092
 

@@ -7,6 +7,8 @@ import pytest
 
 from tests.support.librdkafka import create_topic, read_all
 
+pytestmark = pytest.mark.extended
+
 TEXTS = ["a", " b ", 'x,"y"', "one\r\ntwo", "one\ntwo\r", "é;|\t", "007", "NULL", "\\N", "[x"]
 DOUBTFUL = ["", "5", "true", '{"a":1}']
 ABSENT = object()
@@ -73,6 +75,7 @@ def copy(sql, tmp_path, topic, *options):
     return warnings, original == copied
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("seed", [1, *(pytest.param(each, marks=pytest.mark.long) for each in range(2, 25))])
 @pytest.mark.parametrize("has_doubtful_value", [False, True])
 @pytest.mark.parametrize("language", FIELDS)

@@ -5,6 +5,8 @@ import json
 
 import pytest
 
+pytestmark = pytest.mark.extended
+
 
 @pytest.mark.parametrize(
     ("query", "message"),

@@ -6,6 +6,8 @@ from dataclasses import dataclass, replace
 
 import pytest
 
+pytestmark = pytest.mark.extended
+
 SEEDS = [1, *(pytest.param(each, marks=pytest.mark.long) for each in range(2, 30))]
 WORDS = ["Berlin", "Bonn", "Rome", "Köln", "", 'a"b', "x9"]
 PROMOTIONS = {

@@ -12,6 +12,8 @@ from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
 from confluent_kafka.serialization import SerializationContext
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
 
+pytestmark = pytest.mark.extended
+
 START_MS = 1_700_000_000_000
 AVRO = {
     "type": "record",

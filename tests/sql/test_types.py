@@ -4,6 +4,8 @@ import json
 
 import pytest
 
+pytestmark = pytest.mark.extended
+
 
 def fill(sql, topic, *values):
     sql.fill(topic, map(json.dumps, values))

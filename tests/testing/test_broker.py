@@ -84,7 +84,8 @@ def test_reports_the_lag_of_a_group(broker: Broker) -> None:
     consumer.close()
 
 
-@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+@pytest.mark.extended
+@pytest.mark.parametrize("protocol", [pytest.param("classic", marks=pytest.mark.long), "consumer"])
 def test_members_share_a_topic_and_go_on_after_a_reset(broker: Broker, protocol: str) -> None:
     settings = {"bootstrap.servers": broker.bootstrap_servers, "group.id": "g", "auto.offset.reset": "earliest"}
     members = [Consumer({**settings, "group.protocol": protocol}) for _ in range(2)]

@@ -14,6 +14,8 @@ import pytest
 
 from tests.support.needs import needs
 
+pytestmark = pytest.mark.extended
+
 EXAMPLES = Path(__file__).resolve().parents[2] / "examples"
 DEADLINE_S = 120
 
@@ -32,11 +34,11 @@ def run_pytest(directory: Path) -> str:
 @pytest.mark.parametrize(
     ("name", "module", "count"),
     [
-        ("aiokafka_service", "aiokafka", 2),
-        ("confluent_kafka_service", "confluent_kafka", 2),
-        ("faststream_app", "faststream", 2),
-        ("queue_worker", "confluent_kafka", 3),
-        ("two_hundred_tests", "xdist", 200),
+        pytest.param("aiokafka_service", "aiokafka", 2),
+        pytest.param("confluent_kafka_service", "confluent_kafka", 2),
+        pytest.param("faststream_app", "faststream", 2),
+        pytest.param("queue_worker", "confluent_kafka", 3),
+        pytest.param("two_hundred_tests", "xdist", 200, marks=pytest.mark.long),
     ],
 )
 def test_the_tests_of_an_example_pass(name: str, module: str, count: int) -> None:
@@ -47,7 +49,7 @@ def test_the_tests_of_an_example_pass(name: str, module: str, count: int) -> Non
 
 def test_every_example_is_run() -> None:
     [parameters] = [mark for mark in test_the_tests_of_an_example_pass.pytestmark if mark.name == "parametrize"]  # type: ignore[attr-defined]
-    assert sorted(row[0] for row in parameters.args[1]) == sorted(each.name for each in EXAMPLES.iterdir())
+    assert sorted(row.values[0] for row in parameters.args[1]) == sorted(each.name for each in EXAMPLES.iterdir())
 
 
 FAILING = """\

@@ -31,6 +31,8 @@ from tests.support.tiering import (
 from tests.support.waiting import wait_until
 from tests.support.wire import ask
 
+pytestmark = pytest.mark.extended
+
 TOPIC = "events"
 
 

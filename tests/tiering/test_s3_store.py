@@ -10,6 +10,8 @@ from storage.remote.opening import open_store
 from tests.support.s3_server import ACCESS_KEY, REGION, SECRET_KEY, S3Server
 from tests.unit.storage.remote.store_contract import check_contract, keys
 
+pytestmark = pytest.mark.extended
+
 
 def failures(location):
     """Returns the errors of a write, a read, a listing and a deletion."""

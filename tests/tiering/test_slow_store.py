@@ -24,6 +24,8 @@ from tests.support.registry import ask
 from tests.support.tiering import EARLIEST_LOCAL, QUICK_TIERING, offset_at
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.extended
+
 TIERED = {"remote.storage.enable": "true", "local.retention.bytes": "0"}
 
 

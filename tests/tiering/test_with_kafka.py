@@ -24,6 +24,8 @@ from tests.support.tiering import (
 from tests.support.waiting import wait_until
 from tests.unit.broker.tiering.test_storage_manager import encrypted
 
+pytestmark = pytest.mark.long
+
 TOPIC = "events"
 CONFIG = {**TIERED_TOPIC, "retention.ms": "-1"}
 

@@ -7,9 +7,13 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 from config.authorizer import STANDARD
 from tests.support.kafka_tools import kafka_tools
 from tests.support.node import ROOT, running_node
+
+pytestmark = pytest.mark.long
 
 COMMAND = "org.apache.kafka.tools.AclCommand"
 LINES = """

@@ -4,11 +4,15 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from tests.support.kafka_peer import kafka_libs
 from tests.tools.cluster_commands import CLUSTER_DIFFERENCES
 from tests.tools.commands import DIFFERENCES
 from tests.tools.running import CLUSTER_ROWS, ROWS, results
 from tests.tools.table import DIFFERS, DOCUMENT, DOCUMENT_OF_CLUSTER, reason, verdict
+
+pytestmark = pytest.mark.extended
 
 SOME = (
     "kafka-cluster",

@@ -35,7 +35,7 @@ def broker(tmp_path_factory):
     shutil.rmtree(directory)
 
 
-@pytest.mark.extended
+@pytest.mark.long
 def test_every_row_runs(broker, tmp_path):
     needs(shutil.which("cc") is not None, "a C compiler")
     plan = Plan(rounds=1, seconds=0, warm_up_max_s=0, floor_program=compile_floor(tmp_path))

@@ -3,8 +3,12 @@
 import ast
 from graphlib import TopologicalSorter
 
+import pytest
+
 from barnabas.__main__ import PACKAGES
 from tests.support.node import ROOT
+
+pytestmark = pytest.mark.extended
 
 
 def test_no_modules_import_each_other_at_the_top():

@@ -1,12 +1,26 @@
-"""A pattern that matches no file would silently move tests out of their tier."""
+"""A file that is skipped by mistake would silently lose its tests."""
 
-from tests import tiers
+import pytest
+
+from tests.support.marks import is_deselected
 from tests.support.node import ROOT
 
 
-def test_every_pattern_matches_a_file():
-    patterns = [each.partition("::")[0] for each in (*tiers.QUICK, *tiers.EXCEPT)]
-    assert [each for each in patterns if not any((ROOT / "tests").glob(each))] == []
+@pytest.mark.parametrize(
+    ("source", "expression", "expected"),
+    [
+        ("pytestmark = pytest.mark.extended", "not extended and not long", True),
+        ("pytestmark = [pytest.mark.long, pytest.mark.timeout(9)]", "extended and not long", True),
+        ("pytestmark = pytest.mark.extended", "extended and not long", False),
+        ("pytestmark = pytest.mark.extended", "long", False),
+        ("pytestmark = pytest.mark.long", "", False),
+        ("pytestmark = pytest.mark.long", "long or extended and not long", False),
+        ("@pytest.mark.long", "not long", False),
+        ("class TestOne:\n    pytestmark = pytest.mark.long", "not long", False),
+    ],
+)
+def test_a_file_is_skipped_only_if_its_mark_deselects_all_tests(source, expression, expected):
+    assert is_deselected(source, expression) == expected
 
 
 def test_the_help_of_make_fits_one_screen():

@@ -12,6 +12,8 @@ from zookeeper.discovery.connection import AccessDeniedError, ZooKeeperConfig, Z
 from zookeeper.discovery.roster import Roster
 from zookeeper.migration.kazoo_client import Login
 
+pytestmark = pytest.mark.long
+
 WRITER = {"read": True, "write": True, "create": True, "delete": True}
 ADMIN = make_digest_acl("admin", "secret", all=True)
 

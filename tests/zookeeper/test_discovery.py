@@ -34,6 +34,8 @@ from tests.zookeeper.brokers import (
     write,
 )
 
+pytestmark = pytest.mark.long
+
 DOUBLE_STARTS = int(os.environ.get("DOUBLE_STARTS", "100"))
 Brokers = Callable[..., list[OldBroker]]
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from storage.files import DiskFiles
 from tests.oracle.directories import history, zookeeper_era
 from tests.support.archives import unpack
@@ -16,6 +18,8 @@ from zookeeper.migration.plan import MigrationOptions, make_plan
 from zookeeper.migration.properties import read_broker
 from zookeeper.migration.tree import Tree, Znode
 from zookeeper.migration.znodes.content import write_object
+
+pytestmark = pytest.mark.extended
 
 TOPICS = {f"{zookeeper_era.PREFIX}{topic}": partitions for topic, partitions in history.WRITTEN.items()}
 OLD = "#\n#Thu Mar 07 10:11:12 UTC 2024\nversion=0\nbroker.id=1\n"

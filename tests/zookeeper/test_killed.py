@@ -24,6 +24,8 @@ from zookeeper.migration.kazoo_client import ANY_VERSION, Change, Login
 from zookeeper.migration.plan import MigrationOptions
 from zookeeper.migration.tree import Tree
 
+pytestmark = pytest.mark.long
+
 VERSION = "3.6.2"
 
 

@@ -24,6 +24,8 @@ from zookeeper.migration.errors import MigrationError
 from zookeeper.migration.kazoo_client import Change, Login
 from zookeeper.migration.login import login_of
 
+pytestmark = pytest.mark.long
+
 TREE = recorded("3.6.2")
 DIGEST = "org.apache.zookeeper.server.auth.DigestLoginModule"
 

@@ -18,6 +18,8 @@ from tests.zookeeper.clusters import OldCluster
 from zookeeper.migration.connection import ZooKeeper
 from zookeeper.migration.tree import Tree
 
+pytestmark = pytest.mark.long
+
 VERSIONS = ("3.6.2", "2.8.2")
 
 

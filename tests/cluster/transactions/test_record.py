@@ -7,6 +7,8 @@ import pytest
 from tests.cluster.transactions.record import Account
 from tests.simulation.transaction_history import Op, Outcome, Poll, Read, Send
 
+pytestmark = pytest.mark.extended
+
 PARTITIONS = 6
 WORK = ["begin", "send t 1 11", "read 2 40 7", "send copies 2 12", "sent t 1 11 30"]
 STEPS = (Send(1, 11, 30), Poll((Read(2, 40, 7),)), Send(PARTITIONS + 2, 12))

@@ -10,6 +10,8 @@ from tests.conformance.acls.clients import Pair, Party
 from tests.conformance.cases import versions_of
 from tests.conformance.test_shapes import REQUESTS, CaseResources, asks
 
+pytestmark = pytest.mark.extended
+
 ASKED = list(dict.fromkeys((visit.api, visit.listener) for visit in VISITS))
 
 

@@ -13,6 +13,8 @@ from tests.conformance.records import batch
 from tests.conformance.test_streams_groups import holding
 from tests.conformance.transactions import producer
 
+pytestmark = pytest.mark.extended
+
 Steps = Callable[[Party], None]
 TOPIC, GROUP, CLUSTER, ID = (
     ResourceType.TOPIC,

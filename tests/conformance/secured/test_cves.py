@@ -21,6 +21,8 @@ from tests.conformance.secured.secured_listeners import ADMIN, CLEAR, FRONT, PAS
 from tests.support.node import ROOT
 from tests.support.sasl import Exchange, plain, scram
 
+pytestmark = pytest.mark.extended
+
 BROKER, TOPIC = 4, 2
 
 

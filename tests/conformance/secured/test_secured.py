@@ -7,6 +7,8 @@ import pytest
 from tests.conformance.secured.access_matrix import SecuredBrokers, Visit, Words, compare, visits, words
 from tests.conformance.secured.table import DOCUMENT, document, let_in
 
+pytestmark = pytest.mark.extended
+
 VISITS = list(visits())
 
 gathered: dict[Visit, Words] = {}

@@ -13,6 +13,8 @@ from protocol.records.record import Record
 from storage.checkpoints import CLEANER_OFFSET_CHECKPOINT, encode_offsets
 from tests.ecosystem.compaction.cleaning import missing_offsets
 
+pytestmark = pytest.mark.extended
+
 PARTITION = TopicPartition("settings", 0)
 
 

@@ -5,9 +5,13 @@ from __future__ import annotations
 import random
 from pathlib import Path
 
+import pytest
+
 from tests.ecosystem.brokers import CLEANING, broker_settings
 from tests.ecosystem.compaction import schemas
 from tests.support.cluster import COMBINED, Cluster, running_cluster
+
+pytestmark = pytest.mark.long
 
 
 def test_registries_restart_from_the_compacted_topic(tmp_path: Path) -> None:

@@ -25,6 +25,8 @@ from tests.support.librdkafka import DEADLINE_S, create_topic, group_consumer, p
 from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.long
+
 PLAIN = "org.apache.kafka.common.security.plain.PlainLoginModule required"
 SESSION_S = 1.5
 TWO_EPOCHS = TopicPartition("two-epochs", 0)

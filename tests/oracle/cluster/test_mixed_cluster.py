@@ -25,6 +25,8 @@ from tests.support.librdkafka import cluster_of
 from tests.support.lines import run_line
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.extended
+
 KAFKA_ID = 11
 DEADLINE_S = 60.0
 RECORDS = 100

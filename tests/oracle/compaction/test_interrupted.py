@@ -5,9 +5,13 @@ from __future__ import annotations
 import shutil
 from pathlib import Path
 
+import pytest
+
 from storage.files import DiskFiles
 from tests.oracle.compaction.comparison import KAFKAS, OURS, TP, Both, Kept, Limits
 from tests.oracle.storage.oracle import KafkaLog
+
+pytestmark = pytest.mark.extended
 
 
 class Witness(DiskFiles):

@@ -6,9 +6,13 @@ import random
 from pathlib import Path
 from typing import Final
 
+import pytest
+
 from tests.oracle.compaction.comparison import DAY, KAFKAS, OURS, Both, Limits
 from tests.oracle.storage.oracle import KafkaLog
 from tests.unit.protocol.records.test_legacy import message
+
+pytestmark = pytest.mark.extended
 
 PASSES: Final = 5
 IDEMPOTENT, TRANSACTIONAL = (1, 2), (3, 4, 5)

@@ -23,6 +23,8 @@ from tests.support.java_tools import run
 from tests.unit.protocol.records.test_legacy import compress_old, message
 from tests.unit.storage.logs import NOW
 
+pytestmark = pytest.mark.extended
+
 Pairs = Sequence[tuple[bytes | None, bytes | None]]
 ABOVE_INT32: Final = 2**31 + 5
 HAS_HORIZON: Final = 0x40

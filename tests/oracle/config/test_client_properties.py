@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import pytest
 from confluent_kafka import Consumer, KafkaException, Producer
 
 from client.errors import ClientError
 from commands.connecting.library_settings import is_of_java
 from commands.connecting.librdkafka import translate_properties
 from tests.support.kafka_tools import run_java
+
+pytestmark = pytest.mark.extended
 
 BASE = {
     "producer": {"delivery.timeout.ms": "60000", "max.request.size": "1048576"},

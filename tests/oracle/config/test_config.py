@@ -5,6 +5,8 @@ from __future__ import annotations
 import base64
 from pathlib import Path
 
+import pytest
+
 from config.checks import relation_problems
 from config.definition import ConfigError, ConfigKey, Type, format_value
 from config.keys import BROKER_KEYS, CLIENT_METRICS_KEYS, GROUP_KEYS, OWN_KEYS, TOPIC_KEYS
@@ -12,6 +14,8 @@ from config.node_config import NodeConfig
 from config.property_file import read_properties
 from config.property_text import parse_properties
 from tests.support.kafka_tools import run_java
+
+pytestmark = pytest.mark.long
 
 TABLES = {"broker": BROKER_KEYS, "topic": TOPIC_KEYS, "group": GROUP_KEYS, "client-metrics": CLIENT_METRICS_KEYS}
 

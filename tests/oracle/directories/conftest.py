@@ -3,6 +3,7 @@
 import pytest
 
 from tests.oracle.directories.cases import ALL, ALL_HANDOVERS, USUAL, USUAL_HANDOVERS
+from tests.support.marks import mark_long
 
 pytest.register_assert_rewrite("tests.oracle.directories.open_transactions")
 
@@ -15,4 +16,6 @@ def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
     wants_all = metafunc.config.getoption("--all-versions", default=False)
     for name, every, usual in (("case", ALL, USUAL), ("handover", ALL_HANDOVERS, USUAL_HANDOVERS)):
         if name in metafunc.fixturenames:
-            metafunc.parametrize(name, every if wants_all else usual, ids=str)
+            values = every if wants_all else usual
+            slow = [each for each in values if "apache-kafka-killed" in str(each)]
+            metafunc.parametrize(name, mark_long(values, *slow), ids=str)

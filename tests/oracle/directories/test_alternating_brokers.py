@@ -8,6 +8,7 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Final, Protocol
 
+import pytest
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource, ResourceType  # type: ignore[attr-defined]
 
@@ -19,6 +20,8 @@ from tests.support.apache_kafka import ApacheKafka
 from tests.support.compacted_logs import QUICK_CLEANER, SMALL_SEGMENTS, await_cleaned, segments_of
 from tests.support.librdkafka import DEADLINE_S, Read, admin, create_topic, group_consumer, produce, read_topics
 from tests.support.node import BarnabasNode
+
+pytestmark = pytest.mark.extended
 
 Latest = dict[bytes, bytes]
 """The latest value by key; deleted keys are absent."""

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from fsck.checks.findings import FindingKind
 from fsck.repairs.directory import CHECKPOINTS
 from protocol.ids import TopicPartition, Uuid
@@ -31,6 +33,8 @@ from tests.unit.fsck.repairs.repaired import crashed, records_in, repair, stoppe
 from tests.unit.fsck.repairs.test_repairs import ALONE, FILES
 from tests.unit.fsck.test_command import copy_to
 from tests.unit.storage.logs import NOW
+
+pytestmark = pytest.mark.extended
 
 Offsets = dict[str, list[int]]
 

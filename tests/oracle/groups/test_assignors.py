@@ -7,6 +7,8 @@ import pytest
 from tests.oracle.groups.kafka_assignors import kafkas_answers, random_lines
 from tests.support.assignments import answer_of, group_of
 
+pytestmark = pytest.mark.extended
+
 GROUPS = 3_000
 
 

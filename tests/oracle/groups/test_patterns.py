@@ -5,9 +5,13 @@ from __future__ import annotations
 import random
 from base64 import b64encode
 
+import pytest
+
 from protocol.patterns.re2 import compile_re2
 from protocol.patterns.syntax import PatternError
 from tests.support.kafka_tools import run_java
+
+pytestmark = pytest.mark.extended
 
 PATTERNS = 20_000
 _PIECES = r"""

@@ -21,6 +21,8 @@ from tests.support.node import BarnabasNode
 from tests.support.waiting import wait_until
 from tests.support.wire import api_key, ask
 
+pytestmark = pytest.mark.extended
+
 PROPERTIES = {"num.partitions": "3", "log.retention.hours": "7", "node.id": "1"}
 # Error messages are our own; ids are random.
 UNCOMPARED = {"error_message", "topic_id", "throttle_time_ms", "unknown_tagged_fields"}

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from random import Random
 from typing import Any
 
+import pytest
 from hypothesis import HealthCheck, Phase, given, settings
 from hypothesis import strategies as st
 
@@ -27,6 +28,8 @@ from tests.support.controller import (
 )
 from tests.support.kafka_tools import run_java
 from tests.unit.broker.metadata.strategies import record_sequences
+
+pytestmark = pytest.mark.long
 
 HISTORIES = 300
 SITUATIONS = 4000

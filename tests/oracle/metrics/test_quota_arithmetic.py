@@ -9,6 +9,8 @@ import pytest
 from broker.security.quotas.rates import THROTTLE_MAX_MS, Rate, TokenBucket, Windows
 from tests.support.kafka_tools import run_java
 
+pytestmark = pytest.mark.extended
+
 HISTORIES, USES = 300, 40
 BEGIN_MS = 1_700_000_000_000
 

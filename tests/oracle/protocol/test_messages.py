@@ -32,6 +32,8 @@ from tests.support.messages import (
     versions_of,
 )
 
+pytestmark = pytest.mark.extended
+
 VALUES_EACH = 4
 NEWER_THAN_KAFKA = {"last_producer_epoch"}
 """Tagged fields of a later release, which Apache Kafka 4.4.0 keeps as unknown ones."""

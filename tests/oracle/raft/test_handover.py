@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 from pathlib import Path
 
+import pytest
+
 from broker.environment.environment import SystemClock, SystemRandom, ThreadExecutor
 from broker.metadata.raft_log import DIRECTORY_NAME, KafkaMetadataLog, MetadataLogConfig
 from protocol.ids import OffsetAndEpoch, uuid_from_string
@@ -23,6 +25,8 @@ from tests.support.apache_kafka import CLUSTER_ID, ApacheKafka
 from tests.support.java_tools import run
 from tests.support.librdkafka import create_topic
 from tests.support.waiting import until
+
+pytestmark = pytest.mark.extended
 
 
 class Replica:
@@ -144,6 +148,7 @@ def check_dump(data: Path) -> None:
     assert '"type":"NO_OP_RECORD"' in text
 
 
+@pytest.mark.long
 async def test_kafka_loads_a_snapshot_that_we_wrote(tmp_path: Path) -> None:
     """The records are those of Kafka's own snapshot of the same state, framed by us, and the log before it is gone."""
     properties = {"metadata.log.max.snapshot.interval.ms": "1000", "metadata.max.idle.interval.ms": "100"}

@@ -13,6 +13,8 @@ from storage.files import DiskFiles
 from tests.support.kafka_tools import run_java
 from tests.support.raft_simulation import directory_id
 
+pytestmark = pytest.mark.extended
+
 VOTED = ReplicaKey(2, directory_id(2))
 STATES = [
     (ElectionState(7, 1), 1),

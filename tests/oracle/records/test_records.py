@@ -33,6 +33,8 @@ from tests.oracle.records.oracle import NOW, Answer, ask, describe_batch, descri
 from tests.support.batches import build_control_batch, with_payload
 from tests.unit.protocol.records.test_legacy import compress_old, message
 
+pytestmark = pytest.mark.extended
+
 CODECS = list(CompressionType)
 LEVELS: dict[CompressionType, list[int | None]] = {
     CompressionType.GZIP: [None, -1, 1, 9],

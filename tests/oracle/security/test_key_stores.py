@@ -15,6 +15,8 @@ from credentials.stores import Stores, read_stores
 from tests.support.kafka_tools import run_java
 from tests.support.key_stores import PASSWORD, keytool, properties_of
 
+pytestmark = pytest.mark.long
+
 RSA = ("-keyalg", "RSA", "-keysize", "2048", "-validity", "10")
 
 
@@ -94,7 +96,6 @@ def test_a_chain_alone_is_not_trusted(directory: Path) -> None:
     assert owners(stores.trusted) == [BROKER]
 
 
-@pytest.mark.long
 def test_of_several_keys_the_first_valid_one_counts_in_javas_order_of_names(tmp_path: Path) -> None:
     """Java always takes the first key, and clients reject it if it has expired."""
     new, old = tmp_path / "new.p12", tmp_path / "old.jks"

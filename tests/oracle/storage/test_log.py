@@ -21,6 +21,8 @@ from tests.support.java_tools import attempt
 from tests.support.kafka_peer import VERSION
 from tests.unit.storage.logs import FAR, NOW, append, append_marker, batch
 
+pytestmark = pytest.mark.extended
+
 TP = TopicPartition("topic", 3)
 CONFIG = LogConfig(
     is_compacted=True,

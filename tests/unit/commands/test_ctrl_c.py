@@ -9,6 +9,8 @@ import pytest
 
 from tests.support.node import ROOT
 
+pytestmark = pytest.mark.extended
+
 AT_IMPORT = """
 import os, signal, sys
 

@@ -23,6 +23,8 @@ from tests.support.raft_simulation import voter_node
 from tests.support.waiting import until
 from tests.unit.raft.test_driver import InlineExecutor, Recorder, config
 
+pytestmark = pytest.mark.extended
+
 LOG_DIR = "/data"
 DIRECTORY = f"{LOG_DIR}/{DIRECTORY_NAME}"
 

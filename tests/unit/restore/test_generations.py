@@ -20,6 +20,8 @@ from tests.support.virtual_cluster import CLUSTER_ID, DATA
 from tests.unit.broker.backup.cluster import BackupCluster, run
 from tests.unit.restore.backups import restore_node
 
+pytestmark = pytest.mark.extended
+
 
 async def lose_disks(*machines, is_formatted=True):
     for machine in machines:

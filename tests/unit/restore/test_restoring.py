@@ -108,6 +108,7 @@ def test_a_log_starts_and_ends_where_it_did_although_no_batch_does():
     assert [record.offset for record in records_of(logs["compacted"])] == [7]
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_power_cut", [False, True])
 def test_it_can_be_interrupted_at_every_step_and_run_again(is_power_cut, monkeypatch):
     monkeypatch.setattr(node_restore, "SYNC_BYTES", 1)

@@ -15,6 +15,8 @@ from schemas import InvalidSchemaError, InvalidValueError, Schema, parse
 from schemas.json_schema import backtracking, patterns
 from tests.unit.schemas.support import avro, error_types, json_schema, proto, record
 
+pytestmark = pytest.mark.extended
+
 
 def avro_circle(count: int, leaf: str = "int") -> Any:
     """Each record holds the one before it, in a text that is flat; the first holds the outermost."""

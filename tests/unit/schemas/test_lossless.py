@@ -11,6 +11,8 @@ from schemas.field_types import FieldType, Kind
 from tests.support import written_values
 from tests.unit.schemas.support import avro, json_schema, proto, record
 
+pytestmark = pytest.mark.extended
+
 MONEY = {"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2}
 WIDE = MONEY | {"precision": 38}
 INSTANT = {"type": "long", "logicalType": "timestamp-micros"}

@@ -12,6 +12,7 @@ from typing import Any
 
 import fastavro
 import jsonschema
+import pytest
 from google.protobuf import descriptor_pool, json_format, message_factory
 from hypothesis import given
 from hypothesis import strategies as st
@@ -19,6 +20,8 @@ from hypothesis import strategies as st
 from schemas import InvalidSchemaError, InvalidValueError, Schema, parse
 from tests.unit.schemas import random_schemas
 from tests.unit.schemas.support import avro, example_settings, json_schema, proto
+
+pytestmark = pytest.mark.extended
 
 randoms = st.randoms(use_true_random=False, note_method_calls=False)
 

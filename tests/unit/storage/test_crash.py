@@ -19,6 +19,8 @@ from storage.producer_snapshot import decode_snapshot
 from tests.support.memory_files import MemoryFiles, SimulatedCrashError
 from tests.unit.storage.logs import DIRECTORY, FAR, NOW, TP, append, append_marker, batch, open_log, stored
 
+pytestmark = pytest.mark.extended
+
 CONFIG = LogConfig(segment_bytes=600, index_interval_bytes=150, retention_bytes=1500, file_delete_delay_ms=0)
 CHECKPOINT = f"/data/{checkpoints.RECOVERY_POINT_CHECKPOINT}"
 

@@ -15,6 +15,8 @@ from storage.log_config import LogConfig
 from tests.support.memory_files import MemoryFiles, SimulatedCrashError
 from tests.unit.storage.logs import NOW, append, batch, records_of, stored
 
+pytestmark = pytest.mark.extended
+
 CONFIG = LogConfig(segment_bytes=500, file_delete_delay_ms=0)
 OLD, NEW = Uuid(b"o" * 16), Uuid(b"n" * 16)
 T0, T1 = TopicPartition("a", 0), TopicPartition("a", 1)

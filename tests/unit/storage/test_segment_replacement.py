@@ -26,6 +26,8 @@ from tests.support.memory_files import MemoryFiles, SimulatedCrashError
 from tests.unit.storage.compaction.passes import job_of, replacements, unhurried
 from tests.unit.storage.logs import FAR, NOW, TP, append, append_marker, names, new_log, open_log, stored
 
+pytestmark = pytest.mark.extended
+
 CONFIG = LogConfig(
     segment_bytes=2500, index_interval_bytes=100, is_compacted=True, deletes_old_segments=False, file_delete_delay_ms=0
 )

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import pytest
+
 from docs.generators.acl_document import DOCUMENT, acl_document
+
+pytestmark = pytest.mark.extended
 
 
 def test_the_document_is_fresh() -> None:

@@ -11,6 +11,8 @@ import pytest
 from ops.build_native import SOURCE, TARGET, build_native
 from tests.support.needs import needs
 
+pytestmark = pytest.mark.extended
+
 ROOT = Path(__file__).parents[3]
 
 

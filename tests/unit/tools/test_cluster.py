@@ -16,6 +16,8 @@ from protocol.messages.control_records import VotersRecord
 from raft.log import BOOTSTRAP_SNAPSHOT_ID
 from raft.snapshots import read_control_records
 
+pytestmark = pytest.mark.extended
+
 
 def test_a_port_in_use_is_reported() -> None:
     with socket.create_server(("127.0.0.1", 0)) as other:

@@ -4,8 +4,12 @@ from __future__ import annotations
 
 import re
 
+import pytest
+
 from broker.web.metrics.table import METRICS
 from docs.generators.metrics_document import DOCUMENT, metrics_document
+
+pytestmark = pytest.mark.extended
 
 
 def test_the_document_is_current():

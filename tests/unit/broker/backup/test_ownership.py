@@ -6,6 +6,7 @@ import subprocess
 import sys
 
 import msgspec
+import pytest
 from msgspec.structs import replace
 
 from broker.backup.messages import GetStatus
@@ -20,6 +21,8 @@ from storage.backup.state import full_point
 from tests.simulation.object_store import _Requests
 from tests.support.node import ROOT
 from tests.unit.broker.backup.cluster import BackupCluster, run
+
+pytestmark = pytest.mark.extended
 
 
 async def check_refused(cluster, reason):

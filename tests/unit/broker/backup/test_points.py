@@ -16,6 +16,8 @@ from restore.verification import verify
 from tests.support import requests_in_memory as requests
 from tests.unit.broker.backup.cluster import BackupCluster, run
 
+pytestmark = pytest.mark.extended
+
 COMPACTED = {"cleanup.policy": "compact", "segment.ms": "1000", "delete.retention.ms": "1000"}
 CLEANER = {"log_cleaner_backoff_ms": 500, "log_cleaner_min_cleanable_ratio": 0.01}
 

@@ -11,6 +11,8 @@ from tests.unit.broker.backup.cluster import run
 from tests.unit.broker.backup.test_points import check_intact
 from tests.unit.restore.backups import restore_node
 
+pytestmark = pytest.mark.extended
+
 ROOT = "bucket/backup/"
 OFTEN = {"barnabas_backup_interval_ms": 200}
 VALUES = [b"value %d" % each for each in range(6)]

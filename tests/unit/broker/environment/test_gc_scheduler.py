@@ -13,6 +13,8 @@ from broker.environment import gc_scheduler
 from broker.environment.gc_scheduler import GcScheduler
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.extended
+
 
 class Node:
     """One of two objects that refer to each other."""

@@ -33,6 +33,8 @@ from config.properties import load_node_config
 from storage.checkpoints import decode_meta_properties
 from tests.support.formatted import begins_with_voters
 
+pytestmark = pytest.mark.extended
+
 CLUSTER_ID = "4L6g3nShT-eMCtK--X86sw"
 
 

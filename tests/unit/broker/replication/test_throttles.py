@@ -23,6 +23,8 @@ from tests.support.waiting import until
 from tests.unit.broker.mini_cluster import MiniCluster, mini_cluster
 from tests.unit.broker.mini_node import batch, connected, produce
 
+pytestmark = pytest.mark.extended
+
 KIB = 1024
 BROKER, TOPIC = 4, 2
 

@@ -25,6 +25,8 @@ from protocol.operations import OPERATIONS as OPERATIONS_OF
 from protocol.schema import Message
 from tests.support.controller import uuid
 
+pytestmark = pytest.mark.extended
+
 USERS: Final = ("User:alice", "User:bob")
 HOSTS: Final = ("1.1.1.1", "2.2.2.2")
 NAMES: Final = ("a", "aa", "aab", "ab", "b", "*")

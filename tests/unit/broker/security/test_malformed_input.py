@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -22,6 +23,8 @@ from credentials.errors import CredentialsError
 from credentials.jaas import parse_file, parse_property
 from credentials.sasl_properties import SaslProperties
 from protocol.sasl.scram import SCRAM_SHA_256
+
+pytestmark = pytest.mark.extended
 
 UNSIGNED = UnsignedTokens(SaslProperties({}, lambda path: b"", "EXTERNAL"), lambda: 0)
 SECRET = ScramSecret(Identity("alice"), b"salt", bytes(32), bytes(32), 4096)

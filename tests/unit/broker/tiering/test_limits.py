@@ -15,6 +15,8 @@ from tests.simulation.object_store import StoreFaults
 from tests.support import requests_in_memory as requests
 from tests.unit.broker.tiering.tiered_cluster import TOPIC, TieredCluster, on_cluster, value_at, values
 
+pytestmark = pytest.mark.extended
+
 SMALL_CACHE = {"rsm.config.fetch.chunk.cache.size": "8192"}
 PARTITIONS, RECORDS = 12, 4
 

@@ -27,6 +27,8 @@ from tests.unit.broker.tiering.tiered_cluster import (
     values,
 )
 
+pytestmark = pytest.mark.extended
+
 BATCH_BYTES = 170
 SEGMENT_BYTES = 3 * BATCH_BYTES
 

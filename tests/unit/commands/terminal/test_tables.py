@@ -62,6 +62,7 @@ def print_with_rich(columns: Sequence[Column], rows: Sequence[Sequence[str]]) ->
     Console(width=None if sys.stdout.isatty() else sys.maxsize).print(table)
 
 
+@pytest.mark.extended
 @given(st.data(), st.integers(1, 5), st.booleans(), st.integers(40, 200))
 def test_a_table_looks_as_rich_draws_it(data: st.DataObject, count: int, is_terminal: bool, width: int) -> None:
     column = st.builds(Column, st.sampled_from(("topic", "how many", "x" * 25)), is_number=st.booleans())

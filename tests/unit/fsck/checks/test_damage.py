@@ -31,6 +31,8 @@ from tests.unit.fsck.checks.written import (
 )
 from tests.unit.storage.logs import NOW, offsets
 
+pytestmark = pytest.mark.extended
+
 DAMAGE, REPAIR, NOTE = FindingKind
 FIRST, SECOND, THIRD, LAST = (f"orders-0/{offset:020d}.log" for offset in (0, 31, 62, 92))
 END = 107

@@ -17,6 +17,8 @@ from tests.support.needs import needs
 from tests.unit.storage.compaction.histories import SEEDS, World, begin, crash_anywhere, draw
 from tests.unit.storage.compaction.passes import unhurried
 
+pytestmark = pytest.mark.extended
+
 
 class Twins(World):
     """Runs each pass with both the compiled and the pure Python loops first, which must write the same bytes."""

@@ -23,6 +23,8 @@ from storage.segment import CLEANED
 from tests.support.memory_files import MemoryFile, MemoryFiles
 from tests.unit.storage.compaction.histories import SEEDS, begin, crash_anywhere, draw
 
+pytestmark = pytest.mark.extended
+
 Patch = pytest.MonkeyPatch
 
 _map_batch, _run, _clean = _Pass._map_batch, _Pass.run, _Pass._clean

@@ -21,6 +21,8 @@ from protocol.records.native import native
 from tests.support.needs import needs
 from tests.unit.broker.mini_node import connected, mini_node
 
+pytestmark = pytest.mark.extended
+
 METADATA = (None, "", "", "", "note", "\u00e4" * 15, "x" * 20, "x" * 21)
 SETTINGS = (
     ("max.message.bytes", "300"),

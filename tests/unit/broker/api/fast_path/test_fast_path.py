@@ -77,6 +77,7 @@ async def pass_through_both(short: Twin, general: Twin, generator: Requests, num
     generator.learn(general, produced, expected[1], 13)
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("is_secured", [False, True])
 async def test_the_fast_path_equals_the_general_path_on_random_requests(
     tmp_path: Path,

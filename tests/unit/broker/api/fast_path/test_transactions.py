@@ -4,6 +4,8 @@ import asyncio
 import random
 from collections import Counter
 
+import pytest
+
 from protocol.coordinator.partitioning import TRANSACTION_STATE_TOPIC
 from protocol.errors import ErrorCode
 from protocol.messages.produce import ProduceRequest
@@ -15,6 +17,8 @@ from tests.support.needs import needs
 from tests.support.wire import frame
 from tests.unit.broker import transactions
 from tests.unit.broker.api.fast_path.twins import NOW_MS, TRANSACTIONAL_ID, Time, twins
+
+pytestmark = pytest.mark.extended
 
 STEPS = 500
 PARTITIONS = (("usual", 0), ("usual", 1), ("small", 0), ("stamped", 0), ("packed", 0), ("pair", 0))

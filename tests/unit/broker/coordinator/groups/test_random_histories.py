@@ -28,6 +28,8 @@ from tests.unit.broker.coordinator.groups.consumer.kafka_group_records import co
 from tests.unit.broker.coordinator.groups.kafka_logs import Put
 from tests.unit.broker.coordinator.groups.test_replay import put
 
+pytestmark = pytest.mark.extended
+
 GROUPS = ("g0", "g1")
 MEMBERS = 4
 

@@ -34,6 +34,8 @@ from tests.support.needs import needs
 from tests.unit.broker.coordinator.groups.bench import PARTITION, Bench, new_shard, started, with_groups_of_offsets
 from tests.unit.broker.coordinator.groups.test_replay import end, put
 
+pytestmark = pytest.mark.extended
+
 GROUPS = ("g0", "g1")
 CONSUMER_GROUP = "c"
 """A group of KIP-848, which Apache Kafka has left."""

@@ -16,6 +16,8 @@ from broker.coordinator.transactions.transaction_shard import ProducerReply
 from protocol.errors import ErrorCode
 from tests.unit.broker.coordinator.transactions.bench import PARTITION, A, B, Bench, C
 
+pytestmark = pytest.mark.extended
+
 STEPS = 150
 IDS = ("x", "y")
 

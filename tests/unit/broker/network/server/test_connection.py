@@ -25,6 +25,8 @@ from tests.support.needs import needs_linux
 from tests.support.waiting import until
 from tests.unit.broker.network.server.harness import Client, Harness, frame, serving
 
+pytestmark = pytest.mark.extended
+
 IN_FLIGHT_MAX = ServerLimits().in_flight_max
 
 

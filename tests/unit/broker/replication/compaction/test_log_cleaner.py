@@ -32,6 +32,8 @@ from tests.unit.broker.replication.compaction.cleaning import (
     replica_of,
 )
 
+pytestmark = pytest.mark.extended
+
 HOUR_MS = 3_600_000
 
 

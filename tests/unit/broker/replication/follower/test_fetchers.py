@@ -29,6 +29,8 @@ from tests.unit.broker import mini_cluster as mini_cluster_module
 from tests.unit.broker.mini_cluster import MiniCluster, mini_cluster
 from tests.unit.broker.mini_node import WireClient, batch, connected, fetch, fetch_request, produce, values_of
 
+pytestmark = pytest.mark.extended
+
 PROPERTIES = {"replica.fetch.wait.max.ms": "25000", "replica.socket.timeout.ms": "40000"}
 
 

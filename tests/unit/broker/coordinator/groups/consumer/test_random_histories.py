@@ -23,6 +23,8 @@ from tests.unit.broker.coordinator.groups.bench import GROUP, PARTITION, Bench, 
 from tests.unit.broker.coordinator.groups.consumer.classic_consumer import ClassicConsumer
 from tests.unit.broker.coordinator.groups.consumer.member import Member
 
+pytestmark = pytest.mark.extended
+
 MEMBERS = 4
 SUBSCRIPTIONS = (("t",), ("t", "u"), ("u",), ("t", "v"))
 

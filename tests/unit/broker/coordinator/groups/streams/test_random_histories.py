@@ -26,6 +26,8 @@ from protocol.errors import ErrorCode
 from tests.unit.broker.coordinator.groups.bench import GROUP, PARTITION, Bench, is_parked, now
 from tests.unit.broker.coordinator.groups.streams.member import Member, subtopology, topology
 
+pytestmark = pytest.mark.extended
+
 PROCESSES = "ppqqr"
 MEMBERS = range(len(PROCESSES))
 TOPOLOGY = topology(subtopology("0", "t", logs=["t0"]), subtopology("1", "u"))
