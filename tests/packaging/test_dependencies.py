@@ -10,6 +10,7 @@ from pathlib import Path
 from types import ModuleType
 
 import pytest
+from packaging.requirements import Requirement
 from packaging.tags import Tag
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -51,3 +52,9 @@ def test_a_wheel_can_be_for_another_processor(monkeypatch: pytest.MonkeyPatch) -
     monkeypatch.setenv("_PYTHON_HOST_PLATFORM", "manylinux_2_17_aarch64")
     monkeypatch.setattr(sys, "platform", "linux")
     assert build_hooks()._platform() == "manylinux_2_17_aarch64"
+
+
+def test_the_pyjwt_that_accepts_a_part_of_the_issuer_cannot_be_installed():
+    config = tomllib.loads((ROOT / "pyproject.toml").read_text())["tool"]["hatch"]["metadata"]["hooks"]["custom"]
+    (pyjwt,) = (each for each in map(Requirement, config["dependencies"]) if each.name == "PyJWT")
+    assert "2.10.0" not in pyjwt.specifier

@@ -101,6 +101,8 @@ async def test_signed_tokens() -> None:
         ({"aud": "another"}, "Audience"),
         ({"aud": None}, "aud"),
         ({"iss": "https://another"}, "Issuer"),
+        ({"iss": "https://issue"}, "Issuer"),
+        ({"iss": "https://issuer/tenant"}, "Issuer"),
         ({"sub": None}, "has no name"),
         ({"sub": " "}, "has no name"),
         ({"sub": 5}, "has no name"),
