@@ -21,14 +21,18 @@ from broker.environment.output import NonBlockingOutput
 from common.escaping import escape
 from config.definition import ConfigError
 
-# Subsystem -> its packages; the most specific package wins. Authorization denials use Kafka's logger name, so that
-# Kafka's instructions for setting levels apply.
+REQUEST_LOGGER: Final = "kafka.request.logger"
+STATE_CHANGE_LOGGER: Final = "state.change.logger"
+
+# Subsystem -> its packages; the most specific package wins. Three loggers have Kafka's names, so that Kafka's
+# instructions for setting levels apply.
 SUBSYSTEMS: Final = {
     "audit": ("audit",),
     "config": ("config",),
     "controller": ("broker.controller",),
     "coordinator": ("broker.coordinator",),
     "kafka.authorizer.logger": ("kafka.authorizer.logger",),
+    REQUEST_LOGGER: (REQUEST_LOGGER,),
     "metadata": ("broker.metadata",),
     "node": ("broker", "barnabas", "client", "credentials", "fsck", "restore", "zookeeper"),
     "protocol": ("protocol",),
@@ -36,6 +40,7 @@ SUBSYSTEMS: Final = {
     "replication": ("broker.replication",),
     "requests": ("broker.api",),
     "server": ("broker.network.server",),
+    STATE_CHANGE_LOGGER: (STATE_CHANGE_LOGGER,),
     "storage": ("storage",),
 }
 LEVELS: Final = {
@@ -117,7 +122,10 @@ def set_level(subsystem: str, level: int | None) -> None:
 
 
 def level_of(subsystem: str) -> int:
-    return _own_levels.get(subsystem, logging.getLogger().level)
+    inherited = logging.getLogger().level
+    if subsystem == REQUEST_LOGGER:
+        inherited = max(inherited, logging.INFO)  # As in Kafka, a line per request must be asked for by name.
+    return _own_levels.get(subsystem, inherited)
 
 
 def _apply_levels() -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import logging
 from typing import Final
 
+from broker.environment.logs import STATE_CHANGE_LOGGER
 from broker.metadata.config_keys import is_secret
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import CLUSTER_DEFAULT, ConfigResource, ConfigsImage, MetadataImage, ResourceType
@@ -21,10 +22,10 @@ from config.definition import Effect
 from config.keys import GROUP_KEYS, TOPIC_KEYS
 
 logger = logging.getLogger(__name__)
+state_change_logger = logging.getLogger(STATE_CHANGE_LOGGER)
 
 LINES_MAX: Final = 10
 """Up to this many simultaneous changes of one kind get a line each."""
-"""A summary names this many."""
 VALUE_MAX: Final = 200
 
 _KINDS: Final = {
@@ -46,6 +47,8 @@ class MetadataChangeLogger:
             return
         if delta.topics_delta is not None:
             _log_topic_changes(delta.topics_delta)
+            if state_change_logger.isEnabledFor(logging.DEBUG):
+                _log_partition_states(delta.topics_delta)
         if delta.configs_delta is not None:
             _log_config_changes(delta.configs_delta, image)
 
@@ -72,6 +75,19 @@ def _log_topic_changes(delta: TopicsDelta) -> None:
             logger.info("topic %s is deleted", name)
     else:
         logger.info("%d topics are deleted: %s", len(deleted), some_of(deleted))
+
+
+def _log_partition_states(delta: TopicsDelta) -> None:
+    for topic in delta.changed.values():
+        for index, partition in topic.partition_changes.items():
+            state_change_logger.debug(
+                "%s-%d has leader %d in epoch %d, replicas %s, ISR %s, ELR %s",
+                topic.name,
+                index,
+                partition.leader,
+                partition.leader_epoch,
+                *map(list, (partition.replicas, partition.isr, partition.elr)),
+            )
 
 
 def _log_ignored_settings(configs: ConfigsImage) -> None:
