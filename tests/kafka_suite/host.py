@@ -1,7 +1,7 @@
 """Clusters for Kafka's tests: `host DIRECTORY` answers requests, each an object of JSON in a line of its input.
 
     {"do": "form", "controllers": {ID: PROPERTIES}, "brokers": {ID: PROPERTIES}, "features": {NAME: LEVEL},
-     "is_static": whether the voters are fixed}
+     "is_static": whether the voters are fixed, "users": the values of `format --add-scram`}
     {"do": "add", "node": ID, "properties": PROPERTIES}   a broker, formatted and not started
     {"do": "start", "nodes": [ID, ...]}
     {"do": "stop", "node": ID}
@@ -38,6 +38,7 @@ DECIDED_HERE = ("advertised.listeners", "controller.quorum.voters", "controller.
 STATE_ON_ONE_BROKER = {
     f"share.coordinator.state.topic.{name}": "1" for name in ("num.partitions", "replication.factor", "min.isr")
 }
+PROTOCOL_MAP = "listener.security.protocol.map"
 DIRECTORIES = ("log.dirs", "log.dir", "metadata.log.dir")
 # Keys of unsupported features, which a test sets only to see how they are described.
 ONLY_SHOWN = ("ssl.truststore.password",)
@@ -54,20 +55,22 @@ class Host:
         brokers: Mapping[str, Properties],
         features: Mapping[str, int],
         is_static: bool,
+        users: Iterable[str] = (),
     ) -> dict[int, Properties]:
         self.end()
         roles = {int(node): BROKER for node in brokers}
         roles |= {int(node): COMBINED if node in brokers else CONTROLLER for node in controllers}
         self.cluster = Cluster(self.directory, roles, DEFAULTS, is_static=is_static)
-        levels = [f"--feature={name}={level}" for name, level in features.items()]
+        flags = [f"--feature={name}={level}" for name, level in features.items()]
+        flags += [f"--add-scram={user}" for user in users]
         for node in self.cluster.nodes.values():
             _configure(node, {**controllers.get(str(node.id), {}), **brokers.get(str(node.id), {})})
-            node.format(*(self._of_quorum(levels) if node.is_controller else ()))
+            node.format(*(self._of_quorum(flags) if node.is_controller else ()))
         return {node.id: _properties(node) for node in self.cluster.nodes.values()}
 
-    def _of_quorum(self, levels: Iterable[str]) -> tuple[str, ...]:
+    def _of_quorum(self, flags: Iterable[str]) -> tuple[str, ...]:
         voters = () if self.cluster.is_static else ("--initial-controllers", self.cluster.initial_controllers())
-        return (*levels, *voters)
+        return (*flags, *voters)
 
     def add(self, node: int, properties: Properties) -> dict[int, Properties]:
         added = self.cluster.nodes[node] = ClusterNode(self.cluster, node, BROKER, {})
@@ -114,14 +117,29 @@ def _configure(node: ClusterNode, wanted: Mapping[str, str]) -> None:
     if not node.is_broker:
         extra["listeners"] = "CONTROLLER://localhost:0"
     if "listeners" in extra:
+        extra |= _harness_listener(extra)
         extra["listeners"] = _with_ports(extra["listeners"], node)
     if rack_assignor.JAVA_CLASS in extra.values():
         node.module = rack_assignor.__name__
     if extra.get("principal.builder.class") == listener_principals.JAVA_CLASS:
         del extra["principal.builder.class"]
         node.module = listener_principals.__name__
-    node.extra = extra
+    node.extra = {key: value.replace("\n", r"\n") for key, value in extra.items()}  # PEM has line breaks.
     node.flags = [f"--insecure-ignore={key}" for key in ONLY_SHOWN]
+
+
+def _harness_listener(properties: Properties) -> Properties:
+    """The harness inspects a node without TLS or SASL, so a node that uses either gets another listener for it."""
+    names = [listener.partition(":")[0] for listener in properties["listeners"].split(",")]
+    protocols = {name: name for name in names} | {"CONTROLLER": "PLAINTEXT", "HARNESS": "PLAINTEXT"}
+    protocols |= re.findall(r"(\w+):(\w+)", properties.get(PROTOCOL_MAP, ""))
+    if all(protocols[name] == "PLAINTEXT" for name in names):
+        return {}
+    return {
+        "listeners": f"{properties['listeners']},HARNESS://localhost:0",
+        PROTOCOL_MAP: ",".join(map(":".join, protocols.items())),
+        "super.users": f"{properties.get('super.users', '')};User:ANONYMOUS".lstrip(";"),
+    }
 
 
 def _with_ports(listeners: str, node: ClusterNode) -> str:

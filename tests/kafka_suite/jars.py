@@ -26,6 +26,7 @@ _ARTIFACTS = (
     ("kafka_2.13", _TESTS),
     ("kafka-clients", ""),
     ("kafka-clients", _TESTS),
+    ("kafka-server", _TESTS),
     ("kafka-server-common", ""),
     ("kafka-server-common", _TESTS),
     ("kafka-group-coordinator", ""),
@@ -42,6 +43,7 @@ _ARTIFACTS = (
 _LIBRARIES = (
     ("org.apache.logging.log4j", "log4j-slf4j-impl", "2.25.4"),
     ("org.junit.platform", "junit-platform-console-standalone", "1.13.1"),
+    ("org.bouncycastle", "bcpkix-jdk18on", "1.80"),
     ("org.hamcrest", "hamcrest", "3.0"),
     ("org.mockito", "mockito-junit-jupiter", "5.20.0"),
     ("commons-io", "commons-io", "2.18.0"),

@@ -10,7 +10,7 @@ _CLIENTS = "org.apache.kafka.clients"
 _TOOLS = "org.apache.kafka.tools"
 _STREAMS = "org.apache.kafka.streams.integration"
 _STREAMS_TOOL = f"{_TOOLS}.streams"
-STREAMS_PACKAGES = (_STREAMS, _STREAMS_TOOL)
+STREAMS_PACKAGES = (_STREAMS, _STREAMS_TOOL, f"{_TOOLS}.ResetIntegrationTest")
 """Their tests take the cluster of Kafka Streams' harness."""
 
 

@@ -1,6 +1,7 @@
 package org.apache.kafka.common.test;
 
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import java.util.stream.Collectors;
@@ -44,7 +45,7 @@ public class KafkaClusterTestKit implements AutoCloseable {
 
     public void format() {
         nodes = ExternalCluster.form(
-            propertiesOf(wanted.nodes.controllerNodes()), propertiesOf(wanted.nodes.brokerNodes()), Map.of(), true);
+            propertiesOf(wanted.nodes.controllerNodes()), propertiesOf(wanted.nodes.brokerNodes()), Map.of(), true, List.of());
     }
 
     private Map<Integer, Map<String, String>> propertiesOf(Map<Integer, TestKitNode> some) {

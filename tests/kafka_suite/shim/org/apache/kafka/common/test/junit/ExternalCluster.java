@@ -18,6 +18,7 @@ import java.util.stream.Stream;
 import com.fasterxml.jackson.core.type.TypeReference;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
+import org.apache.kafka.common.config.types.Password;
 
 /**
  * The nodes, each in a process of its own: this JVM starts tests/kafka_suite/host.py and talks to it. The host's command
@@ -46,6 +47,8 @@ public final class ExternalCluster {
 
         /** Of a listener that is not the controller's, if there is one. On CLIENT a test may have taken all rights. */
         public int port() {
+            if (ports().containsKey("HARNESS"))
+                return ports().get("HARNESS");
             return ports().entrySet().stream()
                 .min(Map.Entry.comparingByKey(Comparator.comparing(List.of("CLIENT", "CONTROLLER")::indexOf)))
                 .orElseThrow().getValue();
@@ -75,21 +78,31 @@ public final class ExternalCluster {
             Map<Integer, Map<String, String>> controllers,
             Map<Integer, Map<String, String>> brokers,
             Map<String, Short> features,
-            boolean isStatic) {
+            boolean isStatic,
+            List<String> scramUsers) {
         NODES.clear();
         RUNNING.clear();
         return nodes(ask(Map.of(
-            "do", "form", "controllers", controllers, "brokers", brokers, "features", features, "is_static", isStatic)));
+            "do", "form", "controllers", controllers, "brokers", brokers, "features", features, "is_static", isStatic,
+            "users", scramUsers)));
     }
 
     /** A further broker, which is not started. */
     public static Node add(int id, Map<?, ?> properties) {
-        return nodes(ask(Map.of("do", "add", "node", id, "properties", textual(properties)))).get(id);
+        Map<String, String> all = textual(properties);
+        all.computeIfAbsent("java.security.auth.login.config", System::getProperty);
+        return nodes(ask(Map.of("do", "add", "node", id, "properties", all))).get(id);
     }
 
     public static Map<String, String> textual(Map<?, ?> properties) {
         return properties.entrySet().stream().collect(Collectors.toMap(
-            each -> each.getKey().toString(), each -> each.getValue().toString()));
+            each -> each.getKey().toString(), each -> text(each.getValue())));
+    }
+
+    private static String text(Object value) {
+        if (value instanceof Collection<?> values)
+            return values.stream().map(Object::toString).collect(Collectors.joining(","));
+        return value instanceof Password password ? password.value() : value.toString();
     }
 
     public static void start(Collection<Integer> ids) {
@@ -97,8 +110,12 @@ public final class ExternalCluster {
         RUNNING.addAll(ids);
     }
 
+    static Stream<Node> runningNodes() {
+        return NODES.values().stream().filter(Node::isRunning);
+    }
+
     static Stream<Node> runningBrokers() {
-        return NODES.values().stream().filter(node -> node.isRunning() && node.isBroker());
+        return runningNodes().filter(Node::isBroker);
     }
 
     public static void end() {

@@ -12,7 +12,10 @@ import java.util.stream.IntStream;
 import kafka.server.ControllerServer;
 import kafka.server.KafkaBroker;
 import org.apache.kafka.common.network.ListenerName;
+import org.apache.kafka.common.security.auth.SecurityProtocol;
+import org.apache.kafka.common.security.plain.PlainLoginModule;
 import org.apache.kafka.common.test.ClusterInstance;
+import org.apache.kafka.common.test.JaasUtils;
 import org.apache.kafka.common.test.api.ClusterConfig;
 import org.apache.kafka.common.test.api.TestKitDefaults;
 import org.apache.kafka.common.test.api.Type;
@@ -56,8 +59,7 @@ public class RaftClusterInvocationContext implements TestTemplateInvocationConte
                     throw new TestAbortedException("it runs with nodes apart");
                 if (config.isAutoStart())
                     cluster.start();
-                if (context.getRequiredTestClass().getSimpleName().equals("ShareConsumerTest"))
-                    StandIns.meterRenewals(ExternalCluster.runningBrokers().toList());
+                StandIns.registerMetrics(context.getRequiredTestClass());
             },
             (AfterTestExecutionCallback) context -> cluster.stop(),
             new ClusterInstanceParameterResolver(cluster));
@@ -86,7 +88,7 @@ public class RaftClusterInvocationContext implements TestTemplateInvocationConte
             Map<Integer, Map<String, String>> ofControllers = ids(first, config.numControllers());
             ofBrokers.forEach((id, properties) -> properties.putAll(listenersAndDirectories(ofControllers.containsKey(id))));
             Map<Integer, ExternalCluster.Node> nodes =
-                ExternalCluster.form(ofControllers, ofBrokers, features(), !config.standalone());
+                ExternalCluster.form(ofControllers, ofBrokers, features(), !config.standalone(), List.of());
             ofControllers.keySet().forEach(id -> controllers.put(id, StandIns.controller(nodes.get(id))));
             ofBrokers.keySet().forEach(id -> brokers.put(id, StandIns.broker(nodes.get(id))));
             ExternalCluster.start(nodes.keySet());
@@ -94,10 +96,28 @@ public class RaftClusterInvocationContext implements TestTemplateInvocationConte
 
         private Map<Integer, Map<String, String>> ids(int first, int count) {
             return IntStream.range(first, first + count).boxed().collect(Collectors.toMap(id -> id, id -> {
-                Map<String, String> properties = new HashMap<>(config.serverProperties());
+                Map<String, String> properties = new HashMap<>(saslDefaults());
+                properties.putAll(config.serverProperties());
                 properties.putAll(config.perServerOverrideProperties().getOrDefault(id, Map.of()));
                 return properties;
             }));
+        }
+
+        /** The users and the authorizer that Kafka's harness gives to a cluster with SASL. */
+        private Map<String, String> saslDefaults() {
+            if (config.brokerSecurityProtocol() != SecurityProtocol.SASL_PLAINTEXT)
+                return Map.of();
+            String login = String.format(
+                "%s required username=\"%2$s\" password=\"%3$s\" user_%2$s=\"%3$s\" user_%4$s=\"%5$s\";",
+                PlainLoginModule.class.getName(), JaasUtils.KAFKA_PLAIN_ADMIN, JaasUtils.KAFKA_PLAIN_ADMIN_PASSWORD,
+                JaasUtils.KAFKA_PLAIN_USER1, JaasUtils.KAFKA_PLAIN_USER1_PASSWORD);
+            return Map.of(
+                config.brokerListenerName().saslMechanismConfigPrefix("PLAIN") + "sasl.jaas.config", login,
+                "sasl.enabled.mechanisms", "PLAIN",
+                "sasl.mechanism.inter.broker.protocol", "PLAIN",
+                "authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+                // The controllers' listener has no authentication here.
+                "super.users", "User:" + JaasUtils.KAFKA_PLAIN_ADMIN + ";User:ANONYMOUS");
         }
 
         private Map<String, String> listenersAndDirectories(boolean isController) {

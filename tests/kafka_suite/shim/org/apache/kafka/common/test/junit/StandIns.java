@@ -5,6 +5,7 @@ import static org.mockito.Mockito.mock;
 import static org.mockito.Mockito.withSettings;
 
 import java.io.File;
+import com.yammer.metrics.core.Gauge;
 import com.yammer.metrics.core.Meter;
 import com.yammer.metrics.core.Metric;
 import com.yammer.metrics.core.MetricsRegistry;
@@ -20,6 +21,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.OptionalInt;
 import java.util.OptionalLong;
 import java.util.Properties;
 import java.util.Set;
@@ -84,6 +86,8 @@ import org.apache.kafka.common.requests.DescribeProducersRequest;
 import org.apache.kafka.common.requests.DescribeProducersResponse;
 import org.apache.kafka.common.requests.DescribeQuorumRequest;
 import org.apache.kafka.common.requests.DescribeQuorumResponse;
+import org.apache.kafka.common.requests.FetchRequest;
+import org.apache.kafka.common.requests.FetchResponse;
 import org.apache.kafka.common.requests.IncrementalAlterConfigsRequest;
 import org.apache.kafka.common.requests.IncrementalAlterConfigsResponse;
 import org.apache.kafka.common.requests.ListOffsetsRequest;
@@ -99,8 +103,12 @@ import org.apache.kafka.image.loader.MetadataLoader;
 import org.apache.kafka.metadata.BrokerState;
 import org.apache.kafka.metadata.KRaftMetadataCache;
 import org.apache.kafka.metadata.LeaderAndIsr;
+import org.apache.kafka.metadata.LeaderRecoveryState;
+import org.apache.kafka.raft.KafkaRaftClient;
+import org.apache.kafka.raft.LeaderAndEpoch;
 import org.apache.kafka.raft.LogOffsetMetadata;
 import org.apache.kafka.raft.RaftLog;
+import org.apache.kafka.server.BrokerLifecycleManager;
 import org.apache.kafka.server.IntegrationTestUtils;
 import org.apache.kafka.server.authorizer.AclCreateResult;
 import org.apache.kafka.server.authorizer.AclDeleteResult;
@@ -108,6 +116,8 @@ import org.apache.kafka.server.authorizer.Authorizer;
 import org.apache.kafka.server.config.QuotaConfig;
 import org.apache.kafka.server.metrics.KafkaYammerMetrics;
 import org.apache.kafka.storage.internals.checkpoint.OffsetCheckpointFile;
+import org.apache.kafka.storage.internals.checkpoint.PartitionMetadataFile;
+import org.apache.kafka.storage.internals.log.FetchDataInfo;
 import org.apache.kafka.storage.internals.log.LogCleaner;
 import org.apache.kafka.storage.internals.log.LogConfig;
 import org.apache.kafka.storage.internals.log.LogFileUtils;
@@ -128,6 +138,8 @@ import scala.jdk.javaapi.CollectionConverters;
 public final class StandIns {
     private static final Map<String, String> OF_OFFSETS_TOPIC =
         Map.of("cleanup.policy", "compact", "compression.type", "producer", "segment.bytes", "104857600");
+    private static final String SOCKETS = "kafka_server_socket_server_metrics_";
+    private static final String EXPIRED_CONNECTIONS = "kafka_network_socketserver_expiredconnectionskilledcount ";
 
     private StandIns() {}
 
@@ -171,6 +183,9 @@ public final class StandIns {
             Map.entry("groupConfigManager", call -> groupConfigs),
             Map.entry("quotaManagers", call -> throttles(node)),
             Map.entry("metrics", call -> metrics(node)),
+            // A start returns only when the broker is unfenced.
+            Map.entry("lifecycleManager", call -> standIn(BrokerLifecycleManager.class, Map.of(
+                "initialUnfenceFuture", unfenced -> CompletableFuture.completedFuture(null)))),
             Map.entry("logManager", call -> logs),
             Map.entry("replicaManager", call -> replicas)));
     }
@@ -185,7 +200,11 @@ public final class StandIns {
             "incrementalAlterConfigs", call -> CompletableFuture.completedFuture(
                 changeConfigs(node, call.getArgument(1), call.getArgument(2)))));
         RaftLog log = standIn(RaftLog.class, Map.of("endOffset", call -> new LogOffsetMetadata(highWatermark())));
-        KafkaRaftManager<?> raft = standIn(KafkaRaftManager.class, Map.of("raftLog", call -> log));
+        KafkaRaftClient<?> client = standIn(KafkaRaftClient.class, Map.of("leaderAndEpoch", call -> {
+            var quorum = quorum();
+            return new LeaderAndEpoch(OptionalInt.of(quorum.leaderId()), quorum.leaderEpoch());
+        }));
+        KafkaRaftManager<?> raft = standIn(KafkaRaftManager.class, Map.of("raftLog", call -> log, "client", call -> client));
         return standIn(ControllerServer.class, Map.of(
             "startup", call -> run(node::start),
             "shutdown", call -> run(node::stop),
@@ -264,9 +283,18 @@ public final class StandIns {
         return Optional.of(inForce).filter(changed -> !changed.isEmpty()).map(GroupConfig::new);
     }
 
-    /** Those of the group coordinator, from the node's page for Prometheus. */
+    /** Those of the group coordinator and of re-authentication, from the node's page for Prometheus. */
     private static Metrics metrics(ExternalCluster.Node node) {
         return standIn(Metrics.class, Map.of(
+            "metrics", call -> {
+                if (!node.properties().containsKey("connections.max.reauth.ms"))
+                    throw new TestAbortedException("a node in a process of its own: no Metrics.metrics");
+                return Map.ofEntries(
+                    socketMetric(node, "expired-connections-killed-count", EXPIRED_CONNECTIONS),
+                    socketMetric(node, "successful-authentication-total", SOCKETS + "successful_authentication_total{"),
+                    socketMetric(node, "failed-authentication-total", SOCKETS + "failed_authentication_total{"),
+                    socketMetric(node, "failed-reauthentication-total", SOCKETS + "failed_reauthentication_total{"));
+            },
             "metricName", call -> {
                 if (!"group-coordinator-metrics".equals(call.getArgument(1)))
                     throw new TestAbortedException("a node in a process of its own: no Metrics of " + call.getArgument(1));
@@ -281,30 +309,56 @@ public final class StandIns {
         return valueOf(node, ("kafka_server_" + name.group() + "_" + name.name()).replace('-', '_') + labels);
     }
 
-    /** Tests of share groups read this meter from the registry of their own JVM, and clear that afterwards. */
-    public static void meterRenewals(Collection<ExternalCluster.Node> brokers) throws ReflectiveOperationException {
-        Meter meter = standIn(Meter.class, Map.of("stop", call -> null, "processWith", call -> null, "count", call -> {
+    private static Map.Entry<MetricName, KafkaMetric> socketMetric(ExternalCluster.Node node, String name, String start) {
+        MetricName full = new MetricName(name, "socket-server-metrics", "", Map.of());
+        return Map.entry(full, standIn(KafkaMetric.class, Map.of(
+            "metricName", call -> full,
+            "metricValue", call -> (double) valueOf(node, start))));
+    }
+
+    /** Some tests read the nodes' metrics from the registry of their own JVM, and clear that afterwards. */
+    public static void registerMetrics(Class<?> test) throws ReflectiveOperationException {
+        String name = test.getSimpleName();
+        if (name.equals("ShareConsumerTest"))
+            register(Meter.class, "ShareGroupMetrics", "ackType=Renew", ExternalCluster.Node::isBroker,
+                "kafka_server_sharegroupmetrics_recordacknowledgements_total{ackType=\"Renew\"} ");
+        if (name.equals("UncleanLeaderElectionTest"))
+            register(Meter.class, "ControllerStats", "UncleanLeaderElectionsPerSec", node -> !node.isBroker(),
+                "kafka_controller_controllerstats_uncleanleaderelections_total ");
+        if (name.contains("EndToEndAuthorization"))
+            register(Gauge.class, "SocketServer", "ExpiredConnectionsKilledCount", ExternalCluster.Node::isBroker,
+                EXPIRED_CONNECTIONS);
+    }
+
+    private static void register(
+            Class<? extends Metric> kind, String type, String shortName, Predicate<ExternalCluster.Node> hasIt, String start)
+            throws ReflectiveOperationException {
+        Answer<Long> total = call -> {
             long count = 0;
-            for (ExternalCluster.Node node : brokers)
-                count += valueOf(node, "kafka_server_sharegroupmetrics_recordacknowledgements_total{ackType=\"Renew\"} ");
+            for (ExternalCluster.Node node : ExternalCluster.runningNodes().filter(hasIt).toList())
+                count += valueOf(node, start);
             return count;
-        }));
-        var name = new com.yammer.metrics.core.MetricName("kafka.server", "ShareGroupMetrics", "ackType=Renew");
+        };
+        Metric metric = standIn(kind, Map.of(
+            "stop", call -> null, "processWith", call -> null, "count", total, "value", call -> (double) total.answer(call)));
+        var name = new com.yammer.metrics.core.MetricName("kafka.server", type, shortName);
         MetricsRegistry registry = KafkaYammerMetrics.defaultRegistry();
         registry.removeMetric(name);
         Method add = MetricsRegistry.class.getDeclaredMethod("getOrAdd", name.getClass(), Metric.class);
         add.setAccessible(true);
-        add.invoke(registry, name, meter);
+        add.invoke(registry, name, metric);
     }
 
+    /** The sum of the samples that begin with `start`. There must be one. */
     private static long valueOf(ExternalCluster.Node node, String start) throws IOException {
         String address = Pattern.compile("metrics are served on (http://[^/]+)/").matcher(node.log())
             .results().findFirst().orElseThrow().group(1);
         URLConnection connection = URI.create(address + "/metrics").toURL().openConnection();
         connection.setRequestProperty("Connection", "close");  // The harness calls the thread of a kept one a leak.
         try (InputStream page = connection.getInputStream()) {
-            String line = new String(page.readAllBytes()).lines().filter(each -> each.startsWith(start)).findFirst().orElseThrow();
-            return (long) Double.parseDouble(line.substring(start.length()));
+            return new String(page.readAllBytes()).lines().filter(line -> line.startsWith(start))
+                .mapToLong(line -> (long) Double.parseDouble(line.substring(line.lastIndexOf(' ') + 1)))
+                .reduce(Long::sum).orElseThrow();
         }
     }
 
@@ -454,8 +508,17 @@ public final class StandIns {
             Map.entry("getPartitionLeaderEndpoint", call -> known(node, call.getArgument(0), call.getArgument(1))
                 .flatMap(each -> each.leaderId)
                 .map(id -> metadata(node).brokersById().get(id))),
+            Map.entry("getPartitionReplicaEndpoints", call -> replicaEndpoints(node, call.getArgument(0))),
+            Map.entry("getAliveBrokerNode", call -> Optional.ofNullable(
+                metadata(node).brokersById().get(call.<Integer>getArgument(0)))),
             Map.entry("getAliveBrokerNodes", call -> List.copyOf(metadata(node).brokers())),
             Map.entry("hasAliveBroker", call -> metadata(node).brokersById().containsKey(call.<Integer>getArgument(0)))));
+    }
+
+    private static Map<Integer, ?> replicaEndpoints(ExternalCluster.Node node, TopicPartition partition) {
+        var alive = new HashMap<>(metadata(node).brokersById());
+        alive.keySet().retainAll(known(node, partition.topic(), partition.partition()).orElseThrow().replicaIds);
+        return alive;
     }
 
     private static Optional<MetadataResponse.TopicMetadata> topic(ExternalCluster.Node node, String name) {
@@ -469,7 +532,9 @@ public final class StandIns {
     }
 
     private static LeaderAndIsr leaderAndIsr(MetadataResponse.PartitionMetadata partition) {
-        return new LeaderAndIsr(partition.leaderId.orElse(LeaderAndIsr.NO_LEADER), partition.inSyncReplicaIds);
+        return new LeaderAndIsr(
+            partition.leaderId.orElse(LeaderAndIsr.NO_LEADER), partition.leaderEpoch.orElse(LeaderAndIsr.INITIAL_LEADER_EPOCH),
+            partition.inSyncReplicaIds, LeaderRecoveryState.RECOVERED, LeaderAndIsr.INITIAL_PARTITION_EPOCH);
     }
 
     private static boolean contains(ExternalCluster.Node node, Object topicOrPartition) {
@@ -517,6 +582,7 @@ public final class StandIns {
     private static ReplicaManager replicas(ExternalCluster.Node node, KafkaConfig config, LogManager logs) {
         return standIn(ReplicaManager.class, Map.of(
             "logManager", call -> logs,
+            "metadataCache", call -> metadataCache(node),
             "localLog", call -> log(node, config, call.getArgument(0), false),
             "onlinePartition", call -> partition(node, config, call.getArgument(0))));
     }
@@ -570,16 +636,19 @@ public final class StandIns {
     private static UnifiedLog log(ExternalCluster.Node node, TopicPartition partition, File directory) {
         ProducerStateManager producers = standIn(ProducerStateManager.class, Map.of(
             "activeProducers", call -> activeProducers(node, partition)));
-        return standIn(UnifiedLog.class, Map.of(
-            "dir", call -> directory,
-            "roll", call -> roll(node, partition, directory),
-            "parentDir", call -> directory.getParent(),
-            "config", call -> new LogConfig(configs(node, ConfigResource.Type.TOPIC, partition.topic())),
-            "logSegments", call -> segments(directory),
-            "numberOfSegments", call -> segments(directory).size(),
-            "logStartOffset", call -> offset(node, partition, ListOffsetsRequest.EARLIEST_TIMESTAMP),
-            "logEndOffset", call -> offset(node, partition, ListOffsetsRequest.LATEST_TIMESTAMP),
-            "producerStateManager", call -> producers));
+        return standIn(UnifiedLog.class, Map.ofEntries(
+            Map.entry("dir", call -> directory),
+            Map.entry("roll", call -> roll(node, partition, directory)),
+            Map.entry("parentDir", call -> directory.getParent()),
+            Map.entry("partitionMetadataFile", call -> Optional.of(PartitionMetadataFile.newFile(directory))
+                .filter(File::exists).map(file -> new PartitionMetadataFile(file, null))),
+            Map.entry("config", call -> new LogConfig(configs(node, ConfigResource.Type.TOPIC, partition.topic()))),
+            Map.entry("logSegments", call -> segments(directory)),
+            Map.entry("numberOfSegments", call -> segments(directory).size()),
+            Map.entry("logStartOffset", call -> offset(node, partition, ListOffsetsRequest.EARLIEST_TIMESTAMP)),
+            Map.entry("logEndOffset", call -> offset(node, partition, ListOffsetsRequest.LATEST_TIMESTAMP)),
+            Map.entry("highWatermark", call -> replicaHighWatermark(node, partition)),
+            Map.entry("producerStateManager", call -> producers)));
     }
 
     private static List<LogSegment> segments(File directory) {
@@ -587,8 +656,23 @@ public final class StandIns {
             .filter(file -> file.getName().endsWith(LogFileUtils.LOG_FILE_SUFFIX))
             .map(file -> standIn(LogSegment.class, Map.of(
                 "size", call -> (int) file.length(),
+                "read", call -> read(FileRecords.open(file, false), call.getArgument(0), call.getArgument(1)),
                 "log", call -> FileRecords.open(file, false))))
             .toList();
+    }
+
+    private static FetchDataInfo read(FileRecords segment, long offset, int maxBytes) throws IOException {
+        var start = segment.searchForOffsetFromPosition(offset, 0);
+        return start == null ? null : new FetchDataInfo(
+            new org.apache.kafka.storage.internals.log.LogOffsetMetadata(offset), segment.slice(start.position, maxBytes));
+    }
+
+    /** A follower, too, responds to a consumer's fetch with its own high watermark. Version 12 still names topics. */
+    private static long replicaHighWatermark(ExternalCluster.Node node, TopicPartition partition) {
+        long start = offset(node, partition, ListOffsetsRequest.EARLIEST_TIMESTAMP);
+        var wanted = new FetchRequest.PartitionData(Uuid.ZERO_UUID, start, -1, 1, Optional.empty());
+        FetchResponse response = ask(node, FetchRequest.Builder.forConsumer((short) 12, 0, 0, Map.of(partition, wanted)).build());
+        return response.data().responses().get(0).partitions().get(0).highWatermark();
     }
 
     private static Map<Long, ProducerStateEntry> activeProducers(ExternalCluster.Node node, TopicPartition partition) {
