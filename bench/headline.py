@@ -29,11 +29,11 @@ def _kafka(results: Results, rows: Sequence[Row]) -> str:
 def _table(results: Results, rows: Sequence[Row]) -> str:
     lines = [f"| | unit | Barnabas | {_kafka(results, rows)} | ratio |", "|---|---|---:|---:|---:|"]
     for row in rows:
-        for name, figure in row.figures.items():
+        for name in results.figures(row.name, "kafka"):
             ratio = results.median(row.name, "barnabas", name) / results.median(row.name, "kafka", name)
             ours, theirs = (median_and_spread(results.rounds(row.name, each, name)) for each in ("barnabas", "kafka"))
             title = name if row is STREAMS else f"{row.name}: {name}"
-            lines.append(f"| {title} | {figure.unit} | {ours} | {theirs} | {ratio:.2f} |")
+            lines.append(f"| {title} | {row.figures[name].unit} | {ours} | {theirs} | {ratio:.2f} |")
     return "\n".join(lines) + "\n\n" + wrap(describe_conditions([results.conditions(row.name) for row in rows]))
 
 

@@ -35,14 +35,9 @@ class Load(NamedTuple):
     name: str
     records: int
     size: int
-    connections: int
-    settings: tuple[str, ...] = ()
 
 
-LOADS: Final = (
-    Load("1 KB records, default producer", 300_000, 1000, 1),
-    Load("one record per request, 50 producers", 30_000, 100, 50, ("batch.size=1", "linger.ms=0")),
-)
+LOADS: Final = (Load("1 KB records, default producer", 300_000, 1000),)
 
 
 def measure(client: Client, host: Host, load: Load) -> float:
@@ -51,7 +46,7 @@ def measure(client: Client, host: Host, load: Load) -> float:
     client.do("create", bootstrap, topic, PARTITIONS, 1)
     pids = [node.pid for node in host.nodes()]
     before = sum(map(cpu_clock_s, pids))
-    client.do("produce", bootstrap, topic, load.records, load.size, load.connections, *load.settings)
+    client.do("produce", bootstrap, topic, load.records, load.size, 1)
     cpu_s = sum(map(cpu_clock_s, pids)) - before
     client.do("delete", bootstrap, topic)
     return round(cpu_s / load.records * 1e6, 2)

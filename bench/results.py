@@ -114,6 +114,9 @@ class Results:
     def conditions(self, row: str) -> Conditions:
         return Conditions(**{key: value for key, value in self._rows[row].items() if key != "measured"})
 
+    def figures(self, row: str, server: str) -> list[str]:
+        return list(self._rows[row]["measured"][server])
+
     def rounds(self, row: str, server: str, figure: str) -> list[float]:
         return list(self._rows[row]["measured"][server][figure])
 

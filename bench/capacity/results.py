@@ -56,12 +56,19 @@ def progress_line(name: str, result: RowResult) -> str:
     return f"{name}: {'; '.join(parts)}"
 
 
+def _warmed_up(results: Results) -> Results:
+    """A JVM whose warm-up was cut short may still get faster, so its row would flatter Barnabas."""
+    return {name: each for name, each in results.items() if all(series.is_stable for series in each.series.values())}
+
+
 def _mean(results: Iterable[RowResult]) -> str:
-    return f"{geometric_mean(result.ratio for result in results):.2f}"
+    ratios = [result.ratio for result in results]
+    return f"{geometric_mean(ratios):.2f}" if ratios else "unknown"
 
 
 def summary_line(results: Results) -> str:
-    text = f"The geometric mean of the ratios is {_mean(results.values())} for all {len(results)} rows"
+    results = _warmed_up(results)
+    text = f"The geometric mean of the ratios is {_mean(results.values())} for the {len(results)} warmed-up rows"
     basic = [results[row.name] for row in ROWS if row.is_basic and row.name in results]
     if 0 < len(basic) < len(results):
         text += f", and {_mean(basic)} for the {len(basic)} that repeat one request on one node without TLS"
@@ -86,7 +93,7 @@ def publish(measured: Results, root: Path = ROOT) -> None:
 def sections(results: Results) -> list[Section]:
     return [
         Section(Path("README.md"), "capacity", _readme_line(results)),
-        Section(PERFORMANCE, "capacity", f"{wrap(_headline(results))}\n\n{_group_table(results)}"),
+        Section(PERFORMANCE, "capacity", f"{wrap(_headline(results))}\n\n{_group_table(_warmed_up(results))}"),
         Section(PERFORMANCE, "slower", _slower_table(results)),
         Section(PAGE, "rows", f"{_row_table(results)}\n\n{wrap(summary_line(results))}\n\n{_conditions(results)}"),
     ]
@@ -97,10 +104,14 @@ def _kafka(results: Results) -> str:
 
 
 def _headline(results: Results) -> str:
-    return (
-        f"On one core, Barnabas takes {_mean(results.values())} times the CPU time per request of a warmed-up "
-        f"{_kafka(results)} (geometric mean of {len(results)} kinds of request)."
+    warm = _warmed_up(results)
+    text = (
+        f"On one core, Barnabas takes {_mean(warm.values())} times the CPU time per request of a warmed-up "
+        f"{_kafka(results)} (geometric mean of {len(warm)} kinds of request)."
     )
+    if left_out := len(results) - len(warm):
+        text += f" The mean and this table leave out {left_out} more, for which Kafka's warm-up was cut short."
+    return text
 
 
 def _slower(results: Results) -> list[tuple[str, RowResult]]:
@@ -108,10 +119,11 @@ def _slower(results: Results) -> list[tuple[str, RowResult]]:
 
 
 def _readme_line(results: Results) -> str:
+    warm = _warmed_up(results)
     return (
-        f"On one core, a request takes [{_mean(results.values())} times the CPU time]"
+        f"On one core, a request takes [{_mean(warm.values())} times the CPU time]"
         f"(docs/performance.md#capacity-per-core) of {_kafka(results)} "
-        f"(geometric mean of {len(results)} kinds; {len(_slower(results)) or 'none'} slower)."
+        f"(geometric mean of {len(warm)} kinds; {len(_slower(results)) or 'none'} slower)."
     )
 
 

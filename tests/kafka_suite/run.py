@@ -5,7 +5,8 @@
 The selections are clients, server, tools, core and streams; without names it runs all of them. `--write` puts the
 outcomes into outcomes.tsv and writes outcomes.md. Tests that reasons.tsv marks `not run` are left out on both brokers.
 The exit code is 1 if a test that passes on Apache Kafka does not pass here and has no reason. Needs a JDK and, for the
-first run, Maven; data and logs go to a temporary directory, which is kept with `--work`.
+first run, Maven; data and logs go to a temporary directory, which is kept with `--work`. Where Linux allows it, each
+class runs in a network namespace that has only loopback.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ import tempfile
 import time
 from collections import Counter, defaultdict
 from collections.abc import Iterator
-from functools import cached_property
+from functools import cache, cached_property
 from multiprocessing.pool import ThreadPool
 from pathlib import Path
 from xml.etree import ElementTree
@@ -39,6 +40,19 @@ COMBINED = "Type=Raft-Combined"
 TRANSACTION_VERSIONS = {"true": "TV2", "false": "TV1"}
 LEFT_OUT = "a case of the classic protocol"
 MISSING = r"TestAbortedException: a node in a process of its own: no (.*)"
+# Kafka's harnesses give this tag to each test that gets a cluster. The others test Java code with mocks.
+CLUSTER_TAG = "integration"
+
+
+@cache
+def isolate_network() -> tuple[str, ...]:
+    """Returns the prefix that runs a command with only loopback, or an empty one if this machine cannot do that."""
+    for as_root in ((), ("--map-root-user",)):
+        prefix = ("unshare", "--net", *as_root, "sh", "-c", 'ip link set lo up && exec "$@"', "sh")
+        if shutil.which("unshare") and not subprocess.run([*prefix, "true"], capture_output=True).returncode:
+            return prefix
+    say("no network namespace is available: the tests can reach this machine's network")
+    return ()
 
 
 class Suite:
@@ -79,13 +93,13 @@ class Suite:
         """Returns each test's outcome and message, or None if the class did not finish or does not exist."""
         class_name, _, prefix = name.partition("#")
         reports = self.work / "reports" / name
-        command = ["java", "-Xmx1g", *JVM, f"-Djava.io.tmpdir={self.scratch}", *self.properties]
+        command = [*isolate_network(), "java", "-Xmx1g", *JVM, f"-Djava.io.tmpdir={self.scratch}", *self.properties]
         command += [f"-Djunit.jupiter.execution.timeout.default={TEST_DEADLINE_S}s"]
         command += ["-Djunit.jupiter.execution.timeout.thread.mode.default=SEPARATE_THREAD"]
         command += self._of_streams if class_name.startswith(STREAMS_PACKAGES) else ["-cp", self.class_path]
         command += ["org.junit.platform.console.ConsoleLauncher", "execute", f"--select-class={class_name}"]
         command += [f"--reports-dir={reports}", "--details=testfeed", "--disable-banner", "--disable-ansi-colors"]
-        command += [f"--include-methodname=.*#{re.escape(prefix)}.*", *self._left_out()]
+        command += [f"--include-tag={CLUSTER_TAG}", f"--include-methodname=.*#{re.escape(prefix)}.*", *self._left_out()]
         shutil.rmtree(reports, ignore_errors=True)
         reports.mkdir(parents=True)
         with (reports / "output.log").open("wb") as output:

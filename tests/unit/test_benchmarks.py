@@ -85,17 +85,18 @@ def test_a_whole_name_selects_one_row():
     ]
 
 
-def test_publishing_names_every_row_where_kafka_is_faster(tmp_path):
+def test_publishing_averages_warmed_up_rows_and_names_those_where_kafka_is_faster(tmp_path):
     for page in "README.md", "docs/performance.md", results.PAGE:
         (tmp_path / page).parent.mkdir(exist_ok=True)
         shutil.copy(ROOT / page, tmp_path / page)
     conditions = Conditions("2026-01-01 00:00", "abc", 1, 0.4, "3.11", "4.4.0", 2, 0.1)
 
-    def result(ours, theirs):
-        return results.RowResult(conditions, 2.0, {"barnabas": Series([ours], [1]), "kafka": Series([theirs], [1])})
+    def result(ours, theirs, is_stable=True):
+        series = {"barnabas": Series([ours], [1]), "kafka": Series([theirs], [1], is_stable=is_stable)}
+        return results.RowResult(conditions, 2.0, series)
 
     results.publish({"fetch 1 MB": result(90, 10), "SCRAM login": result(20, 10)}, tmp_path)
-    results.publish({"fetch 1 MB": result(1, 8)}, tmp_path)
+    results.publish({"fetch 1 MB": result(1, 8), "fetch 16 KB": result(1, 50, is_stable=False)}, tmp_path)
     readme = " ".join((tmp_path / "README.md").read_text().split())
     assert "0.49 times the CPU time" in readme and "(geometric mean of 2 kinds; 1 slower)" in readme
     assert "| SCRAM login | 2.00 |" in (tmp_path / "docs/performance.md").read_text()
