@@ -27,7 +27,7 @@ def test_requests_and_state_changes_are_logged_on_demand(own_node):
     set_levels(own_node, {"root": "INFO", "kafka.request.logger": "DEBUG", "state.change.logger": "TRACE"})
     produce(own_node, "after")
 
-    request = r"kafka.request.logger Produce v\d+, .* from client 'after' at \S*127.0.0.1 as User:ANONYMOUS on"
+    request = r"kafka.request.logger produce v\d+, .* from client 'after' at \S*127.0.0.1 as User:ANONYMOUS on"
     wait_until(lambda: len(re.findall(request, own_node.log_text())) >= 3, "a line for each request")
     log = own_node.log_text()
     assert "state.change.logger after-0 has leader 1 in epoch 0, replicas [1], ISR [1]" in log
