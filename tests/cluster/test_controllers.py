@@ -41,7 +41,7 @@ def lose_disk(node: ClusterNode) -> None:
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("kind", [Cluster, pytest.param(SecuredCluster, marks=pytest.mark.long)])
+@pytest.mark.parametrize("kind", [Cluster, SecuredCluster])
 def test_a_controller_is_replaced_by_one_command(kind: type[Cluster], tmp_path: Path) -> None:
     with running_cluster(kind(tmp_path)) as cluster:
         first, _, third = cluster.nodes.values()

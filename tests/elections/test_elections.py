@@ -10,7 +10,7 @@ from protocol.metadata.topics import ClearElrRecord, PartitionChangeRecord
 from tests.elections import invariants
 from tests.elections.search import explore
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.extended
 
 
 @pytest.mark.parametrize(

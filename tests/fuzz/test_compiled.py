@@ -12,7 +12,7 @@ import pytest
 
 from tests.support.needs import needs
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.extended
 
 
 def test_damaged_requests_and_batches_cause_no_fault() -> None:

@@ -27,10 +27,13 @@ pytestmark = [
 ]
 
 QUICK = (4, 2003725, 3000001)
+# One bug each of Raft, coordinators, snapshots, the ISR, the high watermark, truncation, retention and the backup.
+SHORT_REGRESSIONS = (1726, 1756, 6594, 230010, 2000976, 2002377, 7000051, 7500010)
 SEEDS = [
     *QUICK,
     *(pytest.param(each, marks=pytest.mark.extended) for each in SHORT if each not in QUICK),
-    *(pytest.param(each, marks=pytest.mark.long) for each in REGRESSIONS),
+    *(pytest.param(each, marks=pytest.mark.extended) for each in SHORT_REGRESSIONS),
+    *(pytest.param(each, marks=pytest.mark.long) for each in REGRESSIONS if each not in SHORT_REGRESSIONS),
 ]
 
 
@@ -78,7 +81,7 @@ def test_every_planted_bug_has_a_seed() -> None:
 ALWAYS_PLANTED = ("ack-before-isr", "no-truncation", "sequence-not-checked", "dead-letters-dropped")
 
 
-@pytest.mark.long
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "name", [pytest.param(each, marks=() if each in ALWAYS_PLANTED else pytest.mark.long) for each in PLANTED]
 )

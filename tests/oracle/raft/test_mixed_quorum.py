@@ -35,7 +35,7 @@ from tests.support.ports import free_ports
 from tests.support.raft_memory import Disk, MemorySnapshotWriter
 from tests.support.raft_network import RaftServer, RaftTransport
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.extended
 
 KAFKA_IDS, OUR_ID = (1, 2), 3
 DEADLINE_S = 60
