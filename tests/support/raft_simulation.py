@@ -68,7 +68,7 @@ WALL_EPOCH_MS = 1_700_000_000_000
 
 
 def directory_id(node_id: int, disk: int = 0) -> Uuid:
-    return Uuid(bytes([7, disk, *bytes(13), node_id]))
+    return Uuid(bytes([7, disk, *node_id.to_bytes(14)]))
 
 
 def key(node_id: int, disk: int = 0) -> ReplicaKey:

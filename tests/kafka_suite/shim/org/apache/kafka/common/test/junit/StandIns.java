@@ -157,6 +157,7 @@ public final class StandIns {
                 return properties;
             }));
         KafkaApis apis = standIn(KafkaApis.class, Map.of(
+            "brokerId", call -> node.id(),
             "metadataCache", call -> cache,
             "clusterId", call -> clusterId(node),
             "isConsumerGroupProtocolEnabled", call -> groupVersion(node) > 0));
@@ -383,7 +384,9 @@ public final class StandIns {
     }
 
     private static SocketServer sockets(ExternalCluster.Node node) {
-        return standIn(SocketServer.class, Map.of("boundPort", call -> port(node, call.getArgument(0))));
+        return standIn(SocketServer.class, Map.of(
+            "config", call -> KafkaConfig.fromProps(properties(node)),
+            "boundPort", call -> port(node, call.getArgument(0))));
     }
 
     private static int port(ExternalCluster.Node node, ListenerName listener) {
