@@ -14,7 +14,7 @@ import pytest
 from hypothesis import settings
 
 from broker.environment.logs import SUBSYSTEMS
-from tests.support import marks, needs
+from tests.support import ignored_settings, marks, needs
 from tests.support.node import BarnabasNode, running_node
 
 # A noisy machine is not a failure: examples may take as long as they take.
@@ -57,6 +57,22 @@ def _signal_handlers() -> Iterator[None]:
     yield
     for number, handler in handlers.items():
         signal.signal(number, handler)
+
+
+@pytest.fixture(scope="session", autouse=True)
+def ignored_keys() -> Iterator[set[str]]:
+    """The settings that nodes have ignored since the previous test, including the nodes of shared fixtures."""
+    with pytest.MonkeyPatch.context() as monkeypatch:
+        yield ignored_settings.watch(monkeypatch)
+
+
+@pytest.fixture(autouse=True)
+def _settings_take_effect(request: pytest.FixtureRequest, ignored_keys: set[str]) -> Iterator[None]:
+    yield
+    keys = sorted(ignored_keys)
+    ignored_keys.clear()
+    if keys and not request.node.get_closest_marker("ignored_settings"):
+        pytest.fail(f"a node ignored {keys}: correct that, or add the mark `ignored_settings`")
 
 
 _names = itertools.count(1)

@@ -21,6 +21,7 @@ def host(tmp_path: Path) -> Iterator[Host]:
     host.end()
 
 
+@pytest.mark.ignored_settings
 def test_a_cluster_has_the_requested_nodes_and_properties(host: Host, tmp_path: Path) -> None:
     of_first = {"listeners": "PLAINTEXT://localhost:0", "log.dir": str(tmp_path / "first"), "num.io.threads": "3"}
     of_controller = {"num.partitions": "7"}

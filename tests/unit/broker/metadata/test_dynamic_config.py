@@ -54,6 +54,7 @@ def test_changes_for_other_brokers_are_not_announced() -> None:
     assert bench.told == []
 
 
+@pytest.mark.ignored_settings
 def test_an_invalid_value_is_reported_and_the_others_apply() -> None:
     bench = Bench()
     bench.publish("1", {"log.segment.bytes": "many", "max.connections": "8"})
@@ -63,6 +64,7 @@ def test_an_invalid_value_is_reported_and_the_others_apply() -> None:
     assert bench.reported() == []
 
 
+@pytest.mark.ignored_settings
 def test_an_unknown_key_gets_one_warning(caplog: pytest.LogCaptureFixture) -> None:
     bench = Bench()
     with caplog.at_level(logging.WARNING):
@@ -96,6 +98,7 @@ def test_a_file_that_differs_from_the_metadata_is_warned_of(caplog: pytest.LogCa
         {"cordoned.log.dirs": "/removed", "listeners": "EXTERNAL://:1", "log.cleaner.threads": "4000"},
     ],
 )
+@pytest.mark.ignored_settings
 def test_a_contradictory_key_discards_no_other(stale) -> None:
     bench = Bench()
     bench.publish("", {"log.retention.ms": "-1"})
@@ -105,6 +108,7 @@ def test_a_contradictory_key_discards_no_other(stale) -> None:
     assert bench.told[-1] is bench.dynamic.layers
 
 
+@pytest.mark.ignored_settings
 def test_a_contradictory_key_blocks_no_later_change() -> None:
     bench = Bench()
     stored = {"cordoned.log.dirs": "/removed"}
@@ -114,6 +118,7 @@ def test_a_contradictory_key_blocks_no_later_change() -> None:
         bench.dynamic.layers.check_broker({"cordoned.log.dirs": "/other"}, stored, is_cluster_default=False)
 
 
+@pytest.mark.ignored_settings
 def test_a_contradiction_in_both_layers_is_ignored_in_both() -> None:
     bench = Bench()
     bench.publish("", {"log.cleaner.threads": "4000", "max.connections": "7"})
@@ -135,6 +140,7 @@ def test_a_contradiction_in_both_layers_is_ignored_in_both() -> None:
         ({"log.segment.bytes": "many"}, {}, 5 * 3_600_000),
     ],
 )
+@pytest.mark.ignored_settings
 def test_an_unusable_retention_is_never_replaced_by_a_default(cluster, own, retention_ms) -> None:
     bench = Bench()
     bench.publish("", cluster)
@@ -153,6 +159,7 @@ def test_an_unusable_retention_is_never_replaced_by_a_default(cluster, own, rete
         ("remote.storage.enable", "is_tiered", True),
     ],
 )
+@pytest.mark.ignored_settings
 def test_an_unreadable_value_of_a_topic_keeps_its_records(name, attribute, value) -> None:
     bench = Bench("log.retention.bytes=1000")
     bench.publish("orders", {name: "of a later release"}, ResourceType.TOPIC)

@@ -30,7 +30,7 @@ PARTITIONS: Final = 3
 TOPICS: Final[Mapping[str, Mapping[str, str]]] = {
     "usual": {"max.decompressed.message.bytes": "4000"},
     "compacted": {"cleanup.policy": "compact"},
-    "small": {"segment.bytes": "20000", "max.message.bytes": "6000", "index.interval.bytes": "100"},
+    "small": {"internal.segment.bytes": "20000", "max.message.bytes": "6000", "index.interval.bytes": "100"},
     "stamped": {"message.timestamp.type": "LogAppendTime"},
     "strict": {"message.timestamp.before.max.ms": "100000"},
     "packed": {"compression.type": "lz4"},
