@@ -97,7 +97,7 @@ class GroupShard:
         self._decoded_record_types = OFFSET_RECORD_TYPES.union(
             *(kind.decoded_record_types for kind in self.groups.kinds)
         )
-        self._stale_commits = StaleCommits(self.classic, self.consumer, timers)
+        self._stale_commits = StaleCommits(self.classic, self.consumer, self.store, topics, timers)
         self.offsets = OffsetRequests(
             self.groups, self.store, topics, self.classic.rebalances.on_commit, settings, counters, self._stale_commits
         )
@@ -198,6 +198,7 @@ class GroupShard:
     def finish_loading(self, now_ms: int) -> Iterator[None]:
         for kind in self.groups.kinds:
             yield from kind.finish_loading(now_ms)
+        yield from self._stale_commits.finish_loading()
         yield from self._remove_orphans()
         self._expiry.schedule()
 
@@ -219,6 +220,9 @@ class GroupShard:
         if gone:
             self._deleted_topics.remove(gone, self._end_offset)
             self.share.drop_deleted_topics()
+
+    def on_topics_created(self) -> None:
+        self._stale_commits.schedule_rebalances()
 
     def on_topics_deleted(self, topics: Mapping[str, Sequence[Uuid]]) -> None:
         """Removes the offsets of topics that exist no more. Each name comes with the ids that it had."""

@@ -1,65 +1,141 @@
 """Keeps a running consumer from committing its position in a deleted topic onto a new topic of the same name.
 
-Before version 10, OffsetCommit names no topic id. But a member's positions are no newer than its generation or epoch.
-So the deletion of a subscribed topic ends that generation, and its commits for the topic count as made just before the
-deletion: they succeed, and are gone with the topic. Apache Kafka stores them, and the group skips records.
+Before version 10, OffsetCommit names no topic id. But members take their positions when a generation or epoch begins.
+So if a subscribed topic is deleted during one, its commits for that name are stale, and store the start of the new
+topic instead. Storing nothing would make a member with `auto.offset.reset=latest` skip records at its next rebalance.
+Apache Kafka stores stale commits as they are, and the group skips records.
+
+A rebalance ends such a generation, but only once all its deleted topics exist again: while a subscribed topic is
+unknown, kafka-go and Sarama cannot complete one, and would stop reading their other topics too.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterator
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from msgspec.structs import replace
+
 from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
 from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers
+from protocol.errors import DecodeError
+from protocol.messages.consumer_protocol import ConsumerProtocolAssignment
+from protocol.messages.offset_commit import OffsetCommitRequest
+from protocol.versioned import decode_versioned
 
 if TYPE_CHECKING:
     from broker.coordinator.groups.classic.classic_groups import ClassicGroups
     from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
     from broker.coordinator.groups.consumer.consumer_groups import ConsumerGroups
     from broker.coordinator.groups.group import Group
+    from broker.coordinator.groups.modern.topics import TopicMetadataCache
+    from broker.coordinator.groups.offsets import OffsetStore
 
 TOPICS_PER_GROUP_MAX: Final = 1000
 
+CommittedTopic = OffsetCommitRequest.OffsetCommitRequestTopic
+CommittedPartition = OffsetCommitRequest.OffsetCommitRequestPartition
+
 
 class StaleCommits:
-    def __init__(self, classic: ClassicGroups, consumer: ConsumerGroups, timers: ShardTimers) -> None:
+    def __init__(
+        self,
+        classic: ClassicGroups,
+        consumer: ConsumerGroups,
+        store: OffsetStore,
+        topics: TopicMetadataCache,
+        timers: ShardTimers,
+    ) -> None:
         self._classic = classic
         self._consumer = consumer
+        self._store = store
+        self._topics = topics
         self._timers = timers
         self.by_group: dict[str, tuple[Group, dict[str, int]]] = {}
         """The last epoch in which members may have read each deleted topic. A new group of the same id has none."""
+
+    def finish_loading(self) -> Iterator[None]:
+        """Finds the deletions that an earlier coordinator saw: topics that are assigned, and do not exist."""
+        for group in list(self._classic.groups.values()):
+            if missing := [name for name in group.subscribed_topics or () if self._topics.id_of(name) is None]:
+                self._note(group, group.generation_id, _read_assigned_topics(group), missing)
+            yield
 
     def on_topics_deleted(self, names: Collection[str]) -> None:
         for group_id, (group, _) in list(self.by_group.items()):
             if group.is_empty:
                 del self.by_group[group_id]
         for classic in self._classic.groups.values():
-            if self._note(classic, classic.generation_id, classic.subscribed_topics or (), names):
-                self._timers.schedule(("deleted-topic", classic.group_id), 0, partial(self._rebalance, classic))
+            self._note(classic, classic.generation_id, classic.subscribed_topics or (), names)
         for consumer in self._consumer.groups.values():
             # Its next heartbeat notices the deletion, and raises the epoch.
             self._note(consumer, consumer.epoch, consumer.subscribers, names)
+        self.schedule_rebalances()  # The same metadata update may have created them again.
 
     def _note(
-        self, group: ClassicGroup | ConsumerGroup, epoch: int, subscribed: Collection[str], names: Collection[str]
-    ) -> bool:
-        deleted = [name for name in names if name in subscribed]
+        self, group: ClassicGroup | ConsumerGroup, epoch: int, used: Collection[str], names: Collection[str]
+    ) -> None:
+        deleted = [name for name in names if name in used]
         if group.is_empty or not deleted:
-            return False
+            return
         known, epochs = self.by_group.get(group.group_id, (None, {}))
         if known is not group or len(epochs) > TOPICS_PER_GROUP_MAX:
             epochs = {}
         self.by_group[group.group_id] = group, epochs | dict.fromkeys(deleted, epoch)
-        return True
 
-    def _rebalance(self, group: ClassicGroup, now_ms: int) -> CoordinatorResult[None]:
-        if group.state not in (GroupState.STABLE, GroupState.COMPLETING_REBALANCE):
-            return NOTHING
-        return self._classic.rebalances.prepare_rebalance(group, "a subscribed topic was deleted", now_ms)
-
-    def stale_topics(self, group: Group | None, group_id: str, epoch: int) -> set[str]:
+    def _find_stale_topics(self, group: Group | None, group_id: str, epoch: int) -> set[str]:
         """Returns the topics whose positions a member in this epoch may have from before their deletion."""
         known, epochs = self.by_group.get(group_id, (None, {}))
         return {name for name, last in epochs.items() if 0 <= epoch <= last} if known is group else set()
+
+    # ---- rebalances
+
+    def schedule_rebalances(self) -> None:
+        for group_id in filter(self._is_rebalance_due, self.by_group):
+            self._timers.schedule(("recreated-topic", group_id), 0, partial(self._rebalance, group_id))
+
+    def _is_rebalance_due(self, group_id: str) -> bool:
+        group = self._classic.groups.get(group_id)
+        if group is None or group.state not in (GroupState.STABLE, GroupState.COMPLETING_REBALANCE):
+            return False
+        stale = self._find_stale_topics(group, group_id, group.generation_id)
+        return bool(stale) and all(self._topics.id_of(name) is not None for name in stale)
+
+    def _rebalance(self, group_id: str, now_ms: int) -> CoordinatorResult[None]:
+        if not self._is_rebalance_due(group_id):
+            return NOTHING
+        reason = "a subscribed topic was deleted and created again"
+        return self._classic.rebalances.prepare_rebalance(self._classic.groups[group_id], reason, now_ms)
+
+    # ---- commits
+
+    def replace_stale_offsets(self, group: Group | None, request: OffsetCommitRequest) -> OffsetCommitRequest:
+        stale = self._find_stale_topics(group, request.group_id, request.generation_id_or_member_epoch)
+        if not stale:
+            return request
+        topics = [self._rewind(request.group_id, topic) if topic.name in stale else topic for topic in request.topics]
+        return replace(request, topics=topics)
+
+    def _rewind(self, group_id: str, topic: CommittedTopic) -> CommittedTopic:
+        partitions = []
+        for each in topic.partitions:
+            partition = CommittedPartition(partition_index=each.partition_index, committed_offset=0)
+            stored = self._store.committed.get(group_id, topic.name, each.partition_index)
+            if stored is not None and stored.topic_id == self._topics.id_of(topic.name):
+                # A member in a later epoch may have committed it.
+                partition.committed_offset = stored.committed_offset
+                partition.committed_leader_epoch = stored.leader_epoch
+                partition.committed_metadata = stored.metadata
+            partitions.append(partition)
+        return replace(topic, partitions=partitions)
+
+
+def _read_assigned_topics(group: ClassicGroup) -> set[str]:
+    names: set[str] = set()
+    for member in group.members.values():
+        with suppress(DecodeError):  # The group's leader may send any bytes, or none.
+            assignment, _ = decode_versioned(ConsumerProtocolAssignment, member.assignment, allow_newer=True)
+            names.update(each.topic for each in assignment.assigned_partitions)
+    return names

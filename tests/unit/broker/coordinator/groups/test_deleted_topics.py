@@ -8,7 +8,7 @@ from broker.coordinator.runtime.sweep import REMOVALS_PER_SLICE
 from protocol.coordinator.group import OffsetCommitKey, OffsetCommitValue
 from protocol.errors import ErrorCode
 from protocol.ids import Uuid
-from tests.unit.broker.coordinator.groups.bench import GROUP, PARTITION, T0, T1, U0, consumer, now, started
+from tests.unit.broker.coordinator.groups.bench import GROUP, PARTITION, T0, T1, U0, now, started
 from tests.unit.broker.coordinator.groups.test_replay import put
 from tests.unit.broker.coordinator.groups.test_transactional_offsets import ask, end, request_of
 
@@ -156,26 +156,3 @@ async def test_the_deletion_of_a_topic_spares_the_offsets_of_its_successor() -> 
     bench.coordinator.on_topics_deleted([("t", earlier)])
     bench.time.pass_ms(0)
     assert (bench.offsets(), bench.coordinator.offsets_count) == ({T1: 5}, 1)
-
-
-async def test_a_running_consumer_does_not_commit_its_old_position_onto_a_new_topic():
-    bench = await started()
-    (member_id,), generation_id = bench.stable(protocols=consumer("t", "u"))
-    bench.coordinator.on_topics_deleted([("t", Uuid(b"t" * 16))])
-    bench.time.pass_ms(0)
-    assert bench.commit_error({T0: 10}, member_id, generation_id) == ErrorCode.NONE
-    bench.commit({T0: 10, U0: 3}, member_id, generation_id)
-    assert bench.offsets() == {U0: 3}
-    assert bench.heartbeat(member_id, generation_id) == ErrorCode.REBALANCE_IN_PROGRESS
-    joined = now(bench.join(member_id=member_id, protocols=consumer("t", "u")))
-    now(bench.sync(member_id, joined.generation_id))
-    bench.commit({T0: 1}, member_id, joined.generation_id)
-    assert bench.offsets() == {T0: 1, U0: 3}
-
-
-async def test_the_deletion_of_another_topic_makes_no_group_rebalance():
-    bench = await started()
-    (member_id,), generation_id = bench.stable(protocols=consumer("u"))
-    bench.coordinator.on_topics_deleted([("t", Uuid(b"t" * 16))])
-    bench.time.pass_ms(0)
-    assert bench.heartbeat(member_id, generation_id) == ErrorCode.NONE

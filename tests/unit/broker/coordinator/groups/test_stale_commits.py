@@ -1,0 +1,122 @@
+"""A topic is deleted and created again while a group reads it."""
+
+import pytest
+
+from protocol.errors import ErrorCode
+from protocol.messages.consumer_protocol import ConsumerProtocolAssignment
+from protocol.versioned import encode_versioned
+from tests.unit.broker.coordinator.groups.bench import DELAY_MS, T0, U0, consumer, now, started
+from tests.unit.broker.coordinator.groups.test_deleted_topics import create_again, id_of
+
+
+def join(bench, *topics, member_id=None):
+    """Returns the id and generation of a member that is assigned the existing ones of its topics."""
+    protocols = consumer(*topics)
+    joining = (
+        bench.join(member_id=member_id, protocols=protocols) if member_id else bench.join_known(protocols=protocols)[1]
+    )
+    bench.time.pass_ms(DELAY_MS)
+    member = now(joining).member_id, now(joining).generation_id
+    existing = [name for name in topics if name in bench.image.topics.by_name]
+    assigned = [ConsumerProtocolAssignment.TopicPartition(topic=name, partitions=[0]) for name in existing]
+    assignment = encode_versioned(ConsumerProtocolAssignment(assigned_partitions=assigned), 0)
+    assert now(bench.sync(*member, {member[0]: assignment})).error_code == ErrorCode.NONE
+    return member
+
+
+def delete(bench, name):
+    topic_id = id_of(bench, name)
+    bench.delete_topic(name)
+    bench.coordinator.on_topics_deleted([(name, topic_id)])
+    bench.time.pass_ms(0)
+
+
+def create(bench, name):
+    bench.create_topic(name)
+    bench.coordinator.on_topics_created(bench.image.offset)
+    bench.time.pass_ms(0)
+
+
+@pytest.mark.parametrize("fails_over", [False, True])
+async def test_the_group_rebalances_only_at_the_creation_and_starts_the_new_topic_at_zero(fails_over):
+    bench = await started()
+    member = join(bench, "t", "u", "never-created")
+    delete(bench, "t")
+    if fails_over:
+        await bench.fail_over()
+    create(bench, "unrelated")
+    assert bench.heartbeat(*member) == ErrorCode.NONE
+    create(bench, "t")
+    assert bench.heartbeat(*member) == ErrorCode.REBALANCE_IN_PROGRESS
+    assert bench.commit_error({T0: 10}, *member) == ErrorCode.NONE
+    bench.commit({T0: 10, U0: 3}, *member, leader_epoch=7)
+    assert bench.offsets() == {T0: 0, U0: 3}
+    assert now(bench.fetch({"t": [0]})).topics[0].partitions[0].committed_leader_epoch == -1
+    member = join(bench, "t", "u", member_id=member[0])
+    bench.commit({T0: 1}, *member)
+    create(bench, "another")
+    assert (bench.offsets(), bench.heartbeat(*member)) == ({T0: 1, U0: 3}, ErrorCode.NONE)
+    bench.assert_log_says_the_same()
+
+
+async def test_deletion_and_creation_in_one_metadata_update():
+    bench = await started()
+    member, earlier = join(bench, "t"), id_of(bench)
+    bench.commit({T0: 9}, *member, topic_id=earlier)
+    create_again(bench)
+    bench.coordinator.on_topics_created(bench.image.offset)
+    bench.coordinator.on_topics_deleted([("t", earlier)])
+    bench.commit({T0: 10}, *member, topic_id=id_of(bench))
+    bench.time.pass_ms(0)
+    assert (bench.offsets(), bench.heartbeat(*member)) == ({T0: 0}, ErrorCode.REBALANCE_IN_PROGRESS)
+
+
+@pytest.mark.parametrize("fails_over", [False, True])
+async def test_the_rebalance_waits_for_all_deleted_topics(fails_over):
+    bench = await started()
+    member = join(bench, "t", "u", "v")
+    delete(bench, "t")
+    delete(bench, "v")
+    if fails_over:
+        await bench.fail_over()
+    create(bench, "t")
+    bench.commit({T0: 10, U0: 3}, *member)
+    assert (bench.offsets(), bench.heartbeat(*member)) == ({T0: 0, U0: 3}, ErrorCode.NONE)
+    create(bench, "v")
+    assert bench.heartbeat(*member) == ErrorCode.REBALANCE_IN_PROGRESS
+
+
+async def test_a_group_that_has_rebalanced_since_the_deletion_is_left_alone():
+    bench = await started()
+    member_id, _ = join(bench, "t", "u")
+    delete(bench, "t")
+    member = join(bench, "t", "u", member_id=member_id)
+    create(bench, "t")
+    bench.commit({T0: 10}, *member)
+    assert (bench.offsets(), bench.heartbeat(*member)) == ({T0: 10}, ErrorCode.NONE)
+
+
+async def test_a_stale_commit_leaves_an_offset_of_the_new_topic_as_it_is():
+    bench = await started()
+    member = join(bench, "t")
+    delete(bench, "t")
+    create(bench, "t")
+    bench.commit({T0: 2}, *member, version=10, topic_id=id_of(bench))
+    bench.commit({T0: 10}, *member, topic_id=id_of(bench))
+    assert bench.offsets() == {T0: 2}
+
+
+async def test_a_new_coordinator_accepts_an_unreadable_assignment():
+    bench = await started()
+    (member_id,), generation_id = bench.stable(protocols=consumer("t"))
+    delete(bench, "t")
+    await bench.fail_over()
+    assert bench.heartbeat(member_id, generation_id) == ErrorCode.NONE
+
+
+async def test_another_topic_makes_no_group_rebalance():
+    bench = await started()
+    member = join(bench, "u")
+    delete(bench, "t")
+    create(bench, "t")
+    assert bench.heartbeat(*member) == ErrorCode.NONE
