@@ -9,6 +9,7 @@ import pytest
 from protocol.errors import ErrorCode
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from protocol.messages.elect_leaders import ElectLeadersRequest, ElectLeadersResponse
+from protocol.messages.fetch import FetchRequest, FetchResponse
 from tests.support import requests_in_memory as requests
 from tests.support.virtual_cluster import DATA
 from tests.support.virtual_topics import TopicCluster
@@ -132,6 +133,29 @@ def test_a_full_follower_stays_in_an_isr_that_needs_it_and_leaves_once_another_i
         await cluster.start(cluster.nodes[2])
         assert await asyncio.wait_for(write, 5) == ErrorCode.NONE
         assert set(cluster.partition(TOPIC).isr) == {1, 2}
+
+    cluster.run(test)
+
+
+def test_a_full_broker_sends_consumers_to_the_leader_once_it_has_left_the_isr():
+    cluster = new_cluster()
+
+    async def fetch():
+        topic = FetchRequest.FetchTopic(topic=TOPIC, partitions=[FetchRequest.FetchPartition(partition_max_bytes=1)])
+        response = await cluster.ask(FetchRequest(topics=[topic]), 11, FetchResponse, node=3)
+        return response.responses[0].partitions[0].error_code
+
+    async def test():
+        await cluster.create(TOPIC, [3, 1, 2])
+        fill(cluster.nodes[3])
+        await cluster.until(lambda: cluster.partition(TOPIC).leader != 3)
+        await asyncio.sleep(1)
+        assert await fetch() == ErrorCode.NONE, "the leader may still name it as the preferred read replica"
+        await cluster.longest_write_s(TOPIC, for_s=2)
+        assert await fetch() == ErrorCode.NOT_LEADER_OR_FOLLOWER
+        cluster.nodes[3].disk.remove("/other")
+        await cluster.until(lambda: 3 in cluster.partition(TOPIC).isr)
+        assert await fetch() == ErrorCode.NONE
 
     cluster.run(test)
 

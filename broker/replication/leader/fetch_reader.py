@@ -269,6 +269,10 @@ def _read(
     state = replica.state
     if not state.is_leader or requested.current_leader_epoch not in (state.leader_epoch, NO_EPOCH):
         replica.check_epoch(requested.current_leader_epoch, leader_only=params.leader_only)
+        if params.replica_id == CONSUMER_ID and not state.is_follower_in_isr and replica.log.space.is_full:
+            # This follower gets no more records. Clients that send no leader epoch, such as aiokafka and KafkaJS,
+            # stay with a former leader until it returns an error.
+            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
     log = replica.log
     if params.rack and params.replica_id < 0 and params.has_client_metadata:
         preferred = manager.preferred_read_replica(replica, params, requested.fetch_offset)
