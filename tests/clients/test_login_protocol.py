@@ -130,6 +130,13 @@ def test_an_expired_session_is_closed_at_the_next_request(ports: dict[str, int])
     assert client.is_closed
 
 
+def test_api_versions_is_refused_after_the_handshake(ports: dict[str, int]) -> None:
+    client = Client(ports["CLIENTS"])
+    assert client.ask("SaslHandshake", 1, mechanism="PLAIN")["error_code"] == ErrorCode.NONE
+    assert client.ask("ApiVersions", 0)["error_code"] == ErrorCode.ILLEGAL_SASL_STATE
+    assert client.is_closed
+
+
 def test_reauthentication_extends_a_session(ports: dict[str, int]) -> None:
     client = Client(ports["BRIEF"])
     client.log_in(ALICE)

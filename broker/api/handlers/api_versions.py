@@ -13,7 +13,7 @@ from functools import lru_cache
 from typing import Final
 
 from broker.api.api import BACKUP_API
-from broker.api.handlers.context import AnyContext, NodeServices
+from broker.api.handlers.context import AnyContext, HandlerResult, NodeServices
 from broker.metadata.encoded import EncodedResponse, encode_response
 from protocol import apis
 from protocol.errors import ApiError, ErrorCode
@@ -28,7 +28,11 @@ ApiRanges = tuple[tuple[int, int, int], ...]
 FeatureLevels = tuple[tuple[str, int], ...]
 
 
-def handle(request: ApiVersionsRequest, context: AnyContext) -> ApiVersionsResponse | EncodedResponse:
+def handle(request: ApiVersionsRequest, context: AnyContext) -> HandlerResult:
+    login = context.connection.authentication
+    if login is not None and login.has_handshake:
+        refusal = ApiVersionsResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE)
+        return context.connection.refuse_login("ApiVersions where SaslAuthenticate was expected", refusal)
     version = context.api_version
     if version >= 3:
         _note_software(request, context)
