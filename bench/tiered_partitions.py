@@ -77,7 +77,7 @@ def delete(node: BarnabasNode, store: Path) -> None:
     with Client(parse_addresses(node.bootstrap)) as client:
         delete_topics(client, [TOPIC])
     for _ in range(round(DEADLINE_S / POLL_S)):
-        if not any(files for _, _, files in os.walk(store)):
+        if not any(name.startswith("0") for _, _, names in os.walk(store) for name in names):
             return
         time.sleep(POLL_S)
     raise TimeoutError("the store still has objects")

@@ -17,7 +17,7 @@ from storage.backup.encoding import BackupFormatError
 from storage.backup.points import Range
 from storage.batch_chain import BatchChain, DamagedRange
 from storage.files import File
-from storage.remote.jobs import PositionalReader
+from storage.remote.jobs import BytesReader, PositionalReader
 
 
 class Damage(NamedTuple):
@@ -112,16 +112,9 @@ def _check_batches(expected: Range, data: memoryview) -> None:
         raise BackupFormatError(f"{where}: {error}") from None
 
 
-class _BytesReader(NamedTuple):
-    data: bytes
-
-    def pread(self, size: int, position: int) -> bytes:
-        return self.data[position : position + size]
-
-
 def _salvage(expected: Range, data: bytes, reason: str) -> RangeContent:
     start_offset, end_offset = expected.start_offset, expected.end_offset
-    found = intact_batches(_BytesReader(data), len(data), range(start_offset, end_offset), expected.last_epoch)
+    found = intact_batches(BytesReader(data), len(data), range(start_offset, end_offset), expected.last_epoch)
     batches = [each for each in found if not isinstance(each, Damage)]
     if _has_valid_checksums(data):
         # The damage may be in an offset or an epoch, which the checksum of a batch does not cover.

@@ -13,3 +13,7 @@ class OriginalMayRunError(RestoreError):
 
 class DamagedLogError(RestoreError):
     """Batches of a log are damaged or missing, in the backup or after their download."""
+
+
+class PointExpiredError(RestoreError):
+    """The cluster has given up a point while it was read."""

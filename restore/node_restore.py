@@ -18,7 +18,6 @@ from restore.damage import Losses, RangeContent
 from restore.directories import NodeDirectories, Progress
 from restore.errors import DamagedLogError, RestoreError
 from restore.layout import LogLayout, batches_from, lay_out, plan_reads
-from restore.log_sources import log_sources
 from restore.logs import BuiltLog, Download, build_log
 from restore.plan import RestorePlan
 from restore.segments import Hole, download_name, downloaded_size
@@ -97,7 +96,7 @@ class NodeRestore:
             topic: topic_settings(layers, effective_overrides(topic, image.configs.of_topic(topic))).log_config
             for topic in {each.topic for each in names}
         }
-        for name, backup, part in log_sources(self._point, names, self._tiered, self.losses):
+        for name, backup, part in self._tiered.log_sources(names, self.losses):
             config = configs[name.topic]
             start_offset = max(backup.log_start_offset, 0 if part is None else part.log_start_offset)
             yield _Log(

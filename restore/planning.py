@@ -28,28 +28,21 @@ from protocol.ids import Uuid, derived_id, uuid_to_string
 from protocol.internal_topics import SCHEMAS_TOPIC
 from restore.damage import Losses
 from restore.errors import OriginalMayRunError, RestoreError
-from restore.plan import (
-    EPOCH_GAP,
-    PRODUCER_ID_GAP,
-    Mode,
-    PreparedCommit,
-    RestorePlan,
-    decode_plan,
-    encode_plan,
-)
+from restore.plan import EPOCH_GAP, PRODUCER_ID_GAP, Mode, PreparedCommit, RestorePlan, decode_plan, encode_plan
 from restore.point_run import MapFunction
 from restore.source import BackupPoint
 from restore.transactions import prepared_commits
 from storage.backup.chain import Chain
 from storage.backup.encoding import BackupFormatError
 from storage.backup.points import FIRST_NUMBER, PartitionKey, PointHeader
-from storage.backup.state import BackupState, full_point
+from storage.backup.state import BackupState, full_point, repeated_point
 from storage.backup.times import with_next_time
-from storage.remote.errors import ObjectExistsError, ObjectNotFoundError
+from storage.remote.errors import ObjectExistsError, ObjectNotFoundError, StoreAccessError
 from storage.remote.object_store import ObjectStore
 
 _EPOCH_MAX: Final = 2**31 - 1
 _APPEND_ATTEMPTS: Final = 20
+_NEEDS_WRITES: Final = "This restore must write to the backup; `barnabas restore --fork NEW_URL` only reads it"
 
 
 class RestoreOptions(NamedTuple):
@@ -317,6 +310,8 @@ class Planner:
                 f"point {number} was written meanwhile. If another node of this restore has done that, run the command "
                 "again. Otherwise the original cluster still runs: stop it first, or make a copy with --fork"
             ) from None
+        except StoreAccessError as error:
+            raise RestoreError(f"{error}. {_NEEDS_WRITES}") from None
 
     def request_upload(self, plan: RestorePlan, changed: Collection[PartitionKey]) -> None:
         """Adds a point which makes the restored cluster upload these partitions again. Otherwise its backup would keep
@@ -327,11 +322,10 @@ class Planner:
             flagged = {
                 key: replace(each, needs_upload=True) for key, each in state.partitions.items() if key in changed
             }
-            header = replace(latest, number=latest.number + 1, is_clean_stop=False)
-            if header.is_complete:
-                header = replace(header, last_complete=header.number)
             with suppress(ObjectExistsError):  # Another node of the restore was faster.
-                self._chain.append(full_point(BackupState(header, {**state.partitions, **flagged}, state.object_sizes)))
+                self._chain.append(
+                    repeated_point(replace(state, partitions={**state.partitions, **flagged}), latest.oldest)
+                )
                 return
         if changed:
             raise RestoreError("other nodes keep writing points to the backup: run the command again")
@@ -350,6 +344,8 @@ class Planner:
         except ObjectExistsError:
             if self._completion(plan, node_id) != attempt.encode():
                 raise RestoreError(f"node {node_id} was restored into other directories meanwhile") from None
+        except StoreAccessError as error:
+            raise RestoreError(f"{error}. {_NEEDS_WRITES}") from None
 
     def _completion(self, plan: RestorePlan, node_id: int) -> bytes | None:
         try:

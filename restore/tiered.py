@@ -7,11 +7,9 @@ the original deletes, so it downloads those segments, and its topics are no long
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import cached_property
 from typing import Final, NamedTuple, TypeAlias
-
-from msgspec.structs import replace
 
 from broker.environment.errors import StartupError
 from config.node_config import NodeConfig
@@ -24,14 +22,14 @@ from restore.errors import RestoreError
 from restore.plan import Mode
 from restore.remote_reader import RemoteSegmentReader
 from restore.segments import download_name
-from restore.source import BackupPoint
+from restore.source import BackupPoint, report_gaps
 from storage.backup.points import PartitionBackup
-from storage.backup.remote_segments import last_remote_segment, state_at_end
 from storage.checkpoints import LEADER_EPOCH_CHECKPOINT
 from storage.files import Files
 from storage.producer_snapshot import SUFFIX as SNAPSHOT_SUFFIX
 from storage.remote.errors import DamagedCopyError
 from storage.remote.location import StoreLocation
+from storage.remote.log_continuation import FindCopyDamage, last_remote_segment, state_at_end
 from storage.remote.object_store import ObjectStore
 from storage.remote.opening import open_store
 from storage.remote.partition_state import Lineage, RemoteLogState, RemotePartition
@@ -75,6 +73,12 @@ class TieredPart(NamedTuple):
         return sum(each.segment.size for each in self.downloads)
 
 
+class LogSource(NamedTuple):
+    name: TopicIdPartition
+    backup: PartitionBackup
+    tiered: TieredPart | None
+
+
 class TieredSource:
     """The remote segments as of a backup point. Raises RestoreError and StoreError."""
 
@@ -112,6 +116,12 @@ class TieredSource:
             raise RestoreError(str(error)) from None
         return access.open_store(settings.location, access.files), settings.key_pairs
 
+    def log_sources(self, names: Iterable[TopicIdPartition], losses: Losses) -> Iterator[LogSource]:
+        """Finds where the records of each log come from, and reports the damage that shows before the download."""
+        for name, backup in self._point.partitions(names):
+            report_gaps(name, backup, losses)
+            yield LogSource(name, backup, self.part_of(name, backup, losses))
+
     def part_of(self, name: TopicIdPartition, backup: PartitionBackup, losses: Losses) -> TieredPart | None:
         """Returns None if the backup has the whole log. The part ends with the last segment that can be used."""
         start_offset = backup.log_start_offset
@@ -122,12 +132,13 @@ class TieredSource:
         if not any(each.start_offset <= start_offset for each in remote.ending_from(start_offset)):
             # A new leader's log may start before segments that its predecessor has deleted.
             start_offset = max(start_offset, min(state.deleted_ends.get(backup.key, 0), backup.tiered_end_offset))
+        remote.drop_replaced_copies(lambda each: FindCopyDamage(each, self._access[1]).run(self._access[0]))
         ranges_start = min(backup.ranges[0].start_offset, backup.tiered_end_offset) if backup.ranges else None
         offset = backup.tiered_end_offset - 1
         problem = _no_segment_text(name.topic_partition, offset)
         part, lineage = TieredPart(start_offset, {}, [], {}), Lineage([], start_offset)
         while offset >= start_offset:
-            last = last_remote_segment(remote, replace(backup, tiered_end_offset=offset + 1))
+            last = last_remote_segment(remote, offset, backup.end_offset)
             if last is not None:
                 try:
                     part, lineage = self._part_up_to(last)

@@ -11,6 +11,7 @@ import struct
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from functools import partial
 from itertools import takewhile
 from typing import Final, NamedTuple
@@ -18,9 +19,8 @@ from typing import Final, NamedTuple
 from protocol.errors import DecodeError
 from protocol.ids import Uuid
 from restore.damage import Losses
-from restore.errors import RestoreError
+from restore.errors import PointExpiredError, RestoreError
 from restore.layout import Read, plan_reads
-from restore.log_sources import log_sources
 from restore.plan import Mode
 from restore.planning import Planner, RestoreOptions
 from restore.point_run import EncodedPoint, MapFunction, PointRun
@@ -52,29 +52,24 @@ def verify(
     map_function: MapFunction = map,
     show_progress: ShowProgress = no_progress,
 ) -> Verification:
-    """Reads the records of the point with this number, or of all points. Raises StoreError."""
+    """Reads the records of the point with this number, or of all points. Raises StoreError or PointExpiredError."""
     stored = {each.key: each.size for each in store.list(DATA)}
     with show_progress("reading", sum(stored.values())) as on_bytes:
         return _Verifier(store, latest, stored, tiered, map_function, on_bytes).run(number)
 
 
+@dataclass
 class _Verifier:
-    def __init__(
-        self,
-        store: ObjectStore,
-        latest: PointHeader,
-        stored: dict[str, int],
-        tiered: TieredAccess | None,
-        map_function: MapFunction,
-        on_bytes: Callable[[int], None],
-    ) -> None:
-        self._store = store
-        self._chain = Chain(store)
-        self._latest = latest
-        self._stored = stored
-        self._tiered = tiered
-        self._map = map_function
-        self._on_bytes = on_bytes
+    _store: ObjectStore
+    _latest: PointHeader
+    _stored: dict[str, int]
+    _tiered: TieredAccess | None
+    _map: MapFunction
+    _on_bytes: Callable[[int], None]
+
+    def __post_init__(self) -> None:
+        self._chain = Chain(self._store)
+        self._oldest = self._latest.oldest
         self._problems: dict[str, None] = {}
         self._objects: dict[str, bool] = {}
         """Whether each object that was named so far exists with its size."""
@@ -84,10 +79,24 @@ class _Verifier:
         self._bytes_read = 0
 
     def run(self, number: int | None) -> Verification:
-        for numbers in self._runs():
-            self._check_run(numbers, number)
-        points_count = self._latest.number + 1 - self._latest.oldest
+        # The wanted point is read first, before it can expire.
+        for numbers in sorted(self._runs(), key=lambda each: number not in each):
+            before = dict(self._problems)
+            if numbers.start >= self._oldest:
+                self._check_run(numbers, number)
+            if numbers.start < self._oldest or (self._problems != before and self._has_expired(numbers.start)):
+                if (number or self._latest.number) in numbers:
+                    raise PointExpiredError(f"point {number or self._latest.number} has expired while it was read")
+                # Later points may need the same objects, and must then report their damage.
+                self._problems = before
+                for known in (self._objects, self._read_ranges, self._read_segments):
+                    known.clear()
+        points_count = max(self._latest.number + 1 - self._oldest, 1)
         return Verification(points_count, len(self._objects), self._bytes_read, list(self._problems))
+
+    def _has_expired(self, number: int) -> bool:
+        self._oldest = self._chain.oldest_now(self._latest)
+        return number < self._oldest
 
     @contextmanager
     def _reporting(self) -> Iterator[None]:
@@ -103,6 +112,9 @@ class _Verifier:
         runs, number = [], self._latest.number
         while number >= self._latest.oldest:
             point = self._point_or_problem(number)
+            if isinstance(point, str) and self._has_expired(number):
+                runs.append(range(self._latest.oldest, number + 1))
+                break
             if isinstance(point, str):
                 self._problems[point] = None
                 number -= 1
@@ -178,7 +190,7 @@ class _Verifier:
                     planner = Planner(self._store, [], RestoreOptions(), self._map, latest=self._latest)
                     planner.read_inputs(point, losses)
             tiered = TieredSource(point, self._tiered, Mode.FORK)
-            for source in log_sources(point, point.names(), tiered, losses):
+            for source in tiered.log_sources(point.names(), losses):
                 for wanted in source.tiered.downloads if source.tiered else ():
                     if (wanted.segment.id, wanted.end_offset) not in self._read_segments:
                         self._read_segments.add((wanted.segment.id, wanted.end_offset))

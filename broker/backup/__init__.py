@@ -1,14 +1,14 @@
 """Continuous backup of the cluster to an object store. Only a node with `barnabas.backup.url` imports it.
 
-    service.py        the part of a broker: starts the others, answers other brokers, and has the status
+    service.py        the part of a broker: starts the others, answers other brokers, and has the status (status.py)
     coordinator.py    on the active broker with the lowest id: makes a backup point every interval
     participant.py    on every broker: takes its part of a consistent cut, and uploads for it (uploader.py)
     planning.py       decides which offsets to upload; batches.py leaves out damaged ones
     maintenance.py    adds ranges to upload again (rewriting.py): damaged ones, small and scattered ones
                       (consolidation.py), and those that share an object with deleted records (erasure.py)
     checker.py        compares the store with the latest point (check_jobs.py), and starts repairs
-    writer.py         appends points, once ownership.py has found that the backup is this cluster's; expires old ones
-    take_over.py      continues a backup that a mistaken restore has taken
+    writer.py         appends points, once ownership.py has found that the backup is this cluster's
+    expiry.py         deletes old points, also in a full store
     final_point.py    the point that a broker writes when it stops
     jobs.py           the work of the I/O process
 

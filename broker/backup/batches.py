@@ -11,6 +11,7 @@ from protocol.wire import Buffer
 from storage.backup.points import Gap
 from storage.batch_chain import BatchChain
 from storage.files import File
+from storage.remote.jobs import BytesReader
 
 
 class CheckedBatches(NamedTuple):
@@ -69,12 +70,5 @@ def _has_right_epoch(batch: RecordBatch, previous_epoch: int, following: RecordB
 
 def _batches(part: Buffer) -> Iterator[RecordBatch | None]:
     """Yields None for damage."""
-    found = BatchChain(cast(File, _BufferFile(part)), len(part), 0, None)
+    found = BatchChain(cast(File, BytesReader(part)), len(part), 0, None)
     return (each if isinstance(each, RecordBatch) else None for each in found)
-
-
-class _BufferFile(NamedTuple):
-    data: Buffer
-
-    def pread(self, size: int, position: int) -> bytes:
-        return bytes(self.data[position : position + size])

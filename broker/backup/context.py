@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
-from broker.backup.clock import PointClock
-from broker.backup.ownership import BatchAt
+from broker.backup.status import Instant
 from broker.backup.store import BackupStore
 from broker.environment.environment import Environment
+from broker.environment.known_store import KnownStoreFile
+from broker.environment.steady_clock import SteadyClock
 from broker.metadata.image import MetadataImage
 from broker.metadata.registrations import Endpoint
 from broker.network.peer import Peer
@@ -20,6 +21,8 @@ from protocol.ids import Uuid
 if TYPE_CHECKING:
     from broker.tiering.store_settings import StoreSettings
 
+EXPIRIES_PER_WINDOW: Final = 4
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BackupContext:
@@ -27,15 +30,17 @@ class BackupContext:
     cluster_id: str
     incarnation: Uuid
     environment: Environment
-    point_clock: PointClock
+    point_clock: SteadyClock
     store: BackupStore
+    known_store: KnownStoreFile
     tiered: StoreSettings | None
     """Those of tiered storage, if it is enabled."""
     replicas: ReplicaManager
     image: Callable[[], MetadataImage]
     refresh_metadata: Callable[[], Awaitable[bool]]
     """Commits a metadata record and waits for it, so that `image` is newer than the call. False means a timeout."""
-    metadata_batch_at: BatchAt
+    metadata_batch_at: Callable[[int], Awaitable[tuple[int, int] | None]]
+    """Returns the epoch and timestamp of the metadata batch with an offset; None if a snapshot has replaced it."""
     metadata_start_offset: Callable[[], int]
     connect: Callable[[Endpoint], Peer]
 
@@ -46,3 +51,15 @@ class BackupContext:
     @property
     def window_s(self) -> float:
         return self.config.barnabas_backup_window_ms / 1000
+
+    @property
+    def expiry_period_s(self) -> float:
+        return self.window_s / EXPIRIES_PER_WINDOW
+
+    @property
+    def poll_period_s(self) -> float:
+        """How often to ask the store for changes while no point is written."""
+        return min(12 * self.interval_s, 60.0)
+
+    def now(self) -> Instant:
+        return Instant(self.point_clock.monotonic(), self.point_clock.wall_ms())

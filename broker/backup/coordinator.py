@@ -1,7 +1,7 @@
 """Makes a backup point every interval in which something has changed. It runs on the active broker with the lowest id.
 
 1. Poll: if no broker reports a change, and the metadata has none, no point is made. The store is only asked now and
-   then whether a restore has taken the backup over.
+   then whether a restore has taken the backup over, or the store is another one.
 2. Cut: all brokers pause their high watermarks, and then all resume (participant.py).
 3. The metadata is brought up to date. A position counts only if its leader epoch is still the partition's.
 4. Each broker uploads the new records up to its positions.
@@ -15,7 +15,6 @@ Two brokers may both act as coordinator for a moment. That is safe, because only
 
 from __future__ import annotations
 
-import math
 from collections.abc import Generator, Mapping, Sequence
 from typing import Final, NamedTuple
 
@@ -23,14 +22,15 @@ from msgspec.structs import replace
 
 from broker.backup.brokers import Brokers, gather
 from broker.backup.checker import Checker
-from broker.backup.clock import Instant
 from broker.backup.context import BackupContext
 from broker.backup.draft import is_final
+from broker.backup.expiry import Expiry
+from broker.backup.jobs import is_latest, read_time
 from broker.backup.maintenance import Maintenance
 from broker.backup.messages import Call, Pause, Poll, Position, Reply, Resume, Span, Task, Upload, Uploaded
 from broker.backup.participant import PAUSE_MS_MAX
 from broker.backup.planning import without_new_remote_segments
-from broker.backup.status import BackupError, RetryError
+from broker.backup.status import BackupError, CheckResult, Instant, RetryError
 from broker.backup.writer import PointWriter
 from broker.environment.time_slicing import compute_in_slices, group_by, in_slices
 from broker.metadata.image import MetadataImage
@@ -42,9 +42,6 @@ PAUSE_MS: Final = 50
 """The limit of a pause. It doubles while it is too short for the cluster."""
 STALE_INTERVALS: Final = 2
 """How long partitions must be stale before an incomplete point is written."""
-IDLE_LISTING_INTERVALS: Final = 12
-IDLE_LISTING_S_MAX: Final = 60.0
-"""How often an idle cluster looks for points of another writer."""
 
 
 class Cut(NamedTuple):
@@ -62,7 +59,7 @@ class _Positions(NamedTuple):
 
 
 class Coordinator:
-    def __init__(self, context: BackupContext, brokers: Brokers, writer: PointWriter) -> None:
+    def __init__(self, context: BackupContext, brokers: Brokers, writer: PointWriter, known: CheckResult) -> None:
         self._context = context
         self._clock = context.environment.clock
         self._brokers = brokers
@@ -76,22 +73,25 @@ class Coordinator:
         self._pause_ms = PAUSE_MS
         self._stale_since_s: float | None = None
         """When the current wait for stale partitions began; None if there is none."""
-        self._expiry_s = self._clock.monotonic() + writer.expiry_period_s
-        self._listed_s = self._clock.monotonic()
+        self.expiry = Expiry(context, writer)
+        self._started = context.now()
+        self._listed_s = self._started.monotonic_s
         self._has_written = False
-        self._erased_expiry_s = math.inf
-        """When the points from before the last erasure leave the window, so that an extra expiry is due."""
         self._maintenance = Maintenance(writer.erasure)
-        self.checker = Checker(context, writer, self._maintenance)
-        self.gaps = ""
-        """Describes the gaps of the latest point; empty if it has none."""
+        self.checker = Checker(context, writer, self._maintenance, known)
+        self.gaps = self.stale = ""
+        """They describe the offsets and the partitions that the latest point lacks."""
+        self.has_succeeded = False
         self._last_cut_s: float | None = None
         self._new_bytes = 0
         """The bytes per interval that producers added before the last cut."""
 
     async def back_up(self) -> None:
         """Brings the backup up to date. Raises BackupError or StoreError."""
-        writer, image, now = self._writer, self._context.image(), self._context.point_clock.now()
+        writer, expiry = self._writer, self.expiry
+        if self.current is None and not writer.is_in_sync:
+            await self._read_age()
+        image, now = self._context.image(), self._context.now()
         members = [broker for broker in image.cluster.brokers.values() if not broker.fenced]
         broker_ids = sorted(broker.id for broker in members)
         polled = await self._call_all(broker_ids, Poll(str(self._context.store.location)))
@@ -100,7 +100,7 @@ class Coordinator:
             # A broker that has stopped may have written a point.
             self._members, self._digests = incarnations, {}
             writer.doubt()
-        is_expiry_due = now.monotonic_s >= min(self._expiry_s, self._erased_expiry_s)
+        is_expiry_due = expiry.is_due
         is_idle = _digests(polled) == self._digests and not is_expiry_due and not self._has_work(now)
         if is_idle and await writer.has_metadata(image) and not await self._finds_other_writer(now):
             self._note_current(now)
@@ -110,31 +110,40 @@ class Coordinator:
         # their leader may have stopped and written a final point.
         if not writer.is_in_sync or writer.is_full_due or is_expiry_due or self._stale_since_s is not None:
             await writer.sync()
+        if expiry.needs_room and writer.latest is not None and not writer.is_taking_over:
+            await expiry.make_room(writer.latest.header)
+            await writer.sync()
+        await writer.prepare_store()
         if is_expiry_due:
-            writer.needs_full |= await writer.plan_expiry()
-            if now.monotonic_s >= self._erased_expiry_s:
-                self._erased_expiry_s = math.inf
-            self._expiry_s = self._clock.monotonic() + writer.expiry_period_s
+            await expiry.plan()
         cut = await self._take_cut(broker_ids)
         await self._make_point(cut)
         self._digests = _digests(cut.replies)
         self._note_current(cut.time)
+        self.has_succeeded = True
+
+    async def _read_age(self) -> None:
+        """The next complete point may take long, and an operator who considers a restore needs the age meanwhile."""
+        await self._writer.sync()
+        if (latest := self._writer.latest) is not None:
+            self.expiry.found_ms = min(self.expiry.found_ms, latest.header.time_ms)
+            time_ms = await self._context.store.call(read_time, latest.header.last_complete, latest.header)
+            self.current = self._started.earlier(min(time_ms, self._started.wall_ms))
 
     def _has_work(self, now: Instant) -> bool:
         """Whether a point may be needed although nothing has changed."""
         writer, maintenance = self._writer, self._maintenance
         is_rewriting = maintenance.is_repairing or maintenance.is_erasing or self._is_erasure_due(now)
-        return is_rewriting or writer.needs_full or writer.is_proof_deleted
+        return is_rewriting or writer.draft.needs_full or writer.is_proof_deleted
 
     async def _finds_other_writer(self, now: Instant) -> bool:
         """A busy cluster notices a restore by the conditional write of its next point, but an idle one writes none."""
-        if now.monotonic_s - self._listed_s < min(
-            IDLE_LISTING_INTERVALS * self._context.interval_s, IDLE_LISTING_S_MAX
-        ):
-            return False
-        is_found = await self._writer.has_newer_point()
-        self._listed_s = now.monotonic_s
-        return is_found
+        if now.monotonic_s - self._listed_s >= self._context.poll_period_s:
+            if not await self._context.store.call(is_latest, self._writer.backup_id, self._writer.next_number - 1):
+                self._writer.doubt()
+                return True
+            self._listed_s = now.monotonic_s
+        return False
 
     def _note_current(self, time: Instant) -> None:
         # An incomplete point may lack committed records of its stale partitions.
@@ -145,7 +154,7 @@ class Coordinator:
         return await gather({broker_id: self._brokers.call(broker_id, call) for broker_id in broker_ids})
 
     async def _take_cut(self, broker_ids: list[int]) -> Cut:
-        cut_id, time = self._context.environment.random.uuid(), self._context.point_clock.now()
+        cut_id, time = self._context.environment.random.uuid(), self._context.now()
         # A single broker reads all its positions in one step of the event loop, and needs no pause.
         limit_ms = self._pause_ms if len(broker_ids) > 1 else 0
         await self._call_all(broker_ids, Pause(cut_id, limit_ms))
@@ -173,16 +182,18 @@ class Coordinator:
         partitions.update((key, known[key]) for key in positions.others if key in known)
         await writer.note_deletions(partitions)
         self._measure_rate(cut)
-        gaps = await compute_in_slices(_describe_gaps(partitions, image), self._clock)
-        if writer.needs_full or writer.is_proof_deleted or await self._differs(partitions, positions.stale, image):
-            await writer.write(partitions, image, cut.time.wall_ms, positions.stale)
-            if not self._has_written:
-                # A coordinator may never last for a whole period.
-                self._has_written, self._expiry_s = True, self._first_expiry_s()
+        gaps = await compute_in_slices(describe_gaps(partitions, image), self._clock)
+        if await self._differs(partitions, positions.stale, image):
+            header = await writer.write(partitions, image, cut.time.wall_ms, positions.stale)
+            self.expiry.on_point(header)
+            overdue_s = (header.time_ms - writer.oldest_ms) / 1000 - self._context.window_s
+            if not self._has_written and overdue_s > self._context.expiry_period_s:
+                self.expiry.due_s = 0.0  # A coordinator may never last for a whole period.
+            self._has_written = True
         # A check from before the gaps appeared, or were closed, says nothing about this point.
         if bool(gaps) != bool(self.gaps):
             self.checker.drop_proof()
-        self.gaps = gaps
+        self.gaps, self.stale = gaps, _describe_stale(positions.stale, image) if positions.stale else ""
 
     def _measure_rate(self, cut: Cut) -> None:
         """A point that was slow has more records, and must not make the next one slower still."""
@@ -191,11 +202,6 @@ class Coordinator:
             elapsed_s = max(cut.time.monotonic_s - self._last_cut_s, interval_s)
             self._new_bytes = int(draft.new_bytes * interval_s / elapsed_s)
         self._last_cut_s, draft.new_bytes = cut.time.monotonic_s, 0
-
-    def _first_expiry_s(self) -> float:
-        overdue_ms = (self._context.window_s + self._writer.expiry_period_s) * 1000
-        is_overdue = self._context.point_clock.wall_ms() - self._writer.oldest_ms > overdue_ms
-        return self._clock.monotonic() if is_overdue else self._expiry_s
 
     def _check_positions(self, cut: Cut, image: MetadataImage) -> Generator[None, None, _Positions]:
         reported = {broker: {each.key: each for each in reply.positions} for broker, reply in cut.replies.items()}
@@ -234,7 +240,7 @@ class Coordinator:
         if self._stale_since_s is None:
             self._stale_since_s = now_s
         if now_s - self._stale_since_s < STALE_INTERVALS * self._context.interval_s:
-            raise RetryError(describe_stale(stale, image))
+            raise RetryError(_describe_stale(stale, image))
 
     async def _upload(self, cut: Cut, positions: _Positions) -> None:
         draft = self._writer.draft
@@ -246,15 +252,13 @@ class Coordinator:
             # Applied before any error is raised, so that the next attempt does not upload these ranges again.
             await in_slices(draft.apply(uploaded), self._clock)
         for broker_id, uploaded in results.items():
-            if uploaded.error:
-                await self._writer.renew_backup_id()
-                raise BackupError(f"broker {broker_id}: {uploaded.error}")
+            uploaded.raise_error(f"broker {broker_id}: ")
         if draft.unfinished:
             problem = next((each.problem for each in results.values() if each.problem), None)
             raise RetryError(problem or f"{len(draft.unfinished)} partitions are still being uploaded")
         if await compute_in_slices(self._maintenance.advance(draft, has_stale=bool(positions.stale)), self._clock):
             # The deleted records leave the store when the points before this one expire.
-            self._writer.needs_full, self._erased_expiry_s = True, cut.time.monotonic_s + self._context.window_s
+            draft.needs_full, self.expiry.extra_due_s = True, cut.time.monotonic_s + self._context.window_s
 
     async def _optional_spans(self, cut: Cut, positions: _Positions) -> dict[PartitionKey, list[Span]]:
         maintenance, draft = self._maintenance, self._writer.draft
@@ -284,7 +288,9 @@ class Coordinator:
         """New leader epochs alone make no point. So a copy of an idle cluster does not take the backup over just by
         starting."""
         latest = self._writer.latest
-        if latest is None or latest.header.is_clean_stop or set(latest.header.stale) != set(stale):
+        if latest is None or self._writer.draft.needs_full or self._writer.is_proof_deleted:
+            return True
+        if latest.header.is_clean_stop or set(latest.header.stale) != set(stale):
             return True
         has_changes = await compute_in_slices(_has_changes(latest.partitions, partitions), self._clock)
         return has_changes or not await self._writer.has_metadata(image)
@@ -310,7 +316,7 @@ def _name_of(key: PartitionKey, image: MetadataImage) -> str:
     return "a deleted partition" if topic is None else f"{topic.name}-{key[1]}"
 
 
-def _describe_gaps(
+def describe_gaps(
     partitions: Mapping[PartitionKey, PartitionBackup], image: MetadataImage
 ) -> Generator[None, None, str]:
     found = []
@@ -324,7 +330,7 @@ def _describe_gaps(
     return f"it lacks {offsets}{others}, which are damaged on the leader's disk"
 
 
-def describe_stale(stale: Sequence[PartitionKey], image: MetadataImage) -> str:
+def _describe_stale(stale: Sequence[PartitionKey], image: MetadataImage) -> str:
     name = _name_of(stale[0], image)
     others = f" and {len(stale) - 1} more" if len(stale) > 1 else ""
     return f"no leader has reported the committed records of {name}{others}"

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from broker.backup.messages import Position, Span, Task, Uploaded
 from broker.backup.planning import Plan, apply, plan
 from broker.metadata.partitions import PartitionRegistration
-from storage.backup.points import PartitionBackup, PartitionKey
+from storage.backup.points import PartitionBackup, PartitionKey, PointHeader
 from storage.backup.state import BackupState
 
 
@@ -22,6 +22,11 @@ class Draft:
         self.positions: Mapping[PartitionKey, Position] = {}
         self.new_bytes = 0
         """The size of the uploads that are not optional."""
+        self.needs_full = False
+        self.oldest: PointHeader | None = None
+        """The point gives up all before this one."""
+        self.lost_keys: set[str] = set()
+        """The point must not rely on these: its metadata object, or the first point of its generation."""
         self._damaged_logs: dict[PartitionKey, int] = {} if previous is None else previous._damaged_logs
         """The leader epochs of the compacted logs that must not replace their backups."""
 
@@ -37,6 +42,10 @@ class Draft:
             else:
                 self.unfinished[key] = position, planned
             yield
+
+    def give_up_before(self, oldest: PointHeader) -> None:
+        if self.oldest is None or self.oldest.number < oldest.number:
+            self.oldest, self.needs_full = oldest, True
 
     def tasks(self) -> list[Task]:
         return [planned.task for _, planned in self.unfinished.values() if planned.task is not None]

@@ -13,6 +13,7 @@ it, and repairs it as far as its own logs allow.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Mapping
 from typing import Final
 
@@ -20,39 +21,64 @@ from msgspec.structs import replace
 
 from broker.backup.checker import Checker
 from broker.backup.context import BackupContext
+from broker.backup.coordinator import describe_gaps
 from broker.backup.draft import is_final
 from broker.backup.log_snapshot import LogSnapshot
 from broker.backup.maintenance import Maintenance
-from broker.backup.status import BackupError, RetryError
+from broker.backup.status import BackupError, CheckResult, Evidence, RetryError, State, Verdict, judge, verdict_of
 from broker.backup.uploader import Uploader
 from broker.backup.writer import PointWriter
 from broker.environment.time_slicing import compute_in_slices, in_slices
 from broker.metadata.image import MetadataImage
 from storage.backup.points import PartitionBackup, PartitionKey
+from storage.remote.errors import DamagedCopyError, StoreAccessError, StoreError
 
 NO_LEADER_EPOCH: Final = -1
+RETRY_S: Final = 0.1
 REPAIRS_MAX: Final = 2
 """A check finds lost data only once the points are repaired."""
 
 
-async def repair_final_point(
-    context: BackupContext, writer: PointWriter, uploader: Uploader, checker: Checker, maintenance: Maintenance
-) -> None:
-    """Leaves the damage that remains in `checker.damage`. Raises BackupError or StoreError."""
-    for repairs_count in range(REPAIRS_MAX + 1):
-        assert writer.latest is not None
-        await checker.check_final_point(writer.latest.header)
-        if not checker.damage or repairs_count == REPAIRS_MAX:
-            return
-        await write_final_point(context, writer, uploader, maintenance)
+async def finish_backup(context: BackupContext, writer: PointWriter, uploader: Uploader, known: CheckResult) -> Verdict:
+    """Returns the state in which this broker leaves its part of the backup."""
+    maintenance = Maintenance(writer.erasure)
+    checker = Checker(context, writer, maintenance, known)
+    failure: Verdict | None = None
+    repairs_count = 0
+    try:
+        async with asyncio.timeout(context.config.barnabas_backup_stop_timeout_ms / 1000):
+            while repairs_count <= REPAIRS_MAX:
+                try:
+                    await _write_final_point(context, writer, uploader, maintenance if checker.result.damage else None)
+                except (BackupError, StoreError) as error:
+                    failure = verdict_of(error)
+                    if failure[0] is not State.FAILING or isinstance(error, StoreAccessError | DamagedCopyError):
+                        break  # Another attempt cannot succeed.
+                    # Random, because brokers that stop together compete for the same point number.
+                    await asyncio.sleep(RETRY_S * (1 + context.environment.random.random()))
+                    continue
+                failure = None
+                if writer.latest is None or not writer.latest.header.is_clean_stop:
+                    break
+                await checker.check_final_point(writer.latest.header)
+                if not checker.result.damage:
+                    break
+                repairs_count += 1
+    except StoreError as error:
+        checker.result = replace(checker.result, failure=str(error))
+    except TimeoutError:
+        failure = failure or (State.FAILING, "barnabas.backup.stop.timeout.ms has passed")
+    gaps = await compute_in_slices(describe_gaps(writer.draft.partitions, context.image()), context.environment.clock)
+    return judge(Evidence(checker.result, failure, gaps))
 
 
-async def write_final_point(
-    context: BackupContext, writer: PointWriter, uploader: Uploader, repair: Maintenance | None = None
+async def _write_final_point(
+    context: BackupContext, writer: PointWriter, uploader: Uploader, repair: Maintenance | None
 ) -> None:
     """Makes one attempt. Raises BackupError or StoreError."""
     # The quorum may be gone already, so this broker's image has to do.
     await writer.sync(refresh_metadata=False)
+    await writer.prepare_store()
     image, clock, draft = context.image(), context.environment.clock, writer.draft
     known = {} if writer.latest is None else writer.latest.partitions
     final, others = _snapshots(context, image, known, is_repair=repair is not None)
@@ -60,10 +86,9 @@ async def write_final_point(
     positions = {key: each.position() for key, each in snapshots.items()}
     spans = {} if repair is None else await compute_in_slices(repair.plan(draft, positions, 0), clock)
     await in_slices(draft.plan(positions, spans), clock)
-    uploaded = await uploader.upload(writer.next_number, snapshots, draft.tasks())
+    uploaded = await uploader.upload(writer.backup_id, writer.next_number, snapshots, draft.tasks())
     await in_slices(draft.apply(uploaded), clock)
-    if uploaded.error:
-        raise BackupError(uploaded.error)
+    uploaded.raise_error()
     diverged = {each.key for each in uploaded.tasks if each.diverges_at >= 0} & others.keys()
     for key in diverged:
         # Only a leader may drop records from the backup. Those of a new partition may be only in the draft so far.

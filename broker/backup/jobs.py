@@ -2,27 +2,35 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager, suppress
-from dataclasses import dataclass
-from typing import Final, NamedTuple
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from typing import Final, Generic, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
 from broker.backup.batches import check_batches
 from protocol.ids import Uuid
-from storage.backup.chain import Chain
+from storage.backup.chain import DAMAGED_POINTS_MAX, Chain
 from storage.backup.data_objects import DataObjectEncoder
 from storage.backup.encoding import BackupFormatError, decode_backup_id, encode_backup_id, encode_point
-from storage.backup.points import BACKUP_ID, DATA, METADATA, POINTS, Gap, PointHeader, number_of, point_key
-from storage.backup.state import BackupState, full_point
+from storage.backup.points import BACKUP_ID, DATA, METADATA, POINTS, Gap, Point, PointHeader, number_of, point_key
+from storage.backup.state import BackupState, full_point, repeated_point
 from storage.backup.times import time_of
 from storage.files import File
-from storage.remote.errors import CorruptObjectError, ObjectExistsError, ObjectNotFoundError
-from storage.remote.jobs import read_range
+from storage.remote.errors import (
+    CorruptObjectError,
+    DamagedCopyError,
+    ObjectExistsError,
+    StoreFullError,
+    WrongStoreError,
+)
+from storage.remote.jobs import StoreJob, read_range
 from storage.remote.object_store import ObjectStore
 
-_POINTS_SEARCHED: Final = 250
+T = TypeVar("T")
+
+UNREADABLE: Final = (BackupFormatError, DamagedCopyError)
+DELETIONS_PER_CHECK: Final = 100
 
 
 class RangeSource(NamedTuple):
@@ -44,8 +52,7 @@ class UploadedObject(NamedTuple):
     ranges: list[UploadedRange]
 
 
-@dataclass(frozen=True, slots=True)
-class UploadRanges:
+class UploadRanges(NamedTuple):
     """Uploads the intact batches of the ranges."""
 
     key: str
@@ -71,170 +78,179 @@ class UploadRanges:
         return UploadedObject(encoder.size, ranges)
 
 
-@contextmanager
-def _chain_of(store: ObjectStore) -> Iterator[Chain]:
-    try:
-        yield Chain(store)
-    except BackupFormatError as error:
-        raise CorruptObjectError(str(error)) from None
+class FunctionJob(NamedTuple, Generic[T]):
+    """Calls a function of a module with the store."""
 
+    function: Callable[..., T]
+    arguments: tuple[object, ...]
 
-@dataclass(frozen=True, slots=True)
-class ReadLatest:
-    """Returns the header of the latest point with a number above `after`."""
-
-    after: int
-    known: PointHeader | None = None
-    """It is returned if its point is the latest one, and damaged."""
-
-    def run(self, store: ObjectStore, files: Sequence[File]) -> PointHeader | None:
-        with _chain_of(store) as chain:
-            try:
-                return chain.latest(self.after)
-            except BackupFormatError as error:
-                if self.known is None:
-                    # It may be the point of a restore that has taken the backup over, so it cannot be passed over.
-                    raise BackupFormatError(
-                        f"{error}. This newest point says whose backup it is: if no other cluster or later release "
-                        "writes there, delete the object, and the backup continues"
-                    ) from None
-                if chain.latest(self.known.number) is not None:
-                    raise
-                return self.known
-
-
-class LoadedState(NamedTuple):
-    data: bytes
-    """The state as an encoded full point, which is much faster than pickling it."""
-    oldest_ms: int
-    """The time of the oldest point; -1 if it cannot be read."""
-    problem: str
-    """If not empty, a point before the latest is damaged, and the state is only a basis for the next point."""
-
-
-@dataclass(frozen=True, slots=True)
-class CompareWithRestored:
-    """Returns the point that a node has restored by itself to begin the latest generation, and the ids of the topics
-    that have received records since. None if that generation began otherwise, or the point has expired."""
-
-    latest: PointHeader
-
-    def run(self, store: ObjectStore, files: Sequence[File]) -> tuple[PointHeader, set[Uuid]] | None:
-        number = self.latest.generation_start - 1
-        with _chain_of(store) as chain:
-            if number < self.latest.oldest or not chain.point(number + 1).header.is_automatic_restore:
-                return None
-            ends = {key: each.end_offset for key, each in chain.state(number).partitions.items()}
-            now = chain.state(self.latest.number).partitions
-            return chain.point(number).header, {
-                key[0] for key, each in now.items() if each.end_offset != ends.get(key, 0)
-            }
-
-
-@dataclass(frozen=True, slots=True)
-class ReadState:
-    header: PointHeader
-
-    def run(self, store: ObjectStore, files: Sequence[File]) -> LoadedState:
-        chain, header, oldest_ms, problem = Chain(store), self.header, -1, ""
+    def run(self, store: ObjectStore, files: Sequence[File]) -> T:
         try:
-            state = chain.state(header.number)
+            return self.function(store, *self.arguments)
         except BackupFormatError as error:
-            state, problem = _state_before_damage(chain, header), str(error)
-        with suppress(BackupFormatError):
-            oldest_ms = time_of(chain.point(header.oldest).header, header)
-        return LoadedState(encode_point(full_point(state)), oldest_ms, problem)
+            raise CorruptObjectError(str(error)) from None
+
+
+def read_backup_id(store: ObjectStore) -> Uuid | None:
+    with suppress(*UNREADABLE):
+        return decode_backup_id(store.get(BACKUP_ID))
+    return None
+
+
+def confirm_store(store: ObjectStore, backup_id: Uuid) -> None:
+    if read_backup_id(store) != backup_id:
+        raise WrongStoreError("the URL leads to different storage than before, or than on the other brokers")
+
+
+class GuardedJob(NamedTuple, Generic[T]):
+    """Runs a job in the store with this id. A volume may be mounted or unmounted at any time."""
+
+    backup_id: Uuid
+    job: StoreJob[T]
+
+    def run(self, store: ObjectStore, files: Sequence[File]) -> T:
+        confirm_store(store, self.backup_id)
+        result = self.job.run(store, files)
+        confirm_store(store, self.backup_id)
+        return result
+
+
+def prepare_store(store: ObjectStore, new_id: Uuid) -> tuple[Uuid, bool]:
+    """Gives the backup an id if it has none. Returns its id, and whether the store honours conditional writes."""
+    with suppress(ObjectExistsError):
+        store.create(BACKUP_ID, encode_backup_id(read_backup_id(store) or new_id))
+    if (backup_id := read_backup_id(store)) is None:
+        store.put(BACKUP_ID, (encode_backup_id(backup_id := new_id),))
+    with suppress(ObjectExistsError):
+        store.create(BACKUP_ID, encode_backup_id(backup_id))
+        return backup_id, False
+    return backup_id, True
+
+
+def is_latest(store: ObjectStore, backup_id: Uuid, number: int) -> bool:
+    return read_backup_id(store) == backup_id and max(Chain(store).numbers(number - 1), default=0) == number
+
+
+def read_latest(store: ObjectStore, known: PointHeader | None) -> PointHeader | None:
+    """Returns `known` if its point is the latest one, even if that is damaged."""
+    chain = Chain(store)
+    number = max((known and chain.numbers(known.number - 1)) or chain.numbers(), default=0)
+    try:
+        return chain.point(number).header if number else None
+    except UNREADABLE as error:
+        if known is not None and known.number == number:
+            return known
+        # It may be the point of a restore that has taken the backup over, so it cannot be passed over.
+        raise BackupFormatError(
+            f"{error}. This newest point says whose backup it is: if no other cluster or later release writes there, "
+            "delete the object, and the backup continues"
+        ) from None
+
+
+def read_time(store: ObjectStore, number: int, latest: PointHeader) -> int:
+    """Returns the time of a point; -1 if it cannot be read."""
+    with suppress(*UNREADABLE):
+        return time_of(latest if number == latest.number else Chain(store).point(number).header, latest)
+    return -1
+
+
+def read_state(store: ObjectStore, header: PointHeader) -> tuple[bytes, str]:
+    """Returns the state as an encoded full point, which is much faster than pickling it. If it also returns a problem,
+    a point before this one is damaged, and the state is only a basis for the next point."""
+    try:
+        return encode_point(full_point(Chain(store).state(header.number))), ""
+    except UNREADABLE as error:
+        return encode_point(full_point(_state_before_damage(Chain(store), header))), str(error)
 
 
 def _state_before_damage(chain: Chain, latest: PointHeader) -> BackupState:
     """Returns the ranges of an earlier full point, so that not everything has to be uploaded again."""
-    for number in range(latest.base, max(latest.oldest, latest.generation_start) - 1, -1)[:_POINTS_SEARCHED]:
-        with suppress(BackupFormatError):
+    numbers = range(latest.base, max(latest.oldest, latest.generation_start) - 1, -1)
+    if (point := _first_full_point(chain, numbers)) is None:
+        return BackupState(latest, {}, {})
+    # No leader has the epoch -1, so each compares its log with these ranges.
+    partitions = {each.key: replace(each, leader_epoch=-1, is_final=False) for each in point.partitions}
+    return BackupState(latest, partitions, point.object_sizes)
+
+
+def _first_full_point(chain: Chain, numbers: Sequence[int]) -> Point | None:
+    for number in numbers[:DAMAGED_POINTS_MAX]:
+        with suppress(*UNREADABLE):
             if (point := chain.point(number)).header.is_full:
-                # No leader has the epoch -1, so each compares its log with these ranges.
-                partitions = {each.key: replace(each, leader_epoch=-1, is_final=False) for each in point.partitions}
-                return BackupState(latest, partitions, point.object_sizes)
-    return BackupState(latest, {}, {})
+                return point
+    return None
 
 
-@dataclass(frozen=True, slots=True)
-class AppendPoint:
-    number: int
-    data: bytes
-
-    def run(self, store: ObjectStore, files: Sequence[File]) -> None:
-        Chain(store).append_encoded(self.number, self.data)
+def oldest_after_loss(store: ObjectStore, latest: PointHeader) -> PointHeader | None:
+    """If the oldest points are gone, returns the first one that can be restored."""
+    present = sorted(each for each in Chain(store).numbers() if latest.oldest <= each <= latest.base)
+    point = None if latest.oldest in present else _first_full_point(Chain(store), present)
+    return None if point is None else point.header
 
 
-@dataclass(frozen=True, slots=True)
-class ReadBackupId:
-    def run(self, store: ObjectStore, files: Sequence[File]) -> Uuid | None:
-        with _chain_of(store), suppress(ObjectNotFoundError):
-            return decode_backup_id(store.get(BACKUP_ID))
+def compare_with_restored(store: ObjectStore, latest: PointHeader) -> tuple[PointHeader, set[Uuid]] | None:
+    """Returns the point that a node has restored by itself to begin the latest generation, and the ids of the topics
+    that have received records since. None if that generation began otherwise, or the point has expired."""
+    chain, number = Chain(store), latest.generation_start - 1
+    if number < latest.oldest or not chain.point(number + 1).header.is_automatic_restore:
         return None
+    ends = {key: each.end_offset for key, each in chain.state(number).partitions.items()}
+    now = chain.state(latest.number).partitions
+    return chain.point(number).header, {key[0] for key, each in now.items() if each.end_offset != ends.get(key, 0)}
 
 
-@dataclass(frozen=True, slots=True)
-class PrepareStore:
-    """Gives the backup an id if it has none. Returns its id, and whether the store honours conditional writes."""
-
-    new_id: Uuid
-
-    def run(self, store: ObjectStore, files: Sequence[File]) -> tuple[Uuid, bool]:
-        try:
-            backup_id = ReadBackupId().run(store, files)
-        except CorruptObjectError:
-            backup_id = self.new_id
-            store.put(BACKUP_ID, (encode_backup_id(backup_id),))
-        if backup_id is None:
-            try:
-                store.create(BACKUP_ID, encode_backup_id(self.new_id))
-            except ObjectExistsError:
-                backup_id = decode_backup_id(store.get(BACKUP_ID))
-            else:
-                backup_id = self.new_id
-        try:
-            store.create(BACKUP_ID, encode_backup_id(backup_id))
-        except ObjectExistsError:
-            return backup_id, True
-        return backup_id, False
+def append_point(store: ObjectStore, backup_id: Uuid, number: int, data: bytes) -> None:
+    confirm_store(store, backup_id)
+    Chain(store).append_encoded(number, data)
 
 
-@dataclass(frozen=True, slots=True)
-class FindOldest:
+def find_oldest(store: ObjectStore, latest: PointHeader, since_ms: int) -> PointHeader:
     """Returns the header of the full point from which on a restore to any time since `since_ms` is possible."""
-
-    latest: PointHeader
-    since_ms: int
-
-    def run(self, store: ObjectStore, files: Sequence[File]) -> PointHeader:
-        with _chain_of(store) as chain:
-            header = chain.point(chain.number_at(self.latest, self.since_ms) or self.latest.oldest).header
-            if self.latest.oldest <= header.last_complete < header.number:
-                header = chain.point(header.last_complete).header
-            return header if header.is_full else chain.point(header.base).header
+    if (present := oldest_after_loss(store, latest)) is not None:
+        latest = replace(latest, oldest=present.number)
+    chain = Chain(store)
+    header = chain.point(chain.number_at(latest, since_ms) or latest.oldest).header
+    if latest.oldest <= header.last_complete < header.number:
+        header = chain.point(header.last_complete).header
+    return header if header.is_full else chain.point(header.base).header
 
 
-@dataclass(frozen=True, slots=True)
-class DeleteExpired:
-    """Deletes the points before `latest.oldest`, and the objects that no other point names. Returns their number."""
+def delete_expired(store: ObjectStore, backup_id: Uuid, latest: PointHeader) -> int:
+    """Deletes the objects that only the points before `latest.oldest` need. Returns their number."""
+    chain, oldest, first = Chain(store), latest.oldest, latest.generation_start
+    state = chain.state(oldest)
+    live = state.live_keys() | set(map(point_key, (first, *range(state.header.base, oldest + 1))))
+    # A dead object stays dead, unless a restore to an earlier point has named it again.
+    while first > oldest:
+        live |= chain.state(first).live_keys()
+        first = chain.point(first - 1).header.generation_start
+    return _delete(store, backup_id, range(oldest + 1), live)
 
-    latest: PointHeader
 
-    def run(self, store: ObjectStore, files: Sequence[File]) -> int:
-        oldest, first = self.latest.oldest, self.latest.generation_start
-        with _chain_of(store) as chain:
-            live = chain.state(oldest).live_keys() | {point_key(oldest), point_key(first)}
-            # A dead object stays dead, unless a restore to an earlier point has named it again.
-            while first > oldest:
-                live |= chain.state(first).live_keys()
-                first = chain.point(first - 1).header.generation_start
-        expired = [
-            each.key
-            for prefix in (POINTS, DATA, METADATA)
-            for each in store.list(prefix)
-            if (number := number_of(each.key)) is not None and number <= oldest and each.key not in live
-        ]
-        if expired:
-            store.delete(sorted(expired))
-        return len(expired)
+def _delete(store: ObjectStore, backup_id: Uuid, numbers: range, live: set[str]) -> int:
+    keys = (each.key for prefix in (POINTS, DATA, METADATA) for each in store.list(prefix) if each.key not in live)
+    dead = sorted(key for key in keys if (number_of(key) or -1) in numbers)
+    for start in range(0, len(dead), DELETIONS_PER_CHECK):
+        confirm_store(store, backup_id)
+        store.delete(dead[start : start + DELETIONS_PER_CHECK])
+    return len(dead)
+
+
+def expire_in_full_store(store: ObjectStore, backup_id: Uuid, latest: PointHeader, since_ms: int) -> int:
+    """Gives up the expired points by repeating the latest one, which needs no upload. Returns as `delete_expired`."""
+    chain, number = Chain(store), latest.number + 1
+    is_only_one_needed = latest.is_complete and latest.time_ms <= since_ms and latest.oldest < latest.number
+    oldest = number if is_only_one_needed else find_oldest(store, latest, since_ms).number
+    if oldest == latest.oldest or not is_latest(store, backup_id, latest.number):
+        return delete_expired(store, backup_id, latest)
+    point, count = repeated_point(chain.state(latest.number), oldest), 0
+    try:
+        chain.append(point)
+    except StoreFullError:
+        # No write can prove the ownership, so a listing must.
+        if is_latest(store, backup_id, latest.number):
+            count = delete_expired(store, backup_id, replace(latest, oldest=min(oldest, latest.number)))
+        chain.append(point)
+    # The uploads of the failed attempts were for this number, so no point will name them.
+    count += _delete(store, backup_id, range(number, number + 1), {point_key(number)})
+    return count + delete_expired(store, backup_id, point.header)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Generator, Mapping
+from collections.abc import Generator, Mapping
 from typing import Final
 
 from broker.backup.consolidation import begin_consolidation, budget_for
@@ -11,7 +11,7 @@ from broker.backup.draft import Draft
 from broker.backup.erasure import Erasure
 from broker.backup.messages import Position, Span
 from broker.backup.rewriting import Logs, RewritePass, runs_of
-from storage.backup.points import PartitionKey, Range
+from storage.backup.points import POINTS, PartitionKey, Range
 
 REPAIR_BYTES_PER_POINT: Final = 1 << 30
 ERASURE_ROUNDS: Final = 3
@@ -39,8 +39,12 @@ class Maintenance:
     def is_erasing(self) -> bool:
         return self._erasing is not None
 
-    def begin_repair(self, draft: Draft, is_damaged: Callable[[Range], bool]) -> None:
-        self._repair = RewritePass(draft.partitions, runs_of(is_damaged), is_required=True, is_repair=True)
+    def begin_repair(self, draft: Draft, lost_keys: set[str], damaged: set[Range]) -> None:
+        draft.lost_keys |= lost_keys
+        draft.needs_full |= any(key.startswith(POINTS) for key in lost_keys)
+        if lost_keys or damaged:
+            choose = runs_of(lambda each: each.key in lost_keys or each in damaged)
+            self._repair = RewritePass(draft.partitions, choose, is_required=True, is_repair=True)
 
     def begin_consolidation(self, draft: Draft) -> Generator[None, None, None]:
         if self._consolidation is None:

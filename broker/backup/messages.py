@@ -9,9 +9,10 @@ import enum
 
 import msgspec
 
-from broker.backup.status import BackupStatus
+from broker.backup.status import BackupError, BackupStatus
 from protocol.ids import Uuid
 from storage.backup.points import Gap, PartitionKey, Range
+from storage.remote.errors import StoreFullError
 
 
 class Position(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -91,6 +92,11 @@ class Uploaded(msgspec.Struct):
     """The reason why the upload ended early. The results until then are valid."""
     problem: str = ""
     """The reason why a log could not be read. Usually a segment was deleted, and the next cut has no such problem."""
+    is_store_full: bool = False
+
+    def raise_error(self, prefix: str = "") -> None:
+        if self.error:
+            raise (StoreFullError if self.is_store_full else BackupError)(prefix + self.error)
 
 
 class GetStatus(msgspec.Struct, frozen=True, tag=True):

@@ -17,7 +17,6 @@ from typing import Final
 
 import msgspec
 
-from broker.backup.jobs import ReadBackupId
 from broker.backup.log_snapshot import LogSnapshot
 from broker.backup.messages import Pause, Poll, Position, Reply, Resume, Upload, Uploaded
 from broker.backup.store import BackupStore
@@ -27,8 +26,6 @@ from broker.environment.time_slicing import TimeSlicer, portions
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
 from protocol.ids import Uuid
-from storage.backup.points import PartitionKey
-from storage.remote.errors import StoreError
 
 PAUSE_MS_MAX: Final = 1000
 UPLOAD_WAIT_S: Final = 2.0
@@ -44,7 +41,6 @@ class Participant:
         self._snapshots: list[LogSnapshot] = []
         self._pause_timer: asyncio.TimerHandle | None = None
         self._upload: asyncio.Task[Uploaded] | None = None
-        self._backup_id: Uuid | None = None
 
     async def handle(self, call: Poll | Pause | Resume | Upload) -> Reply:
         match call:
@@ -99,24 +95,13 @@ class Participant:
             if any(task.key not in snapshots for task in call.tasks):
                 return Reply(error="it is asked to upload a partition that is not in its cut")
             self._snapshots = []
-            self._upload = asyncio.create_task(self._check_and_upload(call, snapshots))
+            self._upload = asyncio.create_task(self.uploader.upload(call.backup_id, call.number, snapshots, call.tasks))
         upload = self._upload
         # An upload may outlast the timeout of a request, so the coordinator asks repeatedly.
         await asyncio.wait((upload,), timeout=UPLOAD_WAIT_S)
         if upload.cancelled():
             return Reply(error="its upload was cancelled")
         return Reply(uploaded=upload.result() if upload.done() else None)
-
-    async def _check_and_upload(self, call: Upload, snapshots: dict[PartitionKey, LogSnapshot]) -> Uploaded:
-        if self._backup_id != call.backup_id:
-            try:
-                # The same URL can be different storage on each broker, for example a folder that is not shared.
-                self._backup_id = await self._store.run(ReadBackupId())
-            except StoreError as error:
-                return Uploaded(error=str(error))
-            if self._backup_id != call.backup_id:
-                return Uploaded(error=f"{self._store.location} is different storage there; all brokers must share it")
-        return await self.uploader.upload(call.number, snapshots, call.tasks)
 
     def drop_cut(self) -> None:
         self._resume()

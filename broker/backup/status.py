@@ -1,13 +1,15 @@
-"""The status of the backup, which every broker copies from the coordinator, and the errors that determine it."""
+"""The status of the backup, which every broker copies from the coordinator, and the rule that gives its state."""
 
 from __future__ import annotations
 
 import enum
-from typing import ClassVar
+from typing import ClassVar, NamedTuple
 
 import msgspec
 
 from protocol.extensions.backup_status import BACKUP_STATUS_PREFIX
+from protocol.ids import ZERO_UUID, Uuid
+from storage.remote.errors import StoreError, StoreFullError
 
 
 class State(enum.StrEnum):
@@ -18,6 +20,61 @@ class State(enum.StrEnum):
     FAILING = "failing"
     FENCED = "fenced"
     UNSUPPORTED = "unsupported"
+
+
+class Instant(NamedTuple):
+    """Instants are compared, and their age is measured, by the monotonic clock."""
+
+    monotonic_s: float
+    wall_ms: int
+
+    def earlier(self, time_ms: int, age_ms: int = -1) -> Instant | None:
+        """Returns None for the time -1. Without an age, the wall clock gives it."""
+        age_ms = max(self.wall_ms - time_ms, 0) if age_ms < 0 else age_ms
+        return None if time_ms < 0 else Instant(self.monotonic_s - age_ms / 1000, time_ms)
+
+
+class CheckResult(msgspec.Struct, frozen=True):
+    """The knowledge from the checks so far. The next coordinator, and a broker that stops, begin with it."""
+
+    damage: str = ""
+    failure: str = ""
+    """Why checks fail even after their retries."""
+    damaged_objects: tuple[str, ...] = ()
+    damaged_segments: tuple[Uuid, ...] = ()
+    """Both are always read again. Otherwise damage that could not be repaired would count as gone."""
+
+
+Verdict = tuple[State, str]
+
+
+class Evidence(NamedTuple):
+    check: CheckResult
+    """A store that is not the one of the latest point counts as damage."""
+    failure: Verdict | None = None
+    """Why the last attempt to bring the backup up to date failed."""
+    gaps: str = ""
+    stale: str = ""
+    """These two describe the offsets and the partitions that the latest point lacks."""
+    reported: Verdict | None = None
+    """Until this broker has itself made and checked a point: the state that it knew before, or the coordinator's."""
+    stalled_s: float = 0.0
+    """The duration of an attempt that takes too long. A store that hangs raises no error."""
+
+
+def judge(evidence: Evidence) -> Verdict:
+    """Returns the state and its reason, for the status, the metrics and the log. The age of a point does not count."""
+    if evidence.failure is not None:
+        return evidence.failure
+    stalled = f"the next point has been in progress for {evidence.stalled_s:.0f} s; the store may be too slow"
+    problems = (
+        (State.DAMAGED, evidence.check.damage or evidence.gaps),
+        (State.FAILING, evidence.check.failure and f"it cannot be checked: {evidence.check.failure}"),
+        (State.INCOMPLETE, evidence.stale),
+        evidence.reported or (State.OK, ""),
+        (State.FAILING, stalled if evidence.stalled_s else ""),
+    )
+    return next((each for each in problems if each[1] or each[0] is State.STARTING), (State.OK, ""))
 
 
 class BackupStatus(msgspec.Struct, frozen=True):
@@ -46,6 +103,8 @@ class BackupStatus(msgspec.Struct, frozen=True):
     """The ages of `current_ms` and `proven_ms` by the monotonic clock, which a wrong time does not change."""
     unproven_ms: int = -1
     """`proven_age_ms`, or the age of this process if no check has succeeded."""
+    check: CheckResult = CheckResult()
+    backup_id: Uuid = ZERO_UUID
 
     def as_entries(self) -> dict[str, str]:
         """Returns the status as DescribeConfigs shows it."""
@@ -83,3 +142,9 @@ class UnsupportedError(BackupError):
 
 class RetryError(BackupError):
     """An ordinary race, such as a leader election, spoiled this attempt."""
+
+
+def verdict_of(error: BackupError | StoreError) -> Verdict:
+    remedy = ". Enlarge it, or set a new barnabas.backup.url: expiry keeps the window and the newest complete point"
+    state = error.state if isinstance(error, BackupError) else State.FAILING
+    return state, f"{error}{remedy if isinstance(error, StoreFullError) else ''}"

@@ -12,17 +12,18 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from broker.backup.jobs import RangeSource, UploadedObject, UploadedRange, UploadRanges
+from broker.backup.jobs import GuardedJob, RangeSource, UploadedObject, UploadedRange, UploadRanges
 from broker.backup.log_snapshot import LogSnapshot, Piece
 from broker.backup.messages import Outcome, Span, SpanResult, Task, TaskResult, Uploaded
 from broker.backup.store import BackupStore
 from broker.environment.environment import Environment
 from broker.environment.time_slicing import TimeSlicer
 from protocol.errors import ApiError
+from protocol.ids import Uuid
 from storage.backup.data_objects import OBJECT_BYTES_MAX, RANGE_BYTES_MAX
 from storage.backup.points import DATA, PartitionKey, Range, object_key
 from storage.files import File
-from storage.remote.errors import StoreError
+from storage.remote.errors import StoreError, StoreFullError
 
 FILES_MAX: Final = 2000
 """The number of segment files that one object reads."""
@@ -58,7 +59,7 @@ class Uploader:
         self.uploaded_bytes = 0
 
     async def upload(
-        self, number: int, snapshots: Mapping[PartitionKey, LogSnapshot], tasks: Sequence[Task]
+        self, backup_id: Uuid, number: int, snapshots: Mapping[PartitionKey, LogSnapshot], tasks: Sequence[Task]
     ) -> Uploaded:
         """Does the tasks for the point with this number."""
         uploaded, uploads = Uploaded(), []
@@ -78,9 +79,10 @@ class Uploader:
         reader = self._environment.executor.lane("backup")
         try:
             while uploads and (ranges := await reader.run(next, objects, None)) is not None:
-                await self._upload_object(number, ranges, uploaded)
+                key = object_key(DATA, number, self._environment.random.uuid())
+                await self._upload_object(backup_id, key, ranges, uploaded)
         except StoreError as error:
-            uploaded.error = str(error)
+            uploaded.error, uploaded.is_store_full = str(error), isinstance(error, StoreFullError)
         for each in uploads:
             if each.is_planned and not each.open_ranges and each.result.outcome is Outcome.UNFINISHED:
                 each.result.outcome = Outcome.DONE
@@ -88,15 +90,14 @@ class Uploader:
         uploaded.problem = problems[0] if problems else ""
         return uploaded
 
-    async def _upload_object(self, number: int, ranges: list[_PlannedRange], uploaded: Uploaded) -> None:
+    async def _upload_object(self, backup_id: Uuid, key: str, ranges: list[_PlannedRange], uploaded: Uploaded) -> None:
         files: list[File] = []
         sources = []
         for each in ranges:
             parts = tuple((len(files) + index, piece.position, piece.size) for index, piece in enumerate(each.pieces))
             files += [piece.file for piece in each.pieces]
             sources.append(RangeSource(each.start_offset, each.end_offset, parts))
-        key = object_key(DATA, number, self._environment.random.uuid())
-        stored: UploadedObject = await self._store.run(UploadRanges(key, sources), files)
+        stored: UploadedObject = await self._store.run(GuardedJob(backup_id, UploadRanges(key, sources)), files)
         uploaded.object_sizes[key] = stored.size
         self.uploaded_bytes += stored.size
         for each, result in zip(ranges, stored.ranges, strict=True):

@@ -51,9 +51,11 @@ class Lane(enum.Enum):
     BACKUP = "backup"
     CONTROL = "control"
     """Small requests: deletions, listings and checks."""
+    BACKUP_CONTROL = "backup-control"
+    """The same for the backup's store, which must not wait for a tiered store that hangs."""
 
 
-CONCURRENCY: Final = {Lane.READ: 64, Lane.COPY: 2, Lane.BACKUP: 2, Lane.CONTROL: 4}
+CONCURRENCY: Final = {Lane.READ: 64, Lane.COPY: 2, Lane.BACKUP: 2, Lane.CONTROL: 4, Lane.BACKUP_CONTROL: 4}
 """An upload buffers up to three parts, and a read one chunk. These limits bound the memory of the I/O process.
 remote.log.reader.threads limits the reads further."""
 

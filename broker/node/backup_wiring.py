@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from broker.backup.clock import PointClock
 from broker.backup.context import BackupContext
 from broker.backup.service import BackupService
 from broker.backup.store import BackupStore
@@ -12,13 +11,17 @@ from broker.cluster.metadata_freshness import MetadataFreshnessCheck
 from broker.cluster.registration import BrokerIdentity
 from broker.environment.environment import Environment
 from broker.environment.errors import StartupError
+from broker.environment.known_store import KnownStoreFile
+from broker.environment.steady_clock import SteadyClock
 from broker.environment.store_clients import StoreClient
 from broker.network import broker_links
 from broker.replication.replica_manager import ReplicaManager
 from config.node_config import NodeConfig
 from credentials.outgoing import Outgoing
 from protocol.errors import ApiError
+from protocol.extensions.files import BACKUP_STORE
 from protocol.records.batch import RecordBatch
+from storage.backup.times import SKEW_MS
 from storage.remote.errors import InvalidLocationError
 from storage.remote.location import parse_url
 
@@ -62,8 +65,9 @@ def new_backup_service(
         cluster_id=identity.cluster_id,
         incarnation=identity.incarnation_id,
         environment=environment,
-        point_clock=PointClock(environment.clock),
+        point_clock=SteadyClock(environment.clock, SKEW_MS, shortest_wait_s=0, longest_wait_s=300),
         store=BackupStore(store_client, location),
+        known_store=KnownStoreFile(environment, f"{config.metadata_log_dir}/{BACKUP_STORE}", location),
         tiered=_tiered_settings(config),
         replicas=replicas,
         image=lambda: quorum.cache.image,

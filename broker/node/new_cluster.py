@@ -12,7 +12,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Final
 
-from broker.backup.jobs import ReadLatest
+from broker.backup.jobs import FunctionJob, read_latest
 from broker.environment.environment import Environment
 from broker.environment.errors import StartupError
 from broker.environment.store_clients import Lane, StoreClient
@@ -60,7 +60,7 @@ async def allow_new_cluster_without_backup(
 async def _find_obstacle(client: StoreClient, location: StoreLocation, *, may_be_alone: bool) -> str | None:
     try:
         async with asyncio.timeout(ALONE_WAIT_S if may_be_alone else None):
-            latest = await client.run(location, ReadLatest(0), Lane.CONTROL)
+            latest = await client.run(location, FunctionJob(read_latest, (None,)), Lane.BACKUP_CONTROL)
     except (StoreError, TimeoutError) as error:
         return None if may_be_alone else f"{location} may have a backup, and cannot be read: {error}"
     if latest is None or (may_be_alone and len(latest.incarnations) <= 1):

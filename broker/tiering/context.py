@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import astuple, dataclass, field
 
 from broker.cluster.channel import ForwardingChannel
@@ -14,6 +14,7 @@ from broker.replication.replica import Replica
 from broker.replication.replica_manager import READ_THREADS, ReplicaManager
 from config.dynamic import ConfigLayers
 from config.node_config import NodeConfig
+from protocol.ids import Uuid
 from storage.log import Log
 from storage.remote.partition_state import Lineage
 from storage.remote.segment_metadata import RemoteSegment
@@ -29,6 +30,8 @@ class Guards:
     """Whether the objects of a segment may be removed now. It entered DELETE_STARTED at its `event_timestamp_ms`."""
     earliest_ms: Callable[[], int] = lambda: 0
     """No deletion is dated before this time, so that a clock which is behind does not shorten that wait."""
+    damaged_segments: Callable[[], Iterable[Uuid]] = tuple
+    """The remote segments that a check of the backup could not read."""
 
 
 @dataclass(slots=True)
@@ -47,6 +50,7 @@ class TopicCounters:
 
 @dataclass(eq=False, repr=False, kw_only=True)
 class TieringContext:
+    cluster_id: str
     replicas: ReplicaManager
     clock: Clock
     random: Random

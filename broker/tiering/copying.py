@@ -23,6 +23,7 @@ from broker.tiering.metadata_topic import MetadataTopic, key_of
 from broker.tiering.quota import ByteQuota
 from broker.tiering.segment_files import KnownProducers, SegmentFiles, collect_files
 from broker.tiering.storage_manager import RemoteStorageManager
+from broker.tiering.store_identity import StoreIdentity
 from broker.tiering.work_queue import WorkQueue
 from common.log_throttle import LogThrottle
 from protocol.errors import ApiError, ErrorCode, StorageError
@@ -68,7 +69,10 @@ def is_copy_due(segments: Sequence[Segment], config: LogConfig, now_ms: int) -> 
 
 
 class SegmentCopier:
-    def __init__(self, context: TieringContext, metadata: MetadataTopic, storage: RemoteStorageManager) -> None:
+    def __init__(
+        self, context: TieringContext, metadata: MetadataTopic, storage: RemoteStorageManager, identity: StoreIdentity
+    ) -> None:
+        self.identity = identity
         self._context = context
         self._metadata = metadata
         self._storage = storage
@@ -147,6 +151,7 @@ class SegmentCopier:
             and self._metadata.is_loaded(key_of(replica))
             and self._context.guards.may_write()
             and self._storage.is_usable
+            and self.identity.may_be_right
             and (failures is None or failures.may_try(self._context.clock.monotonic()))
         )
 
@@ -190,6 +195,7 @@ class SegmentCopier:
         if self.quota.throttle_ms():
             return True  # Another copy has started meanwhile.
         self.quota.record(segment.size)
+        await self.identity.confirm()
         files = await lane.run(collect_files, log, prefix, lineage, known)
         damage = await self._storage.find_damage(segment, end_offset)
         if replica.log is not log or log.truncations != truncations:
@@ -203,6 +209,7 @@ class SegmentCopier:
         counters.copy_requests += 1
         try:
             custom_metadata = await self._storage.copy_segment(remote, files.source, files.indexes)
+            await self.identity.confirm()  # A volume may have been unmounted during the upload.
         except StoreError:
             # A request that timed out may still write its object until then.
             settled_s = context.clock.monotonic() + context.config.barnabas_tiered_failed_copy_delete_delay_ms / 1000

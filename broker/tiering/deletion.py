@@ -24,6 +24,7 @@ from broker.tiering.copying import uncopied_segments
 from broker.tiering.metadata_topic import EVENTS_PER_BATCH, MetadataTopic
 from broker.tiering.remote_parts import RemoteParts
 from broker.tiering.storage_manager import RemoteStorageManager
+from broker.tiering.store_identity import StoreIdentity
 from broker.tiering.work_queue import WorkQueue
 from common.log_throttle import LogThrottle
 from config.tiered_topics import ENABLE
@@ -43,8 +44,14 @@ ERROR_INTERVAL_S: Final = 60.0
 
 class SegmentDeleter:
     def __init__(
-        self, context: TieringContext, metadata: MetadataTopic, storage: RemoteStorageManager, parts: RemoteParts
+        self,
+        context: TieringContext,
+        metadata: MetadataTopic,
+        storage: RemoteStorageManager,
+        parts: RemoteParts,
+        identity: StoreIdentity,
     ) -> None:
+        self._identity = identity
         self._context = context
         self._parts = parts
         self._metadata = metadata
@@ -181,9 +188,13 @@ class SegmentDeleter:
     async def _remove_objects(self, key: PartitionKey) -> bool:
         """Removes the objects of some segments in DELETE_STARTED. This is the only place that removes recorded ones."""
         due = _first_batch(filter(self._is_due, self._metadata.state.partition(*key).deleting.values()))
+        if not due or not self._identity.may_be_right:
+            return False
         removed: list[RemoteSegment] = []
         try:
             for segment in due:
+                # In another store the deletion would succeed, and leave the objects in the right one forever.
+                await self._identity.confirm()
                 # Checked before each deletion, because the backup may find this cluster fenced at any time.
                 if not self._context.guards.may_write():
                     return False
@@ -196,8 +207,7 @@ class SegmentDeleter:
             await self._write(removed, SegmentState.DELETE_FINISHED)
             raise
         await self._write(removed, SegmentState.DELETE_FINISHED)
-        if removed:
-            logger.info("%s-%d: deleted %d remote segments", due[0].topic, due[0].partition, len(removed))
+        logger.info("%s-%d: deleted %d remote segments", due[0].topic, due[0].partition, len(removed))
         return len(due) == EVENTS_PER_BATCH
 
     def _is_due(self, segment: RemoteSegment) -> bool:

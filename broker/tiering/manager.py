@@ -12,6 +12,7 @@ import logging
 from contextlib import suppress
 from typing import Final
 
+from broker.environment.known_store import KnownStoreFile
 from broker.environment.periodic import INTERVAL_MAX_S
 from broker.environment.time_slicing import TimeSlicer
 from broker.metadata.delta import MetadataDelta
@@ -24,11 +25,13 @@ from broker.tiering.deletion import SegmentDeleter
 from broker.tiering.fetches import PendingFetches
 from broker.tiering.follower_start import FollowerStarts
 from broker.tiering.local_retention import LocalRetention
+from broker.tiering.lost_copies import LostCopies
 from broker.tiering.metadata_topic import MetadataTopic, key_of
 from broker.tiering.reading import RemoteLogReader
 from broker.tiering.remote_parts import RemoteParts
 from broker.tiering.status import TieringStatus
 from broker.tiering.storage_manager import RemoteStorageManager
+from broker.tiering.store_identity import StoreIdentity
 from storage.log import RemotePrefix
 from storage.remote.segment_metadata import SegmentEvent, SegmentState
 
@@ -41,20 +44,23 @@ SHORTEST_PAUSE_S: Final = 1.0
 class RemoteLogManager:
     """A `RemoteTier`, and a publisher that is installed after the replicas'."""
 
-    def __init__(self, context: TieringContext, storage: RemoteStorageManager) -> None:
+    def __init__(self, context: TieringContext, storage: RemoteStorageManager, known: KnownStoreFile) -> None:
         self.context = context
         self.guards = context.guards
         self.storage = storage
         self.metadata = MetadataTopic(context, self._on_remote_change)
-        self.copier = SegmentCopier(context, self.metadata, storage)
+        self._is_round_due = asyncio.Event()
+        self._identity = StoreIdentity(context, self.metadata, storage, known, self._is_round_due.set)
+        self._lost = LostCopies(self.metadata, storage, self._identity, self._is_round_due.set)
+        self.copier = SegmentCopier(context, self.metadata, storage, self._identity)
         self._parts = RemoteParts(context, self.metadata)
         self._local_retention = LocalRetention(context, self.metadata, storage)
-        self.deleter = SegmentDeleter(context, self.metadata, storage, self._parts)
+        self.deleter = SegmentDeleter(context, self.metadata, storage, self._parts, self._identity)
         self.reader = RemoteLogReader(context, self.metadata, storage)
-        self.status = TieringStatus(context, self.metadata, self.copier, self.reader, storage)
+        self.status = TieringStatus(context, self.metadata, self.copier, self.reader, storage, self._lost)
         self.fetches = PendingFetches(context, self.reader, storage.block_cache)
         self._follower_starts = FollowerStarts(context, self.metadata, storage)
-        self._is_round_due = asyncio.Event()
+        storage.on_missing_object = self._identity.doubt
         storage.on_usable = self._is_round_due.set
         self._task: asyncio.Task[None] | None = None
 
@@ -69,6 +75,8 @@ class RemoteLogManager:
         await self.copier.queue.close()
         await self.deleter.queue.close()
         await self._local_retention.queue.close()
+        await self._lost.queue.close()
+        await self._identity.queue.close()
         await self.fetches.close()
         await self.reader.close()
         await self.metadata.close()
@@ -111,7 +119,9 @@ class RemoteLogManager:
                 return
             offset = max(log.local_start_offset, log.tiered_end_offset if is_appended else 0)
             segments, damaged = self.metadata.state.partition(*key), self._local_retention.damaged_copies(replica)
-            end_offset = segments.copied_end(offset, lineage_of(log), log.log_end_offset, damaged)
+            end_offset = segments.copied_end(
+                offset, lineage_of(log), log.log_end_offset, damaged | self._lost.of(replica)
+            )
             log.tiered_end_offset = end_offset if end_offset > log.log_start_offset else 0
 
         # With a slow directory, another thread may be writing to the log.
@@ -141,11 +151,17 @@ class RemoteLogManager:
         tiered = [replica for replica in context.replicas if replica.log.config.is_tiered]
         if tiered and not self.metadata.exists and self.guards.may_write():
             await self.metadata.create()
+        self._identity.schedule()
+        self._lost.forget_unneeded()
+        suspects = set(self.guards.damaged_segments())
+        if suspects:
+            self._identity.doubt()
         for replica in tiered:
             if not replica.is_stopped:
                 await self._parts.inspect(replica)
                 self._update_tiered_end(replica)
                 self.copier.schedule(replica)
+                self._lost.suspect(replica, suspects)
             await slicer.pause()
         for key in list(self.metadata.state.partitions):
             self.deleter.schedule(key)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from broker.replication.replica import Replica
 from broker.tiering.context import TieringContext
 from broker.tiering.copying import SegmentCopier, uncopied_segments
+from broker.tiering.lost_copies import LostCopies
 from broker.tiering.metadata_topic import MetadataTopic, key_of
 from broker.tiering.reading import RemoteLogReader
 from broker.tiering.storage_manager import RemoteStorageManager
@@ -21,7 +22,9 @@ class TieringStatus:
         copier: SegmentCopier,
         reader: RemoteLogReader,
         storage: RemoteStorageManager,
+        lost: LostCopies,
     ) -> None:
+        self._lost = lost
         self._context = context
         self._metadata = metadata
         self._copier = copier
@@ -54,7 +57,9 @@ class TieringStatus:
         log = replica.log
         if not self._context.guards.may_write():
             return "this cluster must not write to the store; see the status of its backup"
-        if not self._metadata.is_loaded(key_of(replica)):
+        if self._copier.identity.problem:
+            return self._copier.identity.problem
+        if not self._metadata.is_loaded(key_of(replica)) or not self._copier.identity.may_be_right:
             return f"{REMOTE_LOG_METADATA_TOPIC} cannot be created or read"
         if any(log.last_stable_offset < each.base_offset for each in uncopied_segments(log)[1:2]):
             is_open = log.last_stable_offset < log.high_watermark
@@ -63,4 +68,4 @@ class TieringStatus:
         return self.store_error if failures is None else failures.error
 
     async def verify(self, replica: Replica, offset: int) -> VerifiedPart:
-        return await verify_part(self._metadata, self._storage, replica, offset)
+        return await verify_part(self._metadata, self._storage, self._lost, replica, offset)

@@ -27,12 +27,14 @@ from storage.offset_index import OffsetIndex
 from storage.remote.damage_search import FindDamage
 from storage.remote.errors import (
     CorruptObjectError,
+    ObjectNotFoundError,
     StoreAccessError,
     StoreError,
     StoreProcessError,
     StoreUnavailableError,
 )
-from storage.remote.jobs import DeleteObjects, StoreJob
+from storage.remote.jobs import DeleteObjects, GetObject, PutObject, StoreJob
+from storage.remote.log_continuation import FindCopyDamage
 from storage.remote.segment_format import (
     SegmentIndexes,
     encode_custom_metadata,
@@ -71,6 +73,7 @@ class RemoteStorageManager:
         self.is_usable = True
         """False while that check cannot write or read. A copy would then only add a failed attempt to the metadata."""
         self.on_usable: Callable[[], None] = lambda: None
+        self.on_missing_object: Callable[[], None] = lambda: None
         self._client = client
         self._executor = environment.executor
         self._downloads = ConcurrencyLimit(lambda: min(config().remote_log_reader_threads, CONCURRENCY[Lane.READ]))
@@ -136,6 +139,15 @@ class RemoteStorageManager:
     async def verify_segment(self, segment: RemoteSegment) -> None:
         """Asks the store itself, never a cache."""
         await self._run(VerifySegment(segment, self.settings.key_pairs), Lane.CONTROL)
+
+    async def find_copy_damage(self, segment: RemoteSegment) -> str:
+        return self.settings.mask(await self._run(FindCopyDamage(segment, self.settings.key_pairs), Lane.CONTROL))
+
+    async def read_object(self, key: str) -> bytes:
+        return await self._run(GetObject(key), Lane.CONTROL)
+
+    async def write_object(self, key: str, data: bytes) -> None:
+        await self._run(PutObject(key, data), Lane.CONTROL)
 
     async def fetch_indexes(self, segment: RemoteSegment) -> SegmentIndexes:
         return await self._run_read(FetchIndexes(segment, self.settings.key_pairs))
@@ -206,6 +218,8 @@ class RemoteStorageManager:
         except StoreError as error:
             if isinstance(error, StoreAccessError | StoreUnavailableError):
                 self._start_check(_FIRST_CHECK_DELAY_S)
+            elif isinstance(error, ObjectNotFoundError):
+                self.on_missing_object()
             error.args = (self.settings.mask(str(error)),)
             raise
 

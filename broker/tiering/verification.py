@@ -8,6 +8,7 @@ from typing import Final
 
 from broker.replication.replica import Replica
 from broker.tiering.context import lineage_of
+from broker.tiering.lost_copies import LostCopies
 from broker.tiering.metadata_topic import MetadataTopic
 from broker.tiering.storage_manager import RemoteStorageManager
 from protocol.errors import ApiError, ErrorCode
@@ -21,7 +22,7 @@ SEGMENTS_AT_ONCE: Final = 8
 
 
 async def verify_part(
-    metadata: MetadataTopic, storage: RemoteStorageManager, replica: Replica, offset: int
+    metadata: MetadataTopic, storage: RemoteStorageManager, lost: LostCopies, replica: Replica, offset: int
 ) -> VerifiedPart:
     """Checks the log's segments from the offset on. Raises ApiError, also if the store fails as a whole."""
     replica.check_leader()
@@ -41,6 +42,7 @@ async def verify_part(
         if good := [each for each in copies if not problems[each]]:
             offset = max(map(lineage.common_end, good))
             continue
+        lost.suspect(replica, [each.id for each in copies])
         starts = [each.start_offset for each in segments if each.start_offset > offset]
         range_end = min((*starts, *map(lineage.common_end, copies), end_offset))
         if copies or offset < log.local_start_offset:

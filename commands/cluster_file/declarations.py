@@ -40,7 +40,7 @@ ACL_KEYS: Final = ("allow", "deny", "from")
 STATE_KEYS: Final = frozenset(
     {
         *("barnabas.backup.generation", "barnabas.compatible.release"),
-        *("barnabas.read.only", "barnabas.retention.paused"),
+        *("barnabas.read.only", "barnabas.retention.paused", "barnabas.tiered.accept.store"),
         *("leader.replication.throttled.replicas", "follower.replication.throttled.replicas"),
     }
 )

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from storage.remote.object_store import ObjectStore
 
 LISTED_BY_DEFAULT: Final = 20
+_VERIFY_ATTEMPTS: Final = 3
 _URL: Final = "the barnabas.backup.url of a cluster"
 
 _OF_CLUSTER: Final = (
@@ -135,7 +136,8 @@ def _status(options: argparse.Namespace) -> int:
             oldest_time = time_text(chain.point(latest.oldest).header.time_ms)
         except BackupFormatError as error:
             oldest_time = None
-            problems.append(str(error))
+            if chain.oldest_now(latest) == latest.oldest:
+                problems.append(str(error))
         size = sum(each.size for _, partition in point.partitions() for each in partition.ranges)
     row = {
         **_row_of(latest),
@@ -198,6 +200,7 @@ def _row_of(header: PointHeader) -> Row:
 def _list(options: argparse.Namespace) -> int:
     from restore.history import points_with_deleted_topics
     from restore.store_access import concurrent_map
+    from storage.backup.points import point_key
 
     if options.n < 1:
         usage_error(options, "-n must be at least 1")
@@ -212,6 +215,9 @@ def _list(options: argparse.Namespace) -> int:
             _OF_POINT,
             output_format(options),
         )
+        if problems:
+            expired = set(map(point_key, range(latest.oldest, chain.oldest_now(latest))))
+            problems = [each for each in problems if each.partition(" ")[0] not in expired]
     _print_problems(problems)
     return FAILED if problems else OK
 
@@ -220,6 +226,7 @@ def _verify(options: argparse.Namespace) -> int:
     from commands.terminal.progress import byte_progress
     from config.definition import ConfigError
     from config.properties import load_node_config
+    from restore.errors import PointExpiredError
     from restore.planning import find_point
     from restore.store_access import concurrent_map, open_retrying_store, release_large_buffers_at_once
     from restore.tiered import TieredAccess
@@ -237,8 +244,17 @@ def _verify(options: argparse.Namespace) -> int:
     say_time_zone("--at", options.at)
     release_large_buffers_at_once()
     with _opened(options) as (store, chain, latest):
-        number = None if options.all else find_point(chain, latest, options.point, options.at.ms)
-        result = verify(store, latest, number, tiered=tiered, map_function=concurrent_map, show_progress=byte_progress)
+        for attempt in range(1, _VERIFY_ATTEMPTS + 1):
+            number = None if options.all else find_point(chain, latest, options.point, options.at.ms)
+            try:
+                result = verify(
+                    store, latest, number, tiered=tiered, map_function=concurrent_map, show_progress=byte_progress
+                )
+                break
+            except PointExpiredError:
+                if attempt == _VERIFY_ATTEMPTS:
+                    raise
+                latest = chain.latest() or latest
     row = {
         "intact": not result.problems,
         "points": result.points_count,

@@ -27,6 +27,8 @@ class Reason(StrEnum):
     STRAY_LOG = "stray-log"
     RETENTION_PAUSED = "retention-paused"
     BACKUP_EXPIRY_STOPPED = "backup-expiry-stopped"
+    BACKUP_STORE_REPLACED = "backup-store-replaced"
+    TIERED_STORE_REPLACED = "tiered-store-replaced"
     CLOCK_STEPPED = "clock-stepped"
     SEGMENT_DAMAGED = "segment-damaged"
     REMOTE_COPY_UNREADABLE = "remote-copy-unreadable"

@@ -3,7 +3,7 @@
     points/NUMBER      a backup point: the committed state of the whole cluster at one instant (points.py)
     data/NUMBER-ID     record batches of many partitions, as the logs have them (data_objects.py)
     metadata/NUMBER-ID the records of a metadata image (encoding.py)
-    backup-id          a random id, by which brokers check that they see the same store; a restore does not need it
+    backup-id          a random id, by which brokers check that they still see the same store; no restore needs it
 
 Points are numbered without gaps and written only if absent, so two writers cannot both continue a backup. A point is
 written after the objects that it names, and only it makes them part of the backup. A full point lists everything; the

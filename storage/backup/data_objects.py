@@ -14,7 +14,7 @@ from typing import Final
 
 from protocol.records.crc import crc32c
 from protocol.wire import Buffer
-from storage.backup.encoding import CHECKSUM, HEADER, BackupFormatError, check_header, encode_header
+from storage.backup.encoding import CHECKSUM, HEADER, BackupFormatError, encode_header
 from storage.backup.points import Range
 
 RANGE_BYTES_MAX: Final = 8 << 20
@@ -59,21 +59,3 @@ def check_range(expected: Range, data: Buffer) -> None:
     if len(data) != expected.size or crc32c(data) != expected.crc:
         offsets = f"offsets {expected.start_offset} to {expected.end_offset - 1}"
         raise BackupFormatError(f"{expected.key} is damaged at byte {expected.position}: wrong checksum of {offsets}")
-
-
-def check_data_object(key: str, data: Buffer) -> None:
-    """Raises BackupFormatError unless every byte of the object is intact."""
-    check_header(_DATA, key, data)
-    view = memoryview(data)
-    count_at = len(view) - CHECKSUM.size - _COUNT.size
-    table_at = count_at - _COUNT.unpack_from(view, count_at)[0] * _ENTRY.size
-    covered = bytes(view[: HEADER.size]) + view[table_at : -CHECKSUM.size]
-    if table_at < HEADER.size or crc32c(covered) != CHECKSUM.unpack(view[-CHECKSUM.size :])[0]:
-        raise BackupFormatError(f"{key} is damaged: the checksum of its table is wrong")
-    position = HEADER.size
-    for size, crc in _ENTRY.iter_unpack(view[table_at:count_at]):
-        if crc32c(view[position : position + size]) != crc:
-            raise BackupFormatError(f"{key} is damaged at byte {position}: the checksum of a range is wrong")
-        position += size
-    if position != table_at:
-        raise BackupFormatError(f"{key} is damaged: its ranges end at byte {position}, not at {table_at}")

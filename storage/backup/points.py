@@ -149,6 +149,8 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     """The plan of the restore that wrote this point."""
     is_automatic_restore: bool = False
     """Whether a node wrote this point when it restored the one before by itself."""
+    backup_id: Uuid | None = None
+    """A copy of the store's id, so that the loss of that one object does not look like another store."""
 
     @property
     def is_full(self) -> bool:

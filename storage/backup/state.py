@@ -34,6 +34,14 @@ def full_point(state: BackupState) -> Point:
     return Point(header=header, partitions=partitions, object_sizes=_sizes(state, partitions))
 
 
+def repeated_point(state: BackupState, oldest: int) -> Point:
+    """Returns a full point that follows the state's, and shows the same instant."""
+    header = replace(state.header, number=state.header.number + 1, oldest=oldest, is_clean_stop=False)
+    if header.is_complete:
+        header = replace(header, last_complete=header.number)
+    return full_point(replace(state, header=header))
+
+
 def incremental_point(before: BackupState, state: BackupState) -> Point:
     """Returns the point that leads from one state to the next."""
     changed = tuple(

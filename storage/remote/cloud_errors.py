@@ -6,12 +6,15 @@ import re
 from typing import Final
 
 from storage.remote.errors import (
+    ChecksumRequiredError,
     CorruptObjectError,
     InvalidKeyError,
+    ObjectArchivedError,
     ObjectExistsError,
     ObjectNotFoundError,
     StoreAccessError,
     StoreError,
+    StoreFullError,
     StoreUnavailableError,
 )
 from storage.remote.location import StoreLocation
@@ -21,6 +24,9 @@ _NO_BUCKET: Final = re.compile(r"NoSuchBucket|ContainerNotFound|InvalidBucketNam
 _WRONG_REGION: Final = re.compile(
     r"AuthorizationHeaderMalformed|PermanentRedirect|IllegalLocationConstraint|InvalidRegion|redirect without LOCATION"
 )
+_FULL: Final = re.compile(r"QuotaExceeded|StorageFull|InsufficientStorage|storage (cap|quota)", re.IGNORECASE)
+_NEEDS_CHECKSUM: Final = re.compile(r"Object Lock|Content-?MD5", re.IGNORECASE)
+_ARCHIVED_CODES: Final = ("InvalidObjectState", "BlobArchived", "BlobBeingRehydrated")
 _INVALID_KEY_CODES: Final = ("KeyTooLongError", "XMinioInvalidObjectName", "InvalidResourceName")
 _RETRIABLE_CODES: Final = ("RequestTimeout", "ExpiredToken", "NoSuchUpload", "IncompleteBody", "BadDigest")
 _CREDENTIAL_PROBLEMS: Final = {
@@ -38,6 +44,7 @@ def translate(error: Exception, location: StoreLocation, action: str, source: st
     text = full_text.partition("\n\nDebug source")[0]
     code = _find(r"<Code>(\w+)</Code>", text)
     status = int(_find(r"status code: (\d{3})", text) or 0)
+    detail = " ".join(filter(None, (str(status or ""), code, _find(r"<Message>([^<\n]*)", text)[:_MAX_DETAIL])))
     prefix = f"{location}: "
     if _NO_BUCKET.search(text):
         return StoreAccessError(f"{prefix}the bucket {location.bucket} does not exist at {server}")
@@ -50,6 +57,15 @@ def translate(error: Exception, location: StoreLocation, action: str, source: st
         return error_class(prefix + _CREDENTIAL_PROBLEMS[code].format(source=source))
     if code in _INVALID_KEY_CODES:
         return InvalidKeyError(f"{prefix}{server} refuses the name as too long or invalid ({code}): cannot {action}")
+    if code in _ARCHIVED_CODES:
+        return ObjectArchivedError(
+            f"{prefix}cannot {action}: it is archived ({code}); retrieve it, and remove the lifecycle rule"
+        )
+    if action.startswith(("write", "create")):
+        if status == 507 or _FULL.search(detail):
+            return StoreFullError(f"{prefix}cannot {action}: the store is full ({detail})")
+        if status == 400 and location.scheme == "s3" and _NEEDS_CHECKSUM.search(detail):
+            return ChecksumRequiredError(f"{prefix}cannot {action}: {server} responds with {detail}")
     if kind in ("AlreadyExistsError", "PreconditionError") and action.startswith("create"):
         return ObjectExistsError(f"{prefix}cannot {action}: it already exists")
     if isinstance(error, FileNotFoundError) and action.startswith(("read", "copy")):
@@ -61,7 +77,6 @@ def translate(error: Exception, location: StoreLocation, action: str, source: st
     if re.search(r"/latest/(api/token|meta-data)|computeMetadata|/metadata/identity", text):
         return StoreUnavailableError(f"{prefix}no credentials are configured, and {source} provides none")
     if status:
-        detail = " ".join(filter(None, (str(status), code, _find(r"<Message>([^<\n]*)", text)[:_MAX_DETAIL])))
         is_retriable = status >= 500 or status in (408, 409, 429) or code in _RETRIABLE_CODES
         return (StoreUnavailableError if is_retriable else StoreAccessError)(
             f"{prefix}cannot {action}: {server} responds with {detail}"

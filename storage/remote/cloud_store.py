@@ -2,6 +2,9 @@
 
 obstore repeats a request that fails or hangs a few times, so that one part does not fail a large upload. Longer outages
 are left to the callers, who retry whole jobs and report the failure meanwhile.
+
+A bucket with Object Lock refuses uploads without a checksum. Some S3 servers refuse those with one, and it costs CPU
+time. So uploads get a checksum once the bucket has asked for it.
 """
 
 from __future__ import annotations
@@ -11,9 +14,8 @@ import json
 import os
 import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from datetime import UTC, datetime, timedelta
-from functools import cached_property
 from typing import Any, Final
 from urllib.parse import urlsplit
 
@@ -23,7 +25,13 @@ from obstore.store import AzureStore, GCSStore, S3Store
 from protocol.wire import Buffer
 from storage.remote.cloud_errors import first_line, translate
 from storage.remote.credentials import AwsKeys, CredentialSource, choose_source, endpoint_of, only_variables_of
-from storage.remote.errors import CorruptObjectError, InvalidKeyError, StoreAccessError, StoreError
+from storage.remote.errors import (
+    ChecksumRequiredError,
+    CorruptObjectError,
+    InvalidKeyError,
+    StoreAccessError,
+    StoreError,
+)
 from storage.remote.idle_connections import MONITOR
 from storage.remote.location import StoreLocation
 from storage.remote.object_store import ObjectInfo
@@ -51,12 +59,17 @@ class CloudStore:
         self._server = endpoint or _SERVERS[location.scheme]
         self._attributes: dict[str, str] = {"Storage-Class": location.storage_class} if location.storage_class else {}
         self._endpoint = endpoint
-        self._store = self._open(_options(location, endpoint))
+        self._clients: dict[tuple[bool, bool], _Store] = {}
+        self._needs_checksums = False
+        self._store = self._client(is_for_large_bodies=False)
 
-    @cached_property
-    def _upload_store(self) -> _Store:
-        """A client for requests with large bodies, whose timeout `idle_connections.py` replaces."""
-        return self._open(_upload_options(self._location, self._endpoint))
+    def _client(self, *, is_for_large_bodies: bool) -> _Store:
+        """With large bodies, `idle_connections.py` replaces the timeout."""
+        has_checksums = self._needs_checksums
+        if (key := (is_for_large_bodies, has_checksums)) not in self._clients:
+            options = (_upload_options if is_for_large_bodies else _options)(self._location, self._endpoint)
+            self._clients[key] = self._open(options | ({"checksum_algorithm": "SHA256"} if has_checksums else {}))
+        return self._clients[key]
 
     def _open(self, options: dict[str, Any]) -> _Store:
         location = self._location
@@ -135,13 +148,14 @@ class CloudStore:
 
     @contextmanager
     def _writing(self, action: str, size: int) -> Iterator[_Store]:
-        if size <= _SMALL_BYTES:
-            with self._translating(action):
-                yield self._store
-            return
-        store = self._upload_store
-        with self._translating(action), MONITOR.watching(self._location.timeout_s):
-            yield store
+        is_large = size > _SMALL_BYTES
+        store = self._client(is_for_large_bodies=is_large)
+        try:
+            with self._translating(action), MONITOR.watching(self._location.timeout_s) if is_large else nullcontext():
+                yield store
+        except ChecksumRequiredError:
+            self._needs_checksums = True
+            raise
 
     @contextmanager
     def _translating(self, action: str) -> Iterator[None]:

@@ -22,8 +22,20 @@ class StoreProcessError(StoreUnavailableError):
     """The node's I/O process died during the job, or cannot be started."""
 
 
+class ChecksumRequiredError(StoreUnavailableError):
+    """The bucket has Object Lock. All further uploads of this process have the checksum that it demands."""
+
+
 class StoreAccessError(StoreError):
     """The bucket does not exist, or the region, the credentials or their permissions are wrong."""
+
+
+class StoreFullError(StoreAccessError):
+    """The volume is full, or the bucket has reached its quota. Reads and deletions still work."""
+
+
+class WrongStoreError(StoreError):
+    """The URL leads to another store than before, such as an empty mount point."""
 
 
 class InvalidKeyError(StoreAccessError):
@@ -36,6 +48,10 @@ class DamagedCopyError(StoreError):
 
 class ObjectNotFoundError(DamagedCopyError):
     """The bucket exists, but the object does not."""
+
+
+class ObjectArchivedError(DamagedCopyError):
+    """The object is in a storage class that cannot be read until an operator has retrieved it."""
 
 
 class ObjectExistsError(StoreError):

@@ -24,6 +24,7 @@ from storage.remote.errors import (
     ObjectNotFoundError,
     StoreAccessError,
     StoreError,
+    StoreFullError,
     StoreUnavailableError,
 )
 from storage.remote.location import StoreLocation
@@ -184,6 +185,8 @@ class FolderStore:
                     raise ObjectNotFoundError(f"{path} does not exist") from None
             if error.errno == errno.ENAMETOOLONG:
                 raise InvalidKeyError(f"the file system refuses the name as too long: cannot {verb} {path}") from None
+            if error.errno in (errno.ENOSPC, errno.EDQUOT):
+                raise StoreFullError(f"cannot {verb} {path}: the store is full ({error.strerror})") from None
             kind = StoreAccessError if error.errno in _ACCESS_ERRORS else StoreUnavailableError
             raise kind(f"cannot {verb} {path}: {error.strerror or error}") from None
 

@@ -7,11 +7,13 @@ the job's module, so that module should import little.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
-from typing import Final, Protocol, TypeVar
+from typing import Final, NamedTuple, Protocol, TypeVar
 
+from protocol.wire import Buffer
 from storage.files import File
-from storage.remote.errors import LocalFileError, StoreError
+from storage.remote.errors import ChecksumRequiredError, LocalFileError, StoreError
 from storage.remote.object_store import ObjectStore
 
 T = TypeVar("T")
@@ -29,6 +31,8 @@ class StoreJob(Protocol[T_co]):
 def run_job(job: StoreJob[T], store: ObjectStore, files: Sequence[File]) -> T:
     """Runs a job, and turns every failure into a StoreError."""
     try:
+        with suppress(ChecksumRequiredError):
+            return job.run(store, files)
         return job.run(store, files)
     except StoreError:
         raise
@@ -48,6 +52,13 @@ def _describe(error: Exception) -> str:
 
 class PositionalReader(Protocol):
     def pread(self, size: int, position: int) -> bytes: ...
+
+
+class BytesReader(NamedTuple):
+    data: Buffer
+
+    def pread(self, size: int, position: int) -> bytes:
+        return bytes(self.data[position : position + size])
 
 
 def read_range(file: PositionalReader, position: int, size: int, part_bytes: int = READ_BYTES) -> Iterator[bytes]:

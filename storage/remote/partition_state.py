@@ -172,6 +172,14 @@ class RemotePartition:
             if segment.start_offset <= offset and segment.epoch_at(offset) == epoch:
                 yield segment
 
+    def drop_replaced_copies(self, is_damaged: Callable[[RemoteSegment], object]) -> None:
+        """Forgets the damaged segments whose first and last records others have too."""
+        for segment in self.finished.copy():
+            lineage = Lineage(segment.leader_epochs, segment.end_offset + 1)
+            ends = segment.start_offset, segment.end_offset
+            if all(len(list(self.copies(each, lineage))) > 1 for each in ends) and is_damaged(segment):
+                self._remove(segment)
+
     def find(self, offset: int, lineage: Lineage) -> RemoteSegment | None:
         return next(self.copies(offset, lineage), None)
 

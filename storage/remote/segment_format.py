@@ -49,10 +49,13 @@ class SegmentFormat(NamedTuple):
     """Set if segments are encrypted."""
 
 
+def topic_folder(segment: RemoteSegment) -> str:
+    return f"{segment.topic}-{uuid_to_string(segment.topic_id)}/"
+
+
 def segment_name(segment: RemoteSegment) -> str:
     """Returns the common start of the keys of a segment's objects."""
-    folder = f"{segment.topic}-{uuid_to_string(segment.topic_id)}/{segment.partition}"
-    return f"{folder}/{segment.start_offset:020d}-{uuid_to_string(segment.id)}"
+    return f"{topic_folder(segment)}{segment.partition}/{segment.start_offset:020d}-{uuid_to_string(segment.id)}"
 
 
 def segment_keys(segment: RemoteSegment) -> tuple[str, ...]:

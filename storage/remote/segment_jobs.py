@@ -15,7 +15,7 @@ from storage.files import File
 from storage.offset_index import CorruptIndexError, OffsetIndex
 from storage.remote.errors import CorruptObjectError, ObjectNotFoundError, StoreAccessError, StoreError
 from storage.remote.folder_store import DiskFolderStore
-from storage.remote.jobs import READ_BYTES, PositionalReader, read_range
+from storage.remote.jobs import READ_BYTES, BytesReader, PositionalReader, read_range
 from storage.remote.manifest import (
     INDEX_NAMES,
     ByteRange,
@@ -68,7 +68,7 @@ class CopySegment:
     """The segment, if no file is passed."""
 
     def run(self, store: ObjectStore, files: Sequence[File]) -> int:
-        file, options = files[0] if self.content is None else _BytesFile(self.content), self.format
+        file, options = files[0] if self.content is None else BytesReader(self.content), self.format
         PACER.bytes_per_second = self.max_bytes_per_second
         cipher = _new_cipher(options.key_pair)
         compresses = options.compresses and not (options.skips_compressed_segments and _is_compressed(file))
@@ -110,13 +110,6 @@ class CopySegment:
             for part_start in range(0, len(chunk), READ_BYTES):
                 yield chunk[part_start : part_start + READ_BYTES]
             del chunk
-
-
-class _BytesFile(NamedTuple):
-    data: bytes
-
-    def pread(self, size: int, position: int) -> bytes:
-        return self.data[position : position + size]
 
 
 def _is_compressed(file: PositionalReader) -> bool:

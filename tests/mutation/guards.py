@@ -52,7 +52,7 @@ GUARDS = [
     (
         ["broker/backup/test_guards.py", "broker/backup/test_tiered.py"],
         [
-            *_of("broker.backup.jobs", "DeleteExpired.run", "FindOldest.run"),
+            *_of("broker.backup.jobs", "delete_expired", "_delete", "find_oldest"),
             *_of("broker.backup.participant", "_snapshots"),
             *_of("storage.backup.times", "dates_order_points"),
             *_of("broker.backup.service", "BackupService.is_expired", "BackupService.may_change_tiered_storage"),

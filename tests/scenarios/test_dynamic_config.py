@@ -66,6 +66,7 @@ NOT_SHOWN = {
     "follower.fetch.last.tiered.offset.enable": "is read whenever a follower starts after the remote segments",
     "barnabas.tiered.failed.copy.delete.delay.ms": "is read in each round of deletions",
     "barnabas.backup.generation": "is set by a restore: tests/unit/restore",
+    "barnabas.tiered.accept.store": "is tested in tests/unit/broker/tiering/test_store_identity.py",
     "barnabas.backup.take.over": "is tested in tests/unit/restore/test_generations.py",
     "barnabas.retention.paused": "is tested in tests/unit/broker/tiering/test_missing_evidence.py",
     "barnabas.restore.leader.epoch": "is set by a restore: tests/unit/restore",

@@ -9,8 +9,11 @@ One `SimulatedStore` serves all machines of a world and outlives their processes
     killed       the I/O process dies before this request, and all of its jobs fail
     outage       every request fails, for one host or for all
     refused      every request of one kind fails, as without a permission
+    full         a write fails if the objects would exceed `capacity_bytes`
+    archived     the reads of certain objects fail
 
 Listings come in random order. Objects can be damaged or lost (`tamper`, `loses_writes`) until `restore_objects`.
+`swap` puts another store in the place of a prefix, as the unmounting or mounting of a volume does.
 """
 
 from __future__ import annotations
@@ -29,10 +32,12 @@ from protocol.wire import Buffer
 from storage.files import File
 from storage.remote.errors import (
     CorruptObjectError,
+    ObjectArchivedError,
     ObjectExistsError,
     ObjectNotFoundError,
     StoreAccessError,
     StoreError,
+    StoreFullError,
     StoreProcessError,
     StoreUnavailableError,
 )
@@ -86,6 +91,10 @@ class SimulatedStore:
         self.damage_times: list[float] = []
         self.lasting_prefix: str | None = None
         """`restore_objects` leaves the damage below it."""
+        self.capacity_bytes: int | None = None
+        self.archived: set[str] = set()
+        self.swapped: dict[str, str] = {}
+        """The prefixes whose requests go to another one."""
         self.loop = loop
         self.rng = rng
         self._clients: dict[str, SimulatedStoreClient] = {}
@@ -110,8 +119,17 @@ class SimulatedStore:
         """Late writes still land."""
         self.faults = StoreFaults()
         self._outage_ends.clear()
+        self.capacity_bytes = None
+        self.swapped.clear()
         self.refuse(None)
         self.restore_objects()
+
+    def swap(self, prefix: str, other: str | None) -> None:
+        """With None, the original is back."""
+        self.swapped[prefix] = other or prefix
+
+    def used_bytes(self) -> int:
+        return sum(map(len, self.objects.values()))
 
     def refuse(self, verb: str | None) -> None:
         """Refuses all requests of one kind from now on; with None, no more."""
@@ -147,6 +165,7 @@ class SimulatedStore:
         for listener in self.on_change:
             listener(name, data)
         self.damaged.pop(name, None)
+        self.archived.discard(name)
         if data is None:
             self.was_readable.discard(name)
             self.objects.pop(name, None)
@@ -212,11 +231,13 @@ class _Requests:
 
     def __init__(self, store: SimulatedStore, location: StoreLocation, client: SimulatedStoreClient | None) -> None:
         self._store = store
-        self._root = f"{location.bucket}/{location.prefix}"
+        root = f"{location.bucket}/{location.prefix}"
+        self._root = store.swapped.get(root, root)
         self._client = client
 
     def put(self, key: str, parts: Iterable[Buffer]) -> int:
         data = b"".join(parts)
+        self._check_room(len(data))
         self._request("put", lambda: self._store.change(self._root + key, data), is_write=True)
         return len(data)
 
@@ -227,6 +248,7 @@ class _Requests:
             self._store.change(self._root + key, content)
 
         content = bytes(data)
+        self._check_room(len(content))
         self._request("create", create, is_write=True)
 
     def get(self, key: str) -> bytes:
@@ -257,7 +279,15 @@ class _Requests:
     def copy(self, source: str, target: str) -> None:
         self._request("copy", lambda: self._store.change(self._root + target, self._content(source)), is_write=True)
 
+    def _check_room(self, size: int) -> None:
+        store = self._store
+        if store.capacity_bytes is not None and store.used_bytes() + size > store.capacity_bytes:
+            store.counts["store full"] += 1
+            raise StoreFullError("the simulated store is full")
+
     def _content(self, key: str) -> bytes:
+        if self._root + key in self._store.archived:
+            raise ObjectArchivedError(f"cannot read {key}: it is archived")
         data = self._store.objects.get(self._root + key)
         if data is None:
             raise ObjectNotFoundError(f"{self._root}{key} does not exist")

@@ -9,10 +9,9 @@ from unittest.mock import patch
 
 from msgspec.structs import replace
 
-from broker.backup import writer
 from broker.backup.batches import check_batches
 from broker.backup.check_jobs import CheckPoint
-from broker.backup.jobs import FindOldest
+from broker.backup.expiry import Expiry
 from broker.replication.replica_manager import ReplicaManager
 from storage.backup.state import BackupState
 from tests.simulation.plan import BACKUP_PROPERTIES, COMBINED_PROPERTIES
@@ -43,7 +42,7 @@ async def _no_consolidation(*_: Any) -> Any:
 
 
 def _expired_within_the_window() -> AbstractContextManager[Any]:
-    return patch.object(writer, "FindOldest", lambda latest, _: FindOldest(latest, latest.time_ms))
+    return patch.object(Expiry, "_window_start_ms", lambda expiry: expiry._context.point_clock.wall_ms())
 
 
 def _live_objects_deleted() -> AbstractContextManager[Any]:

@@ -92,7 +92,7 @@ def test_a_hanging_process_delays_nothing_local_and_its_death_loses_nothing(serv
 
     assert run_line(f"topic delete {TOPIC} --yes", node.bootstrap).code == 0
     store = open_store(server.location())
-    wait_until(lambda: not list(store.list()), "the objects are deleted")
+    wait_until(lambda: not any(TOPIC in each.key for each in store.list()), "the objects are deleted")
 
     [process] = store_processes(node.pid)
     node.kill()

@@ -28,6 +28,9 @@ def test_s3_is_a_store_and_each_mistake_has_its_own_message(tmp_path):
         location = server.location("some/prefix")
         open_store(server.location("some/prefix-of-another")).put("key", [b"foreign"])
         check_contract(open_store(location), large_bytes=2 * PART_BYTES + 1)
+        with_checksums = open_store(location)
+        with_checksums._needs_checksums = True
+        check_contract(with_checksums, large_bytes=2 * PART_BYTES + 1)
         assert keys(open_store(server.location())) == ["some/prefix-of-another/key"]
 
         for change, message in [

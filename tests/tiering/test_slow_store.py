@@ -42,7 +42,8 @@ class S3Handler(BaseHTTPRequestHandler):
 
     def do_GET(self):
         time.sleep(self.server.delay_s)
-        data = self.server.objects[self.path]
+        if (data := self.server.objects.get(self.path)) is None:
+            return self.respond(404)
         if "range" not in self.headers:
             return self.respond(200, data)
         first, last = map(int, self.headers["range"].removeprefix("bytes=").split("-"))

@@ -61,7 +61,9 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
                 "the brokers must be allowed to list and read the store; their logs name the reason",
             )
         return
-    age = "there is no backup point yet" if age_s is None else f"the backup is {age_text(snapshot)} old"
+    is_new = status.state == STARTING and status.point is None
+    unknown = "there is no backup point yet" if is_new else "the age of the last complete backup point is unknown"
+    age = unknown if age_s is None else f"the backup is {age_text(snapshot)} old"
     reason = f": {status.reason}" if status.reason else ""
     if status.state in (OK, STARTING):
         remedy = f"uploads may be slower than the producers; watch it: {suggest_command(snapshot, 'backup', 'status')}"

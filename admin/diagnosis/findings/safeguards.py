@@ -76,6 +76,22 @@ def _verify_backup(case: Case) -> str:
     )
 
 
+def _return_backup_store(case: Case) -> str:
+    return (
+        "mount the volume or bring the bucket back, and the backup continues there. If the store was emptied on "
+        "purpose, do nothing: this ends after barnabas.backup.window.ms"
+    )
+
+
+def _return_tiered_store(case: Case) -> str:
+    """The subject is `store ID`."""
+    setting = f"barnabas.tiered.accept.store={case.subject.removeprefix('store ')}"
+    return (
+        f"mount the volume on broker {case.broker}, or bring the bucket back. To continue in this store, without the "
+        f"records that only the other one has: {case.command('config', 'set', 'cluster', names=(setting,))}"
+    )
+
+
 def _repair_segment(case: Case) -> str:
     return f"stop broker {case.broker}, and follow the advice of: barnabas fsck --repair LOG_DIR..."
 
@@ -130,6 +146,8 @@ _REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
     Reason.STRAY_LOG: (Severity.NOTE, _move_stray_log),
     Reason.RETENTION_PAUSED: (Severity.WARNING, _resume_retention),
     Reason.BACKUP_EXPIRY_STOPPED: (Severity.WARNING, _verify_backup),
+    Reason.BACKUP_STORE_REPLACED: (Severity.WARNING, _return_backup_store),
+    Reason.TIERED_STORE_REPLACED: (Severity.CRITICAL, _return_tiered_store),
     Reason.CLOCK_STEPPED: (Severity.WARNING, _correct_clock),
     Reason.SEGMENT_DAMAGED: (Severity.CRITICAL, _repair_segment),
     Reason.REMOTE_COPY_UNREADABLE: (Severity.WARNING, _repair_copy),

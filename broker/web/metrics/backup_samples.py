@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 def backup_samples(backup: BackupService, samples: Samples) -> None:
     status = backup.status
     samples.add("barnabas_backup_age_seconds", backup.age_s)
-    samples.add("barnabas_backup_proven_age_seconds", backup.proven_age_s)
+    samples.add("barnabas_backup_proven_age_seconds", status.unproven_ms / 1000)
     samples.add("barnabas_backup_point", status.point)
     samples.add("barnabas_backup_uploaded_bytes_total", backup.uploaded_bytes)
     for state in type(status.state):

@@ -2,19 +2,21 @@
 
 from __future__ import annotations
 
+import itertools
 from contextlib import nullcontext
 
 import pytest
 from msgspec.structs import replace
 
+from broker.backup.jobs import delete_expired, prepare_store
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
-from restore.errors import RestoreError
+from restore.errors import PointExpiredError, RestoreError
 from restore.store_access import CONCURRENT_REQUESTS, RetryingStore, concurrent_map
 from restore.verification import verify
 from storage.backup.chain import Chain
 from storage.backup.points import point_key
-from storage.backup.state import full_point
+from storage.backup.state import full_point, repeated_point
 from storage.remote.errors import StoreAccessError, StoreUnavailableError
 from tests.unit.restore.backups import START_MS, BackupBuilder, contents, restore_node
 
@@ -121,3 +123,35 @@ def test_all_points_take_one_read_of_each_range(ranges_max, monkeypatch):
     monkeypatch.setattr(backup.store, "get_range", lambda key, *place: keys.append(key) or get_range(key, *place))
     assert verify(backup.store, Chain(backup.store).latest(), None) == (7, 17, 30 * 73, [])
     assert keys == [each.key for each in backup.store.list("data/")]
+
+
+@pytest.mark.parametrize("is_damaged", [False, True])
+@pytest.mark.parametrize("number", [4, None])
+@pytest.mark.parametrize("requests_count", range(12))
+def test_points_that_expire_during_the_run_are_no_damage_and_hide_none(monkeypatch, requests_count, number, is_damaged):
+    backup = three_points()
+    store, (_, kept, last) = backup.store, backup.partitions["orders", 0].ranges
+    backup.change("orders", log_start_offset=1, ranges=(kept, last))
+    backup.point(is_full=True)
+    backup_id, _ = prepare_store(store, bytes(16))
+    if is_damaged:
+        store.put(kept.key, [bytes(len(store.get(kept.key)))])
+    latest, get, counter = Chain(store).latest(), type(store).get, itertools.count()
+
+    def expire_and_get(self, key):
+        if next(counter) == requests_count:
+            Chain(store).append(repeated_point(Chain(store).state(4), 4))
+            delete_expired(store, backup_id, Chain(store).latest())
+        return get(self, key)
+
+    monkeypatch.setattr(type(store), "get", expire_and_get)
+    assert [kept.key in each for each in verify(store, latest, number).problems] == [True] * is_damaged
+
+
+def test_a_point_that_expires_before_it_is_read_is_not_called_intact():
+    store = three_points().store
+    latest, (backup_id, _) = Chain(store).latest(), prepare_store(store, bytes(16))
+    Chain(store).append(repeated_point(Chain(store).state(3), 4))
+    delete_expired(store, backup_id, Chain(store).latest())
+    with pytest.raises(PointExpiredError):
+        verify(store, latest, 3)

@@ -32,7 +32,7 @@ def with_backup(state, age_s, interval_s=5, proven_ms=-1, unproven_ms=-1):
         ("failing", 600, [("backup-failing", "critical", "the backup is 10m old")]),
         ("damaged", 1, [("backup-damaged", "critical", "the backup is 1s old, and its state is damaged: the reason")]),
         ("fenced", 1, [("backup-fenced", "critical", "the backup is 1s old")]),
-        ("unsupported", None, [("backup-unsupported", "critical", "there is no backup point yet, and its state")]),
+        ("unsupported", None, [("backup-unsupported", "critical", "the age of the last complete backup point")]),
     ],
 )
 def test_the_state_and_the_age_decide(state, age_s, expected):

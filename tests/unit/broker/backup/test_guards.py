@@ -1,5 +1,6 @@
 """The conditions under which the backup deletes objects, or leaves out records."""
 
+from contextlib import suppress
 from types import SimpleNamespace
 from unittest.mock import patch
 
@@ -7,20 +8,23 @@ import pytest
 from msgspec.structs import replace
 
 from broker.backup import participant
-from broker.backup.jobs import DeleteExpired, FindOldest
+from broker.backup.jobs import delete_expired, expire_in_full_store, find_oldest, prepare_store
 from broker.backup.service import BackupService
 from broker.backup.status import BackupStatus, State
 from storage.backup.chain import Chain
 from storage.backup.points import ClockStep, point_key
 from storage.backup.times import dates_order_points
-from storage.remote.errors import ObjectExistsError
+from storage.remote.errors import ObjectExistsError, StoreFullError, WrongStoreError
 from tests.unit.restore.backups import START_MS, BackupBuilder, restore_node
 from tests.unit.restore.test_restoring import values
+
+BACKUP_ID = bytes(range(16))
 
 
 def backup_with(*points):
     """Each point has the value of its record, and the fields of its header. Any point but the first may be trimmed."""
     backup = BackupBuilder()
+    prepare_store(backup.store, BACKUP_ID)
     backup.topic("orders")
     for value, fields in points:
         if fields.pop("is_trimmed", False):
@@ -38,7 +42,7 @@ def test_expiry_deletes_only_what_no_remaining_point_names():
     backup, chain = backup_with((b"a", {}), (b"b", {"is_trimmed": True, "is_full": True}), (b"c", {}))
     backup.store.put("data/a file of the user", [b"x"])
     before, unneeded = keys(backup), chain.state(1).live_keys()
-    DeleteExpired(replace(chain.latest(), oldest=2)).run(backup.store, ())
+    delete_expired(backup.store, BACKUP_ID, replace(chain.latest(), oldest=2))
     assert before - keys(backup) == unneeded
 
 
@@ -46,7 +50,7 @@ def test_expiry_keeps_the_objects_that_a_restore_has_named_again():
     backup, _ = backup_with((b"a", {}), (b"b", {"is_trimmed": True, "is_full": True}))
     restore_node(backup.store, force=True, point=1)
     latest = Chain(backup.store).latest()
-    DeleteExpired(replace(latest, oldest=2)).run(backup.store, ())
+    delete_expired(backup.store, BACKUP_ID, replace(latest, oldest=2))
     assert point_key(1) not in keys(backup)
     assert values(restore_node(backup.store, force=True, point=latest.number)[0]) == [b"a"]
 
@@ -55,12 +59,12 @@ def test_expiry_keeps_the_objects_that_a_restore_has_named_again():
 def test_the_oldest_point_is_a_full_one_from_which_a_complete_one_follows(seconds, oldest):
     full, incomplete = {"is_full": True}, {"is_full": True, "last_complete": 3}
     backup, chain = backup_with((b"a", {}), (b"b", {**full}), (b"c", {}), (b"d", incomplete), (b"e", {**full}))
-    assert FindOldest(chain.latest(), START_MS + 1000 * seconds).run(backup.store, ()).number == oldest
+    assert find_oldest(backup.store, chain.latest(), START_MS + 1000 * seconds).number == oldest
 
 
 def test_a_point_that_is_given_up_never_becomes_the_oldest_again():
     backup, chain = backup_with((b"a", {}), (b"b", {"is_full": True, "last_complete": 1}))
-    assert FindOldest(replace(chain.latest(), oldest=2), START_MS + 9000).run(backup.store, ()).number == 2
+    assert find_oldest(backup.store, replace(chain.latest(), oldest=2), START_MS + 9000).number == 2
 
 
 @pytest.mark.parametrize(
@@ -125,3 +129,24 @@ def test_a_conflict_with_a_write_that_has_not_landed_is_no_missing_point():
     conflict = patch.object(type(backup.store), "create", side_effect=ObjectExistsError("409"))
     with conflict, pytest.raises(ObjectExistsError):
         chain.append_encoded(2, b"point")
+
+
+def test_expiry_deletes_nothing_in_another_store():
+    backup, chain = backup_with((b"a", {}), (b"b", {"is_trimmed": True, "is_full": True}))
+    before = keys(backup)
+    with pytest.raises(WrongStoreError):
+        delete_expired(backup.store, bytes(16), replace(chain.latest(), oldest=2))
+    assert keys(backup) == before
+
+
+@pytest.mark.parametrize("case", ["expired", "within the window", "incomplete", "another writer"])
+def test_a_store_that_takes_no_write_loses_only_what_has_expired(case):
+    fields = {"stale": ((bytes(16), 0),), "last_complete": 1} if case == "incomplete" else {}
+    backup, chain = backup_with((b"a", {}), (b"b", {"is_trimmed": True, **fields}))
+    latest, unneeded = chain.latest(), chain.state(1).live_keys() - chain.state(2).live_keys()
+    if case == "another writer":
+        restore_node(backup.store, force=True, point=1)
+    before = keys(backup)
+    with patch.object(type(backup.store), "create", side_effect=StoreFullError("full")), suppress(StoreFullError):
+        expire_in_full_store(backup.store, BACKUP_ID, latest, latest.time_ms - (case == "within the window"))
+    assert unneeded and before - keys(backup) == (unneeded if case == "expired" else set())

@@ -27,7 +27,7 @@ def check_intact(cluster):
 
 
 @run()
-async def test_a_point_has_the_records_and_an_idle_node_makes_one_listing_per_minute(cluster):
+async def test_a_point_has_the_records_and_an_idle_node_makes_two_requests_per_minute(cluster):
     await cluster.create("orders")
     await cluster.produce("orders", b"one")
     await cluster.until_backed_up()
@@ -40,7 +40,7 @@ async def test_a_point_has_the_records_and_an_idle_node_makes_one_listing_per_mi
 
     cluster.store.counts.clear()
     await asyncio.sleep(130)
-    assert cluster.requests_count() == cluster.store.counts["store list"] == 2
+    assert cluster.store.counts == {"store list": 2, "store get": 2}
     assert cluster.running[0].node.broker.backup.age_s <= 5
 
 

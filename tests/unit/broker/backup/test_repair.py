@@ -99,7 +99,6 @@ async def test_points_after_the_store_was_emptied_do_not_name_the_lost_ones(clus
     await fill(cluster)
     lose("")(cluster)
     await cluster.produce("orders", b"later")
-    await cluster.until_state("damaged")
     await until_proven(cluster)
     await cluster.until_backed_up()
     latest = cluster.chain.latest()

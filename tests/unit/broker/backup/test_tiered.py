@@ -6,11 +6,15 @@ from unittest.mock import patch
 import pytest
 from msgspec.structs import replace
 
-from broker.backup import check_jobs
+from broker.backup import check_jobs, checker
+from broker.environment.store_clients import CONCURRENCY, Lane
+from restore.tiered import TieredAccess
+from restore.verification import verify
 from storage.backup.state import full_point
 from storage.producer_snapshot import encode_snapshot
 from storage.remote.location import parse_url
 from tests.simulation.loop import LifeClock
+from tests.simulation.object_store import _Requests
 from tests.support import requests_in_memory as requests
 from tests.unit.broker.backup.cluster import run
 from tests.unit.broker.backup.test_repair import check_stays_damaged, flipped
@@ -73,6 +77,7 @@ async def test_the_backup_is_not_proven_while_a_remote_segment_is_missing(cluste
     await cluster.until_backed_up()
     point = cluster.status().point
     await cluster.until(lambda: cluster.status().proven_point >= point)
+    await stop_copying(cluster)
     cluster.store.tamper(min(each for each in cluster.store.objects if each.endswith(".log")), None)
     status = await cluster.until_state("damaged")
     assert "offset 0 of events-0 is missing" in status.reason and status.proven_point == 0
@@ -114,6 +119,7 @@ def test_a_damaged_remote_segment_is_not_forgotten_when_the_next_check_reads_oth
             await cluster.produce("events", b"value %d" % number)
         await cluster.until(lambda: cluster.log("events").tiered_end_offset == 8)
         await cluster.until_backed_up()
+        await stop_copying(cluster)
         cluster.store.tamper(min(each for each in cluster.store.objects if each.endswith(".log")), b"short")
         await check_stays_damaged(cluster)
         cluster.store.restore_objects()
@@ -140,6 +146,11 @@ TIERED = {
     "log_initial_task_delay_ms": 0,
     "rlmm_config_remote_log_metadata_topic_num_partitions": 1,
 }
+
+
+async def stop_copying(cluster):
+    """Otherwise the leader replaces a lost copy from its disk."""
+    await cluster.leader("events").node.broker.tiering.copier.queue.close()
 
 
 async def create_tiered(cluster):
@@ -274,3 +285,64 @@ async def test_a_point_with_an_older_list_of_remote_segments_keeps_the_records_t
     assert cluster.values("events", partition) == values
     await cluster.start(lost)
     await cluster.until(lambda: cluster.backup_of("events", partition).tiered_end_offset == 8)
+
+
+def lose_segments(cluster):
+    for name in [each for each in cluster.store.objects if "/events-" in each]:
+        cluster.store.tamper(name, None)
+
+
+@pytest.mark.parametrize("size", [1, 2])
+def test_lost_remote_segments_that_are_still_on_disk_are_uploaded_again(size):
+    @run(size, **TIERED)
+    async def scenario(cluster):
+        await create_tiered(cluster)
+        lose_segments(cluster)
+        await cluster.until_state("damaged")
+        await cluster.until_state("ok")
+        await asyncio.sleep(20)
+        assert sum(each.endswith(".log") for each in cluster.store.objects) == 4
+        machine, latest = cluster.machines[0], cluster.chain.latest()
+        access = TieredAccess(machine._config, machine.disk, lambda location, _: cluster.store.view(location))
+        assert not verify(cluster.view, latest, latest.number, tiered=access).problems
+
+    scenario()
+
+
+@pytest.mark.parametrize("is_known", [True, False])
+def test_a_clean_stop_does_not_call_a_backup_with_lost_remote_segments_whole(caplog, is_known):
+    @run(**TIERED)
+    async def scenario(cluster):
+        await create_tiered(cluster)
+        await stop_copying(cluster)
+        lose_segments(cluster)
+        if is_known:
+            await cluster.until_state("damaged")
+        await cluster.stop(*cluster.machines)
+
+    with caplog.at_level("INFO"):
+        scenario()
+    assert "events-0 is missing. Keep the disks" in caplog.text and "has all records" not in caplog.text
+
+
+@run(**TIERED)
+async def test_points_continue_while_the_tiered_store_hangs(cluster):
+    await create_tiered(cluster)
+    slots = cluster.machines[0].node.broker.store_client()._slots[Lane.CONTROL]
+    for _ in range(CONCURRENCY[Lane.CONTROL]):
+        await slots.acquire()
+    with patch.object(checker, "SLOW_CHECK_S", 10):
+        assert "cannot be checked" in (await cluster.until_state("failing")).reason
+    await cluster.produce("events", b"meanwhile")
+    await cluster.until_backed_up()
+    assert cluster.values("events")[-1] == b"meanwhile"
+    slots.release()
+    await cluster.until_state("ok")
+
+
+@run(**TIERED)
+async def test_a_check_lists_only_the_folders_of_its_topics(cluster):
+    await create_tiered(cluster)
+    with patch.object(_Requests, "list", autospec=True, side_effect=_Requests.list) as listing:
+        await asyncio.sleep(20)
+    assert {call.args[1][:7] for call in listing.call_args_list if "tiered" in call.args[0]._root} == {"events-"}

@@ -63,7 +63,7 @@ async def test_a_deleted_topic_keeps_its_objects_until_the_metadata_is_current(c
     await asyncio.sleep(5)
     assert cluster.stored_offsets() == [0]
     is_current.return_value = True
-    await cluster.until(lambda: not cluster.store.objects)
+    await cluster.until(lambda: not cluster.segment_objects())
 
 
 @on_cluster()

@@ -165,10 +165,9 @@ def test_a_damaged_copy_is_made_again_before_the_local_segment_goes(damage):
 @on_cluster()
 async def test_a_store_that_loses_every_object_gets_few_copies(cluster):
     await cluster.create()
+    await asyncio.sleep(5)
+    cluster.store.loses_writes = True
     await cluster.write_segments(1)
-    uploads = []
-    cluster.store.change = lambda name, data: uploads.append(name)
-    cluster.store.objects.clear()
     await asyncio.sleep(60)
     assert len(cluster.tiering.metadata.segments_of(cluster.replica()).finished) == COPIES_MAX
     assert (cluster.log.local_start_offset, cluster.safeguards()) == (0, UNREADABLE)
@@ -185,7 +184,7 @@ def test_a_follower_with_another_store_keeps_its_segments():
         await asyncio.sleep(20)
         assert cluster.replica(follower).log.local_start_offset == 0
         assert (cluster.safeguards(leader), cluster.safeguards(follower)) == ([], UNREADABLE)
-        assert not follower.store.objects
+        assert not any(TOPIC in name for name in follower.store.objects)
 
     cluster.run(test)
 

@@ -216,7 +216,7 @@ async def test_retention_by_size_by_time_and_by_delete_records(cluster):
     assert await cluster.list_offset(-2) == 6
     assert await cluster.read(6) == values(6, 13)
     # The active segment is rolled and copied, and then expires too.
-    await cluster.until(lambda: cluster.log.log_start_offset == 13 and not cluster.store.objects)
+    await cluster.until(lambda: cluster.log.log_start_offset == 13 and not cluster.segment_objects())
 
 
 @pytest.mark.parametrize("keeps_power", [True, False])

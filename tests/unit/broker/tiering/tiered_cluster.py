@@ -7,6 +7,7 @@ import functools
 import random
 
 from protocol.errors import ErrorCode
+from protocol.extensions.files import TIERED_STORE_ID_PREFIX
 from protocol.messages.alter_partition_reassignments import (
     AlterPartitionReassignmentsRequest,
     AlterPartitionReassignmentsResponse,
@@ -75,6 +76,9 @@ class TieredCluster(VirtualCluster):
     def stored_offsets(self):
         """Returns the start offsets of the stored segments."""
         return sorted(int(name.rpartition("/")[2][:20]) for name in self.store.objects if name.endswith(".log"))
+
+    def segment_objects(self):
+        return [name for name in self.store.objects if TIERED_STORE_ID_PREFIX not in name]
 
     def objects_of(self, start_offset, suffix=""):
         return sorted(name for name in self.store.objects if f"/{start_offset:020d}-" in name and name.endswith(suffix))

@@ -9,13 +9,36 @@ from msgspec.structs import replace
 
 from protocol.records.crc import crc32c
 from storage.backup import encoding
-from storage.backup.data_objects import DataObjectEncoder, check_data_object
+from storage.backup.data_objects import _COUNT, _DATA, _ENTRY, DataObjectEncoder
 from storage.backup.encoding import BackupFormatError, decode_metadata, decode_point, encode_metadata, encode_point
 from storage.backup.points import PartitionBackup, Point, PointHeader, Range, point_key
 from storage.backup.state import BackupState, full_point, incremental_point, replay
 
 HEADER = PointHeader(number=1, base=1, time_ms=5, cluster_id="c", generation="g", generation_start=1, metadata_key="m")
 KEY = point_key(1)
+
+
+def check_data_object(key, data):
+    """Raises BackupFormatError unless every byte of the object is intact."""
+    encoding.check_header(_DATA, key, data)
+    view = memoryview(data)
+    count_at = len(view) - encoding.CHECKSUM.size - _COUNT.size
+    table_at = count_at - _COUNT.unpack_from(view, count_at)[0] * _ENTRY.size
+    covered = bytes(view[: encoding.HEADER.size]) + view[table_at : -encoding.CHECKSUM.size]
+    if (
+        table_at < encoding.HEADER.size
+        or crc32c(covered) != encoding.CHECKSUM.unpack(view[-encoding.CHECKSUM.size :])[0]
+    ):
+        raise BackupFormatError(f"{key} is damaged: the checksum of its table is wrong")
+    position = encoding.HEADER.size
+    for size, crc in _ENTRY.iter_unpack(view[table_at:count_at]):
+        if crc32c(view[position : position + size]) != crc:
+            raise BackupFormatError(f"{key} is damaged at byte {position}: the checksum of a range is wrong")
+        position += size
+    if position != table_at:
+        raise BackupFormatError(f"{key} is damaged: its ranges end at byte {position}, not at {table_at}")
+
+
 OBJECTS = {
     "point": (encode_point(Point(header=HEADER)), decode_point),
     "metadata": (encode_metadata([b"one", b"two"]), decode_metadata),

@@ -13,8 +13,14 @@ from broker.environment.environment import Environment, SystemClock, SystemRando
 from broker.environment.store_clients import Lane, ProcessStoreClient
 from storage.files import DiskFiles
 from storage.remote import cloud_store
-from storage.remote.errors import ObjectNotFoundError, StoreAccessError, StoreUnavailableError
-from storage.remote.jobs import PutObject
+from storage.remote.errors import (
+    ObjectArchivedError,
+    ObjectNotFoundError,
+    StoreAccessError,
+    StoreFullError,
+    StoreUnavailableError,
+)
+from storage.remote.jobs import PutObject, run_job
 from storage.remote.location import parse_url
 from storage.remote.opening import open_store
 
@@ -29,6 +35,7 @@ class Handler(BaseHTTPRequestHandler):
             body += piece
             time.sleep(self.server.pause_s)
         self.server.requests.append((self.command, self.path, self.headers.get("authorization", ""), body))
+        self.server.checksums.append("x-amz-checksum-sha256" in self.headers)
         status, code = self.server.script.pop(0) if self.server.script else (200, "")
         if status == SILENCE:
             self.server.ended.wait()
@@ -50,6 +57,7 @@ class Handler(BaseHTTPRequestHandler):
 def server():
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as made:
         made.requests, made.script, made.ended, made.pause_s = [], [], threading.Event(), 0
+        made.checksums = []
         thread = threading.Thread(target=made.serve_forever, args=(0.01,))
         thread.start()
         yield made
@@ -86,6 +94,8 @@ def test_a_throttled_write_is_repeated_and_errors_have_their_types(server, tmp_p
         ((404, "NoSuchKey"), ObjectNotFoundError, "cannot read key: it does not exist"),
         ((404, "ContainerNotFound"), StoreAccessError, "the bucket bucket does not exist at http://127.0.0.1"),
         ((403, "AccessDenied"), StoreAccessError, "are not allowed to read key"),
+        ((403, "InvalidObjectState"), ObjectArchivedError, "cannot read key: it is archived"),
+        ((409, "BlobArchived"), ObjectArchivedError, "cannot read key: it is archived"),
         ((403, "RequestTimeTooSkewed"), StoreAccessError, "clock differs"),
         ((400, "RequestTimeout"), StoreUnavailableError, "responds with 400 RequestTimeout"),
     ]:
@@ -155,3 +165,20 @@ def test_a_changed_credentials_file_takes_effect(server, tmp_path, monkeypatch):
     file.unlink()
     with pytest.raises(StoreAccessError, match="cannot read the credentials in"):
         store.put("key", [])
+
+
+@pytest.mark.parametrize("size", [1, 2 * PIECE_BYTES])
+def test_uploads_get_a_checksum_once_the_bucket_demands_one(server, tmp_path, size):
+    store = open_store(location_of("s3", server, tmp_path))
+    server.script = [(200, ""), (400, "InvalidRequest</Code><Message>Object Lock needs a checksum</Message><Code>")]
+    for _ in range(2):
+        run_job(PutObject("key", bytes(size)), store, ())
+    store.create("other", b"x")
+    assert server.checksums == [False, False, True, True]
+
+
+@pytest.mark.parametrize("response", [(403, "QuotaExceeded"), (400, "XMinioAdminBucketQuotaExceeded")])
+def test_a_full_bucket_is_named(server, tmp_path, response):
+    server.script = [response]
+    with pytest.raises(StoreFullError, match="the store is full"):
+        open_store(location_of("s3", server, tmp_path)).create("key", b"x")

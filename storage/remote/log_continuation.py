@@ -1,26 +1,31 @@
-"""Finds the remote segment after which the ranges of a tiered partition continue. Pure."""
+"""Finds and checks the remote segment after which a log continues, and the state with which it does."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from dataclasses import dataclass
+
 from protocol.errors import DecodeError
-from storage.backup.points import PartitionBackup
 from storage.checkpoints import decode_leader_epochs
+from storage.files import File
 from storage.producer_entry import ProducerStateEntry
 from storage.producer_snapshot import decode_snapshot
-from storage.remote.errors import CorruptObjectError
+from storage.remote.errors import CorruptObjectError, DamagedCopyError
+from storage.remote.object_store import ObjectStore
 from storage.remote.partition_state import Lineage, RemotePartition
-from storage.remote.segment_format import INDEXES_SUFFIX, SegmentIndexes, segment_name
+from storage.remote.segment_format import INDEXES_SUFFIX, KeyPair, SegmentIndexes, segment_name
+from storage.remote.segment_jobs import FetchIndexes, VerifySegment
 from storage.remote.segment_metadata import RemoteSegment
 
 
-def last_remote_segment(remote: RemotePartition, backup: PartitionBackup) -> RemoteSegment | None:
-    offset = backup.tiered_end_offset - 1
+def last_remote_segment(remote: RemotePartition, offset: int, log_end_offset: int) -> RemoteSegment | None:
+    """Returns the segment that has the last tiered offset of a log."""
     # After an unclean election the segments of the former leader remain for a while, with lower epochs.
     return max(
         (
             each
             for each in remote.ending_from(offset)
-            if each.start_offset <= offset and each.end_offset < backup.end_offset
+            if each.start_offset <= offset and each.end_offset < log_end_offset
         ),
         key=lambda each: (each.epoch_at(offset), -each.end_offset),
         default=None,
@@ -39,3 +44,19 @@ def state_at_end(segment: RemoteSegment, indexes: SegmentIndexes) -> tuple[Linea
     if lineage.epochs and not lineage.includes(segment):
         raise CorruptObjectError(f"{name} has the leader epochs of another log")
     return lineage, producers
+
+
+@dataclass(frozen=True, slots=True)
+class FindCopyDamage:
+    """Returns why a log could not be read from the segment or continue after it; an empty text if it could."""
+
+    segment: RemoteSegment
+    key_pairs: tuple[KeyPair, ...]
+
+    def run(self, store: ObjectStore, files: Sequence[File] = ()) -> str:
+        try:
+            VerifySegment(self.segment, self.key_pairs).run(store, files)
+            state_at_end(self.segment, FetchIndexes(self.segment, self.key_pairs).run(store, files))
+        except DamagedCopyError as error:
+            return str(error)
+        return ""

@@ -1,0 +1,45 @@
+"""Remembers across restarts which object store a URL has led to, in a file beside the metadata log."""
+
+from __future__ import annotations
+
+import logging
+from contextlib import suppress
+
+import msgspec
+
+from broker.environment.environment import Environment
+from storage.remote.location import StoreLocation
+
+logger = logging.getLogger(__name__)
+
+
+class KnownStore(msgspec.Struct, frozen=True, omit_defaults=True):
+    url: str
+    id: str = ""
+    """Empty if the URL is new."""
+    former_id: str = ""
+    """The store that this one has replaced at `replaced_ms`, for as long as that is reported."""
+    replaced_ms: int = 0
+
+
+class KnownStoreFile:
+    def __init__(self, environment: Environment, path: str, location: StoreLocation) -> None:
+        self._environment = environment
+        self._path = path
+        self.store = KnownStore(f"{location} at {location.endpoint}" if location.endpoint else str(location))
+        # Without the file, the contents of the store decide, as on a new broker.
+        with suppress(OSError, ValueError, msgspec.DecodeError):
+            found = msgspec.json.decode(environment.files.read_bytes(path), type=KnownStore)
+            if found.url == self.store.url:
+                self.store = found
+
+    async def remember(self, store_id: str, former_id: str = "", replaced_ms: int = 0) -> None:
+        store, environment = KnownStore(self.store.url, store_id, former_id, replaced_ms), self._environment
+        if store == self.store:
+            return
+        self.store = store
+        try:
+            await environment.executor.run(environment.files.write_atomically, self._path, msgspec.json.encode(store))
+        except OSError as error:
+            # A full disk must not stop the uploads that make room on it.
+            logger.warning("The id of the store is known only until the next restart: %s", error)

@@ -1,0 +1,59 @@
+"""The wall clock without its short steps, for retention and for the times of backup points.
+
+After a step it keeps following the monotonic clock, until the new time has lasted as long as the old one had, within
+two limits. A step that looks like a correction has to last only for the lower limit.
+"""
+
+from __future__ import annotations
+
+from broker.environment.environment import Clock
+
+
+class SteadyClock:
+    """A `Clock`. It notices a step only when it is read. Changes of up to `step_ms` are no steps."""
+
+    def __init__(self, clock: Clock, step_ms: int, shortest_wait_s: float, longest_wait_s: float) -> None:
+        self._clock = clock
+        self._step_ms = step_ms
+        self._shortest_wait_s = shortest_wait_s
+        self._longest_wait_s = longest_wait_s
+        self._trusted_s = self._stepped_s = clock.monotonic()
+        self._trusted_ms = self._former_ms = self._latest_ms = clock.wall_ms() - int(self._trusted_s * 1000)
+        """All three are differences between the wall clock and the monotonic clock."""
+        self._is_doubted = False
+        self.jumps = 0
+        """The number of steps that it has followed."""
+
+    @property
+    def ignored_ms(self) -> int:
+        """How far the wall clock was ahead of this one at the last reading."""
+        return self._latest_ms - self._trusted_ms
+
+    def doubt(self) -> None:
+        """Notes that another clock was ahead of this one, so that its next step is probably a correction."""
+        self._is_doubted = True
+
+    def monotonic(self) -> float:
+        return self._clock.monotonic()
+
+    def wall_ms(self) -> int:
+        wall_ms, now_s = self._clock.wall_ms(), self._clock.monotonic()
+        offset_ms = wall_ms - int(now_s * 1000)
+        if abs(offset_ms - self._latest_ms) > self._step_ms:
+            self._stepped_s = now_s
+        self._latest_ms = offset_ms
+        if abs(self.ignored_ms) > self._step_ms:
+            if now_s - self._stepped_s < self._wait_s(now_s):
+                return wall_ms - self.ignored_ms
+            self._former_ms = self._trusted_ms
+            self._trusted_s = now_s
+            self._is_doubted = False
+            self.jumps += 1
+        self._trusted_ms = offset_ms
+        return wall_ms
+
+    def _wait_s(self, now_s: float) -> float:
+        is_recent = now_s - self._trusted_s < self._longest_wait_s
+        if self._is_doubted or (is_recent and abs(self._latest_ms - self._former_ms) <= self._step_ms):
+            return self._shortest_wait_s
+        return max(self._shortest_wait_s, min(self._stepped_s - self._trusted_s, self._longest_wait_s))
