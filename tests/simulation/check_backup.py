@@ -15,14 +15,15 @@ from unittest.mock import patch
 
 from broker.backup.status import State
 from storage.backup.chain import Chain
-from storage.backup.encoding import decode_point
-from storage.backup.points import POINTS, PointHeader
+from storage.backup.encoding import decode_point, encode_backup_id
+from storage.backup.points import BACKUP_ID, POINTS, Point, PointHeader, point_key
 from storage.backup.state import BackupState
 from storage.remote.location import parse_url
 from tests.simulation.check import Check, running
 from tests.simulation.commit_history import CommitHistory
+from tests.simulation.loop import LifeClock
 from tests.simulation.object_store import SimulatedStore, StoreFaults
-from tests.simulation.plan import BACKUP_URL
+from tests.simulation.plan import BACKUP_PREFIX, BACKUP_URL
 from tests.simulation.restored_logs import Restored, problems_of, restore_point
 
 if TYPE_CHECKING:
@@ -58,6 +59,10 @@ class BackupCheck(Check):
         self._commits = self._history.partitions
         self._latest: PointHeader | None = None
         self._restored: list[Restored] = []
+        self._highest_ms = 0
+        """The latest time that a broker's clock has shown."""
+        self._first_unrestored = 1
+        self._needed: dict[int, set[str]] = {}
 
     @contextmanager
     def listening(self) -> Iterator[None]:
@@ -68,14 +73,45 @@ class BackupCheck(Check):
             yield
 
     def _on_change(self, name: str, data: bytes | None) -> None:
-        if data is None:
+        if data is not None and POINTS in name:
+            self._check_store_of(name, decode_point(name, data))
+        if not name.startswith(BACKUP_PREFIX):
+            self.world.counts["changes of other stores"] += 1
+        elif data is None:
             self.world.counts["expired objects"] += 1
+            self._on_deletion(name.removeprefix(BACKUP_PREFIX))
         elif self.store.objects.get(name, data) != data:
             self.violation(f"{name} is overwritten")
         elif POINTS in name:
             header, latest = decode_point(name, data).header, self._latest
             if latest is None or header.number >= latest.oldest:  # Otherwise a write has landed after its expiry.
                 self._on_point(header, latest)
+
+    def _on_deletion(self, key: str) -> None:
+        """In a full store, objects go before a point has given them up. Their points must have left the window."""
+        latest, chain = self._latest, Chain(self._view)
+        if latest is None or not self.world.counts["store full"]:
+            return
+        for number in range(self._first_unrestored, latest.number + 1):
+            if number not in self._needed:
+                state = chain.state(number)
+                self._needed[number] = state.live_keys() | set(map(point_key, range(state.header.base, number + 1)))
+        last = max(
+            (each for each in range(self._first_unrestored, latest.number + 1) if key in self._needed[each]), default=0
+        )
+        if last >= max(latest.last_complete, 1):
+            self.violation(f"{key} is deleted, which point {last} needs")
+        elif last:
+            self.world.counts["expiries without a write"] += 1
+            self._check_window(chain.point(last + 1).header)
+            self._restore(last + 1)
+
+    def _check_window(self, oldest: PointHeader, now_ms: int | None = None) -> None:
+        self.watch()
+        now_ms = now_ms or self._highest_ms
+        window_ms = int(self.world.plan.properties["barnabas.backup.window.ms"])
+        if now_ms - oldest.time_ms < window_ms and not self.world.counts["clock"]:
+            self.violation(f"the points from {oldest.number} on keep only {now_ms - oldest.time_ms} ms")
 
     def _on_point(self, header: PointHeader, latest: PointHeader | None) -> None:
         self.world.say(f"backup point {header.number}, {len(header.stale)} stale")
@@ -85,11 +121,10 @@ class BackupCheck(Check):
         if header.number != (1 if latest is None else latest.number + 1):
             self.violation(f"point {header.number} follows {latest}")
         if latest is not None and header.oldest > latest.oldest:
-            self._restore(range(latest.oldest, header.oldest))
-            kept_ms = header.time_ms - Chain(self._view).point(header.oldest).header.time_ms
-            window_ms = int(self.world.plan.properties["barnabas.backup.window.ms"])
-            if kept_ms < window_ms and not self.world.counts["clock"]:
-                self.violation(f"point {header.number} keeps only {kept_ms} ms")
+            self._restore(header.oldest)
+            oldest = header if header.oldest == header.number else Chain(self._view).point(header.oldest).header
+            # A repetition has the time of the point before.
+            self._check_window(oldest, None if header.time_ms == latest.time_ms else header.time_ms)
         if header.is_clean_stop:
             self.world.loop.at(self.world.loop.now, lambda: self._check_clean_stop(header))
 
@@ -105,7 +140,8 @@ class BackupCheck(Check):
             if backup.end_offset < (end := self._commits[key].ends[-1]):
                 yield f"point {header.number} ends at {backup.end_offset}, committed is {end}"
 
-    def _restore(self, numbers: range) -> None:
+    def _restore(self, end: int) -> None:
+        numbers, self._first_unrestored = range(self._first_unrestored, end), max(self._first_unrestored, end)
         self._history.is_paused = True
         try:
             for number in numbers:
@@ -114,6 +150,19 @@ class BackupCheck(Check):
             self.violation(f"point {number} does not restore: {error!r}")
         finally:
             self._history.is_paused = False
+
+    def watch(self) -> None:
+        clocks = (LifeClock(self.world.loop, each.life) for each in self.world.brokers if each.life)
+        self._highest_ms = max([self._highest_ms, *(each.wall_ms() for each in clocks)])
+
+    def _check_store_of(self, name: str, point: Point) -> None:
+        """A point must be in the store that has its objects."""
+        root, objects = name.partition(POINTS)[0], self.store.objects
+        if objects.get(root + BACKUP_ID) != encode_backup_id(point.header.backup_id):
+            self.violation(f"{name} was made for another store")
+        is_late = any(each > name for each in objects if each.startswith(root + POINTS))
+        if not is_late and any(root + each not in objects for each in (point.header.metadata_key, *point.object_sizes)):
+            self.violation(f"{name} names objects that its store lacks")
 
     def why_not_current(self) -> str:
         for machine, node in running(self.world.brokers):
@@ -126,7 +175,7 @@ class BackupCheck(Check):
     def finish(self) -> None:
         latest = self._latest
         assert latest is not None
-        self._restore(range(latest.oldest, latest.number + 1))
+        self._restore(latest.number + 1)
         batches = self._history.batches()
         for restored in self._restored:
             header = restored.state.header

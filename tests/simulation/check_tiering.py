@@ -76,6 +76,9 @@ class TieringCheck(Check):
                 if log.config.is_tiered and log.log_start_offset:
                     self.violation(f"{log!r} on {machine} has lost its start")
 
+    def has_remote_records(self) -> bool:
+        return any(self._checked.values())
+
     def whole_log(self, log: Log) -> bytes:
         """Returns the remote and the local batches."""
         return (self._remote_part(log) if log.config.is_tiered else b"") + whole_log(log)
@@ -102,7 +105,8 @@ class TieringCheck(Check):
             return ""
         if self.world.plan.is_combined:
             return self._why_not_copied()  # After a step of a clock, the remains of a failed copy may stay for hours.
-        stored = {name for name in self.world.store.objects if name.endswith(SUFFIXES) and name not in FOREIGN}
+        own = (name for name in self.world.store.objects if name.startswith(STORE_PREFIX) and name not in FOREIGN)
+        stored = {name for name in own if name.endswith(SUFFIXES)}
         for machine, node in running(self.world.brokers):
             assert node.broker.tiering is not None
             named: set[str] = set()

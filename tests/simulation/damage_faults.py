@@ -27,7 +27,7 @@ from tests.simulation.damage import Damage, choose_name, damage_file, damage_obj
 from tests.simulation.loop import WALL_START_MS
 from tests.simulation.machine import Machine
 from tests.simulation.operator_faults import OperatorFaults
-from tests.simulation.plan import RESERVED_BYTES, STORE_PREFIX
+from tests.simulation.plan import BACKUP_PREFIX, RESERVED_BYTES, STORE_PREFIX
 from tests.simulation.repair import repair
 
 CLOCK_STEPS_MS: Final = (-7_200_000, -300_000, 300_000, 7_200_000)
@@ -152,6 +152,27 @@ class DamageFaults(OperatorFaults):
         store.refuse(verb)
         self._later(lambda: store.refuse(None), 6.0, 2.0)
         return verb
+
+    def _fill_store(self) -> str | None:
+        """It may stay full for longer than the backup's window."""
+        store, free_bytes = self._world.store, self._rng.choice((-5_000, 0, 0, 1_500, 10_000))
+        store.capacity_bytes = store.used_bytes() + free_bytes
+        self._later(lambda: setattr(store, "capacity_bytes", None), 16.0, 4.0)
+        return f"but for {free_bytes} bytes"
+
+    def _refuse_reads(self) -> str | None:
+        self._world.store.refuse("get")
+        self._later(lambda: self._world.store.refuse(None), 6.0, 2.0)
+        return "of all objects"
+
+    def _swap_store(self) -> str | None:
+        world = self._world
+        prefix, other = STORE_PREFIX if world.plan.is_tiered else BACKUP_PREFIX, f"empty/{world.counts['swap_store']}/"
+        if world.plan.is_tiered and not world.tiering_check.has_remote_records():
+            return None  # Any store may become the cluster's then.
+        world.store.swap(prefix, other)
+        self._later(lambda: world.store.swap(prefix, None), 7.0, 1.0)
+        return f"for {other}"
 
     async def _fill_disks_in_outage(self) -> str | None:
         """The disks fill up while the store is down, and nobody frees any space. Copying must resume by itself."""

@@ -113,9 +113,14 @@ BACKUP_PROPERTIES: Final = {
 }
 BACKUP_FLOOR: Final = {"acknowledged": 100, "faults": 5, "leader changes": 1, "backup points": 8}
 BACKUP_FAULTS: Final = ("store_outage", "store_outage", "kill_store_process", "stop_all", "kill_first_broker") * 2
+UNRELIABLE_STORES: Final = range(6_500_000, 7_000_000)
+"""In this subset the store also fills up, refuses reads, and is swapped for an empty one and back."""
+UNRELIABLE_STORE_FAULTS: Final = ("fill_store", "refuse_reads", "swap_store")
 TIERED: Final = range(5_000_000, 6_000_000)
 """These seeds have tiered topics and a faulty object store. In turn they have transactions, a queue, the faults of
 operators, and topics that expire and are deleted."""
+UNRELIABLE_TIERED_STORES: Final = range(5_500_000, 6_000_000)
+"""This subset has the faults of UNRELIABLE_STORES too."""
 STORE_PREFIX: Final = "simulated/tiered/"
 STORE_FAULTS: Final = ("store_faults", "store_faults", "store_outage", "store_outage", "kill_store_process")
 COMBINED: Final = range(7_000_000, 8_000_000)
@@ -255,7 +260,7 @@ def _with_backup(seed: int, plan: Plan) -> Plan:
         faults=5,
         calm_s=2.5,
         floor={name: least for name, least in BACKUP_FLOOR.items() if has_several or name not in OF_SEVERAL_NODES},
-        more_kinds=BACKUP_FAULTS,
+        more_kinds=BACKUP_FAULTS + UNRELIABLE_STORE_FAULTS * 8 * (seed in UNRELIABLE_STORES),
         properties={**plan.properties, **BACKUP_PROPERTIES},
     )
 
@@ -290,7 +295,8 @@ def _with_tiering(seed: int, plan: Plan) -> Plan:
     plan = replace(
         plan, transactors=0, copiers=0, tables=0, recreators=0, members=0, committers=0, keeps_deletions=True
     )
-    plan = replace(plan, is_tiered=True, faults=7, calm_s=2.0, floor=floor, more_kinds=STORE_FAULTS * 2)
+    unreliable = UNRELIABLE_STORE_FAULTS * 4 * (seed in UNRELIABLE_TIERED_STORES)
+    plan = replace(plan, is_tiered=True, faults=7, calm_s=2.0, floor=floor, more_kinds=(STORE_FAULTS + unreliable) * 2)
     if seed % 4 == 0:
         return replace(plan, transactors=2)
     if seed % 4 == 1:
@@ -298,7 +304,9 @@ def _with_tiering(seed: int, plan: Plan) -> Plan:
     if seed % 4 == 2:
         plan = replace(plan, controllers=(1,), brokers=(2, 3, 4, 5), left_out=0, replication_factor=3, min_insync=2)
         kinds = ("reassign", "reassign", "depose", "replace_disk", "move_back", "kill_leader", "crash_at_step")
-        return replace(plan, kinds=(*kinds, *STORE_FAULTS[1:], *(("move_directory",) * 2 * (plan.directories - 1))))
+        return replace(
+            plan, kinds=(*kinds, *unreliable, *STORE_FAULTS[1:], *(("move_directory",) * 2 * (plan.directories - 1)))
+        )
     return replace(plan, recreators=1)
 
 

@@ -14,6 +14,8 @@ from tests.simulation.plan import (
     QUEUES,
     SCHEDULED,
     TIERED,
+    UNRELIABLE_STORES,
+    UNRELIABLE_TIERED_STORES,
     draw_plan,
 )
 from tests.simulation.planted import PLANTED
@@ -22,7 +24,7 @@ from tests.simulation.world import Result, World
 SHORT: Final = (
     4, 10, 13, 3, 9, 16, 27, 31, 39, 2003725, FOCUSED[2], QUEUES[1], QUEUES[3], SCHEDULED[1], ELECTIONS[9],
     ELECTIONS[23], BACKUPS[0], BACKUPS[1], TIERED[2], TIERED[3], COMBINED[310], COMBINED[330], COMBINED[332],
-    DAMAGED_BACKUPS[0],
+    DAMAGED_BACKUPS[0], UNRELIABLE_STORES[1],
 )  # fmt: skip
 """In `make test-all`, and a few in `make test`. Together they have most faults and every size of a cluster."""
 FIXED: Final = (
@@ -32,7 +34,9 @@ FIXED: Final = (
     *SCHEDULED[:30],
     *ELECTIONS[:60],
     *BACKUPS[:40],
+    *UNRELIABLE_STORES[:40],
     *TIERED[:20],
+    *UNRELIABLE_TIERED_STORES[:20],
     *COMBINED[:40],
     *DAMAGED_BACKUPS[:40],
 )
