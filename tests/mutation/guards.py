@@ -130,8 +130,7 @@ UNOBSERVABLE = {
     "RemoteParts._apply: replica.state.is_leader -> True": _CHECKED_AGAIN,
     "RemoteParts._apply: part.start_offset > log.log_start_offset -> True": _CHECKED_AGAIN,
     "SegmentReader._search_start: not position -> False": _SHORTCUT,
-    "DeleteExpired.run: expired -> True": _SHORTCUT,
-    "FindOldest.run: header.is_full -> False": "A full point is its own base.",
+    "find_oldest: header.is_full -> False": "A full point is its own base.",
     "_snapshots: 0 -> False": "A leader always has the start offset of its epoch, and False is 0.",
     "ReplicaPublisher._has_unknown_topic: not self._directories.of(partition_log).had_clean_shutdown -> True": (
         "After a clean shutdown, a log opens with its recovery point at its end."

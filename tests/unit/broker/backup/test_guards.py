@@ -150,3 +150,9 @@ def test_a_store_that_takes_no_write_loses_only_what_has_expired(case):
     with patch.object(type(backup.store), "create", side_effect=StoreFullError("full")), suppress(StoreFullError):
         expire_in_full_store(backup.store, BACKUP_ID, latest, latest.time_ms - (case == "within the window"))
     assert unneeded and before - keys(backup) == (unneeded if case == "expired" else set())
+
+
+def test_expiry_continues_after_the_oldest_points_are_gone():
+    backup, chain = backup_with((b"a", {}), (b"b", {}), (b"c", {"is_full": True}))
+    backup.store.delete([point_key(1)])
+    assert find_oldest(backup.store, chain.latest(), START_MS).number == 3

@@ -20,6 +20,8 @@ from tests.unit.broker.backup.test_repair import OFTEN, ROOT, VALUES, fill, unti
 from tests.unit.restore.backups import restore_node
 from tests.unit.restore.test_restoring import values
 
+pytestmark = pytest.mark.extended
+
 SHORT_WINDOW = {"barnabas_backup_interval_ms": 1000, "barnabas_backup_window_ms": 20_000}
 
 
