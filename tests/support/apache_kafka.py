@@ -106,13 +106,13 @@ class ApacheKafka(ServerProcess):
         if self.version == VERSION:
             run_java("kafka.tools.StorageTool", arguments)
         else:
-            self.storage_tool = [*self._java("64m"), "kafka.tools.StorageTool"]
+            self.storage_tool = [*self.java_command("64m"), "kafka.tools.StorageTool"]
             super().run_storage_tool(arguments)
 
     def command(self) -> list[str]:
-        return [*self._java(self.heap), "kafka.Kafka", str(self.write_properties())]
+        return [*self.java_command(self.heap), "kafka.Kafka", str(self.write_properties())]
 
-    def _java(self, heap: str) -> list[str]:
+    def java_command(self, heap: str) -> list[str]:
         path = f"{logger_jar()}:{kafka_libs(self.version)}/*"
         if "metric.reporters" in self.properties:
             path += f":{programs(self.version)}"

@@ -44,6 +44,7 @@ PROGRAMS = {
         "tests/support/*.java",
         "tests/oracle/[!s]*/*.java",
         "tests/oracle/security/*.java",
+        "tests/client_events/programs/*.java",
         "tests/cluster/**/*.java",
         "tests/ecosystem/*.java",
         "bench/*.java",

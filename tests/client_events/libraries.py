@@ -1,0 +1,74 @@
+"""The client libraries, and how their programs are built and started."""
+
+import fcntl
+import hashlib
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import Callable
+from pathlib import Path
+from typing import NamedTuple
+
+from tests.support.kafka_peer import java_command, logger_jar
+from tests.support.needs import needs_tool
+
+PROGRAMS = Path(__file__).parent / "programs"
+BUILD_DEADLINE_S = 900
+
+
+class Library(NamedTuple):
+    name: str
+    command: Callable[[str], list[str]]
+    acks_all: bool
+    """Whether its producer waits for all replicas by default. Otherwise any change of leader may lose records."""
+    starts_at_end: bool
+    """Whether its consumer by default ignores the existing records of a partition for which it has no offset."""
+
+
+def _build(name, *line):
+    """Runs the command in a cached copy of a program's folder, once for each version of its files."""
+    sources = sorted(path for path in (PROGRAMS / name).iterdir() if path.is_file())
+    digest = hashlib.sha256(b"".join(map(Path.read_bytes, sources))).hexdigest()[:16]
+    folder = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / f"barnabas/clients/{name}-{digest}"
+    needs_tool(shutil.which(line[0]) is not None, line[0])
+    folder.mkdir(parents=True, exist_ok=True)
+    with (folder / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (folder / "done").exists():
+            for source in sources:
+                shutil.copy(source, folder)
+            done = subprocess.run(line, cwd=folder, capture_output=True, text=True, timeout=BUILD_DEADLINE_S)
+            needs_tool(done.returncode == 0, f"the libraries of {name}; {line[0]} said: {done.stderr[-1000:]}")
+            (folder / "done").touch()
+    return folder
+
+
+def _java(_):
+    return java_command("JavaApplication", first=[logger_jar()])
+
+
+def _python(name):
+    return [sys.executable, str(PROGRAMS / "python_application.py"), name]
+
+
+def _go(name):
+    # Without optimization and debug information, the build is faster.
+    folder = _build("go", "go", "build", "-buildvcs=false", "-gcflags=all=-N -l -dwarf=false", "-o", "main")
+    return [str(folder / "main"), name]
+
+
+def _node(_):
+    return ["node", str(_build("kafkajs", "npm", "ci", "--ignore-scripts", "--no-audit") / "main.js")]
+
+
+LIBRARIES = (
+    Library("Java", _java, acks_all=True, starts_at_end=True),
+    Library("librdkafka", _python, acks_all=True, starts_at_end=True),
+    Library("kafka-python", _python, acks_all=True, starts_at_end=True),
+    Library("aiokafka", _python, acks_all=False, starts_at_end=True),
+    Library("franz-go", _go, acks_all=True, starts_at_end=False),
+    Library("Sarama", _go, acks_all=False, starts_at_end=True),
+    Library("kafka-go", _go, acks_all=False, starts_at_end=False),
+    Library("KafkaJS", _node, acks_all=True, starts_at_end=True),
+)

@@ -1,0 +1,160 @@
+"""The events. A scenario gets a new deployment, and yields the name of each event once it has happened."""
+
+from client.elections import elect_leaders
+from client.reassignments import reassign
+from client.topics import NewTopic, add_partitions, create_topics, delete_topics
+from protocol.ids import TopicPartition
+from tests.client_events.deployment import REPLICAS
+from tests.client_events.logs import DEADLINE_S
+from tests.support.needs import needs_tool
+from tests.support.small_disks import can_mount, filled, small_disk
+from tests.support.waiting import wait_until
+
+SCENARIOS = {}
+
+
+def scenario(function):
+    SCENARIOS[function.__name__] = function
+    return function
+
+
+@scenario
+def change_leaders(deployment):
+    """The group coordinators move too."""
+    with deployment.running(), deployment.connect() as client:
+        wanted = {partition: REPLICAS[each.leader_id % 3] for partition, each in deployment.logs.describe().items()}
+        assert not reassign(client, wanted)
+        elect_leaders(client, wanted)
+        deployment.await_metadata(
+            lambda found: all(found[each].leader_id == wanted[each][0] for each in wanted), "all leaders have changed"
+        )
+        yield "all leaders change"
+
+
+@scenario
+def restart_in_turn(deployment):
+    with deployment.running():
+        for node in deployment.nodes.values():
+            node.stop()
+            node.start()
+            deployment.await_in_sync()
+        yield "rolling restart"
+
+
+@scenario
+def kill_one(deployment):
+    with deployment.running():
+        deployment.nodes[1].kill()
+        yield "kill -9 of one node"
+        deployment.nodes[1].start()
+        deployment.await_in_sync()
+        yield "the killed node returns"
+
+
+@scenario
+def kill_all(deployment):
+    with deployment.running():
+        deployment.cluster.kill()
+        deployment.cluster.spawn()
+        for node in deployment.nodes.values():
+            node.await_ready()
+        deployment.await_in_sync()
+        yield "kill -9 of all nodes"
+
+
+@scenario
+def grow_topic(deployment):
+    with deployment.running(), deployment.connect() as client:
+        topics = [each.main_topic for each in deployment.applications]
+        add_partitions(client, dict.fromkeys(topics, 4))
+        _expect(deployment, [TopicPartition(topic, 3) for topic in topics])
+        yield "more partitions"
+
+
+@scenario
+def delete_topic(deployment):
+    """The new topic does not reach the consumers' old positions during the observation."""
+    with deployment.running(second_topics_start=3000):
+        _stop_writing_second_topics(deployment)
+        _delete_second_topics(deployment)
+        yield "a subscribed topic is deleted"
+        _create_second_topics(deployment)
+        yield "the deleted topic is created again"
+
+
+@scenario
+def replace_topic(deployment):
+    """The consumers' old positions are valid offsets of the new topic, so no fetch by name fails."""
+    with deployment.running():
+        _stop_writing_second_topics(deployment)
+        ends = deployment.logs.append(deployment.second_partitions)
+        with deployment.paused():
+            _delete_second_topics(deployment)
+            _create_second_topics(deployment)
+            deployment.logs.append(ends, max(ends.values()))
+        deployment.judged_from_start = deployment.second_partitions
+        yield "a topic is replaced by a longer one"
+
+
+@scenario
+def trim_topic(deployment):
+    with deployment.running():
+        partitions = deployment.judged_from_start = deployment.main_partitions
+        with deployment.paused():
+            for _ in range(3):  # Fetches that are already waiting get the first records.
+                ends = deployment.logs.append(partitions)
+            deployment.logs.append(partitions)
+            deployment.trim(ends)
+        yield "a trim passes the consumer"
+
+
+@scenario
+def fill_disk(deployment):
+    """Apache Kafka exits when its only disk is full, and is started again once there is space."""
+    needs_tool(can_mount(), "root, to mount a small disk")
+    node, disk = deployment.nodes[3], deployment.directory / "disk"
+    node.data = disk / "data"
+    with small_disk(disk, 64), deployment.running():
+        with filled(disk):
+            wait_until(
+                lambda: all(deployment.logs.describe()[each].leader_id != node.id for each in deployment.partitions),
+                "the full node leads no partition",
+                DEADLINE_S,
+            )
+            yield "one disk is full"
+        if node.is_kafka:
+            node.kill()
+            node.start()
+        deployment.await_in_sync()
+        yield "the full disk has space again"
+
+
+def _expect(deployment, partitions):
+    deployment.new_partitions = partitions
+    deployment.partitions = deployment.partitions + partitions
+    deployment.await_in_sync()
+
+
+def _stop_writing_second_topics(deployment):
+    for each in deployment.applications:
+        each.write_only_to(each.main_topic)
+    wait_until(lambda: not any(each.count_pending(each.second_topic) for each in deployment.applications))
+
+
+def _delete_second_topics(deployment):
+    with deployment.connect() as client:
+        delete_topics(client, [each.topic for each in deployment.second_partitions])
+    deployment.partitions = deployment.main_partitions
+    for each in deployment.applications:
+        deployment.removed.update(each.sent[each.second_topic])
+        deployment.logs.start_offsets.pop((each.second_topic, 0), None)
+
+
+def _create_second_topics(deployment):
+    """With auto-creation, some clients have created theirs already. The leader stays the same, because aiokafka may
+    otherwise keep asking the old one for offsets, depending on when it last fetched metadata."""
+    with deployment.connect() as client:
+        create_topics(client, [NewTopic(each.topic, assignment=REPLICAS[:1]) for each in deployment.second_partitions])
+    _expect(deployment, deployment.second_partitions)
+    for each in deployment.applications:
+        each.write_only_to(*each.topics)
