@@ -1,7 +1,7 @@
 """Clusters for Kafka's tests: `host DIRECTORY` answers requests, each an object of JSON in a line of its input.
 
     {"do": "form", "controllers": {ID: PROPERTIES}, "brokers": {ID: PROPERTIES}, "features": {NAME: LEVEL},
-     "is_static": whether the voters are fixed, "users": the values of `format --add-scram`}
+     "is_static": whether the voters are fixed}
     {"do": "add", "node": ID, "properties": PROPERTIES}   a broker, formatted and not started
     {"do": "start", "nodes": [ID, ...]}
     {"do": "stop", "node": ID}
@@ -55,14 +55,12 @@ class Host:
         brokers: Mapping[str, Properties],
         features: Mapping[str, int],
         is_static: bool,
-        users: Iterable[str] = (),
     ) -> dict[int, Properties]:
         self.end()
         roles = {int(node): BROKER for node in brokers}
         roles |= {int(node): COMBINED if node in brokers else CONTROLLER for node in controllers}
         self.cluster = Cluster(self.directory, roles, DEFAULTS, is_static=is_static)
         flags = [f"--feature={name}={level}" for name, level in features.items()]
-        flags += [f"--add-scram={user}" for user in users]
         for node in self.cluster.nodes.values():
             _configure(node, {**controllers.get(str(node.id), {}), **brokers.get(str(node.id), {})})
             node.format(*(self._of_quorum(flags) if node.is_controller else ()))
@@ -124,7 +122,7 @@ def _configure(node: ClusterNode, wanted: Mapping[str, str]) -> None:
     if extra.get("principal.builder.class") == listener_principals.JAVA_CLASS:
         del extra["principal.builder.class"]
         node.module = listener_principals.__name__
-    node.extra = {key: value.replace("\n", r"\n") for key, value in extra.items()}  # PEM has line breaks.
+    node.extra = extra
     node.flags = [f"--insecure-ignore={key}" for key in ONLY_SHOWN]
 
 
@@ -135,11 +133,13 @@ def _harness_listener(properties: Properties) -> Properties:
     protocols |= re.findall(r"(\w+):(\w+)", properties.get(PROTOCOL_MAP, ""))
     if all(protocols[name] == "PLAINTEXT" for name in names):
         return {}
-    return {
+    added = {
         "listeners": f"{properties['listeners']},HARNESS://localhost:0",
         PROTOCOL_MAP: ",".join(map(":".join, protocols.items())),
-        "super.users": f"{properties.get('super.users', '')};User:ANONYMOUS".lstrip(";"),
     }
+    if "super.users" in properties:
+        added["super.users"] = f"{properties['super.users']};User:ANONYMOUS"
+    return added
 
 
 def _with_ports(listeners: str, node: ClusterNode) -> str:

@@ -1,7 +1,7 @@
 """Selects the Kafka test classes to run.
 
-Classes are left out if no process outside the tests' JVM can serve them: they need their own clock or broker, the
-broker's log or JVM metrics, or the harness's TLS or SASL listeners.
+left_out.tsv says why the others are not selected. Read a class for addresses outside this machine before you add it,
+and mark such tests `not run` in reasons.tsv.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ _CLIENTS = "org.apache.kafka.clients"
 _TOOLS = "org.apache.kafka.tools"
 _STREAMS = "org.apache.kafka.streams.integration"
 _STREAMS_TOOL = f"{_TOOLS}.streams"
-STREAMS_PACKAGES = (_STREAMS, _STREAMS_TOOL, f"{_TOOLS}.ResetIntegrationTest")
+STREAMS_PACKAGES = (_STREAMS, _STREAMS_TOOL)
 """Their tests take the cluster of Kafka Streams' harness."""
 
 
@@ -32,6 +32,8 @@ CLIENTS = _classes(
     admin.StaticBrokerConfigTest admin.AutoTopicCreationTest admin.ClientTelemetryTest ClientRebootstrapTest
     MetadataVersionIntegrationTest consumer.PlaintextConsumerTest consumer.ShareConsumerTest
     consumer.ShareConsumerRackAwareTest consumer.ShareConsumerRackAwareTest$WithAssignmentBatchingDisabledTest
+    admin.DescribeAuthorizedOperationsTest admin.RackAwareAutoTopicCreationTest consumer.ConsumerBounceTest
+    consumer.SaslPlainPlaintextConsumerTest
     """,
 )
 SERVER = _classes(
@@ -48,6 +50,13 @@ SERVER = _classes(
     server.ShareGroupHeartbeatRequestTest$WithAssignmentBatchingDisabledTest
     server.StreamsGroupHeartbeatRequestTest$WithAssignmentBatchingDisabledTest
     """,
+) + _classes(
+    "org.apache.kafka.server",
+    """
+    BrokerRegistrationRequestTest CordonedLogDirsIntegrationTest EligibleLeaderReplicasIntegrationTest
+    LogManagerIntegrationTest MetadataRequestTest UncleanLeaderElectionTest config.DynamicConfigTest
+    log.LogAppendTimeTest quota.ClientQuotasRequestTest
+    """,
 )
 TOOLS = _classes(
     _TOOLS,
@@ -59,6 +68,7 @@ TOOLS = _classes(
     consumer.ConsoleConsumerTest MetadataQuorumCommandTest BrokerApiVersionsCommandTest GroupsCommandTest
     DeleteRecordsCommandTest UserScramCredentialsCommandTest LeaderElectionCommandTest
     reassign.ReassignPartitionsCommandTest
+    consumer.group.AuthorizerIntegrationTest
     """,
 )
 CORE = _classes(
@@ -73,6 +83,8 @@ CORE = _classes(
     server.AddPartitionsToTxnRequestServerTest server.ControllerMutationQuotaTest
     server.DelegationTokenRequestsOnPlainTextTest server.AlterUserScramCredentialsRequestTest
     server.DescribeUserScramCredentialsRequestTest network.DynamicConnectionQuotaTest api.AuthorizerIntegrationTest
+    admin.AddPartitionsTest api.TransactionsBounceTest server.FetchFromFollowerIntegrationTest server.ReplicaFetchTest
+    server.SaslApiVersionsRequestTest server.epoch.LeaderEpochIntegrationTest
     """,
 )
 STREAMS = _classes(

@@ -62,8 +62,12 @@ def test_no_reason_is_left_over() -> None:
     assert [reason.pattern for reason in table.reasons() if reason.is_run and reason not in used] == []
 
 
-def test_outcomes_are_of_classes_that_are_selected() -> None:
-    assert {test[0] for test in table.read_outcomes()} <= set(selected(list(SELECTIONS)))
+def test_outcomes_are_of_the_selected_classes() -> None:
+    assert {test[0] for test in table.read_outcomes()} == set(selected(list(SELECTIONS)))
+
+
+def test_no_class_is_both_selected_and_left_out() -> None:
+    assert not {name for names in table.read_left_out().values() for name in names} & set(selected(list(SELECTIONS)))
 
 
 def test_a_selection_stands_for_its_classes_and_a_class_for_itself() -> None:

@@ -50,23 +50,10 @@ abstract class QuorumTestHarness extends Logging {
       java.util.Map.of(id, ExternalCluster.textual(kraftControllerConfigs(testInfo).head)),
       java.util.Map.of,
       java.util.Map.of("transaction.version", transactions),
-      true,
-      scramUsers
+      true
     )
-    StandIns.registerMetrics(getClass)
     controller = StandIns.controller(nodes.get(id))
     controller.startup()
-  }
-
-  private def scramUsers: java.util.List[String] = {
-    var users = java.util.List.of[String]
-    addFormatterSettings(new Formatter {
-      override def setScramArguments(arguments: java.util.List[String]): Formatter = {
-        users = arguments
-        this
-      }
-    })
-    users
   }
 
   @AfterEach

@@ -1,7 +1,6 @@
 package org.apache.kafka.common.test;
 
 import java.util.HashMap;
-import java.util.List;
 import java.util.Map;
 import java.util.TreeMap;
 import java.util.stream.Collectors;
@@ -45,7 +44,7 @@ public class KafkaClusterTestKit implements AutoCloseable {
 
     public void format() {
         nodes = ExternalCluster.form(
-            propertiesOf(wanted.nodes.controllerNodes()), propertiesOf(wanted.nodes.brokerNodes()), Map.of(), true, List.of());
+            propertiesOf(wanted.nodes.controllerNodes()), propertiesOf(wanted.nodes.brokerNodes()), Map.of(), true);
     }
 
     private Map<Integer, Map<String, String>> propertiesOf(Map<Integer, TestKitNode> some) {

@@ -78,20 +78,16 @@ public final class ExternalCluster {
             Map<Integer, Map<String, String>> controllers,
             Map<Integer, Map<String, String>> brokers,
             Map<String, Short> features,
-            boolean isStatic,
-            List<String> scramUsers) {
+            boolean isStatic) {
         NODES.clear();
         RUNNING.clear();
         return nodes(ask(Map.of(
-            "do", "form", "controllers", controllers, "brokers", brokers, "features", features, "is_static", isStatic,
-            "users", scramUsers)));
+            "do", "form", "controllers", controllers, "brokers", brokers, "features", features, "is_static", isStatic)));
     }
 
     /** A further broker, which is not started. */
     public static Node add(int id, Map<?, ?> properties) {
-        Map<String, String> all = textual(properties);
-        all.computeIfAbsent("java.security.auth.login.config", System::getProperty);
-        return nodes(ask(Map.of("do", "add", "node", id, "properties", all))).get(id);
+        return nodes(ask(Map.of("do", "add", "node", id, "properties", textual(properties)))).get(id);
     }
 
     public static Map<String, String> textual(Map<?, ?> properties) {

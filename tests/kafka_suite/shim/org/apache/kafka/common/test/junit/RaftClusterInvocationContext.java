@@ -88,7 +88,7 @@ public class RaftClusterInvocationContext implements TestTemplateInvocationConte
             Map<Integer, Map<String, String>> ofControllers = ids(first, config.numControllers());
             ofBrokers.forEach((id, properties) -> properties.putAll(listenersAndDirectories(ofControllers.containsKey(id))));
             Map<Integer, ExternalCluster.Node> nodes =
-                ExternalCluster.form(ofControllers, ofBrokers, features(), !config.standalone(), List.of());
+                ExternalCluster.form(ofControllers, ofBrokers, features(), !config.standalone());
             ofControllers.keySet().forEach(id -> controllers.put(id, StandIns.controller(nodes.get(id))));
             ofBrokers.keySet().forEach(id -> brokers.put(id, StandIns.broker(nodes.get(id))));
             ExternalCluster.start(nodes.keySet());

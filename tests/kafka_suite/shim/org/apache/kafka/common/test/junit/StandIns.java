@@ -5,7 +5,6 @@ import static org.mockito.Mockito.mock;
 import static org.mockito.Mockito.withSettings;
 
 import java.io.File;
-import com.yammer.metrics.core.Gauge;
 import com.yammer.metrics.core.Meter;
 import com.yammer.metrics.core.Metric;
 import com.yammer.metrics.core.MetricsRegistry;
@@ -138,8 +137,6 @@ import scala.jdk.javaapi.CollectionConverters;
 public final class StandIns {
     private static final Map<String, String> OF_OFFSETS_TOPIC =
         Map.of("cleanup.policy", "compact", "compression.type", "producer", "segment.bytes", "104857600");
-    private static final String SOCKETS = "kafka_server_socket_server_metrics_";
-    private static final String EXPIRED_CONNECTIONS = "kafka_network_socketserver_expiredconnectionskilledcount ";
 
     private StandIns() {}
 
@@ -284,18 +281,9 @@ public final class StandIns {
         return Optional.of(inForce).filter(changed -> !changed.isEmpty()).map(GroupConfig::new);
     }
 
-    /** Those of the group coordinator and of re-authentication, from the node's page for Prometheus. */
+    /** Those of the group coordinator, from the node's page for Prometheus. */
     private static Metrics metrics(ExternalCluster.Node node) {
         return standIn(Metrics.class, Map.of(
-            "metrics", call -> {
-                if (!node.properties().containsKey("connections.max.reauth.ms"))
-                    throw new TestAbortedException("a node in a process of its own: no Metrics.metrics");
-                return Map.ofEntries(
-                    socketMetric(node, "expired-connections-killed-count", EXPIRED_CONNECTIONS),
-                    socketMetric(node, "successful-authentication-total", SOCKETS + "successful_authentication_total{"),
-                    socketMetric(node, "failed-authentication-total", SOCKETS + "failed_authentication_total{"),
-                    socketMetric(node, "failed-reauthentication-total", SOCKETS + "failed_reauthentication_total{"));
-            },
             "metricName", call -> {
                 if (!"group-coordinator-metrics".equals(call.getArgument(1)))
                     throw new TestAbortedException("a node in a process of its own: no Metrics of " + call.getArgument(1));
@@ -310,29 +298,18 @@ public final class StandIns {
         return valueOf(node, ("kafka_server_" + name.group() + "_" + name.name()).replace('-', '_') + labels);
     }
 
-    private static Map.Entry<MetricName, KafkaMetric> socketMetric(ExternalCluster.Node node, String name, String start) {
-        MetricName full = new MetricName(name, "socket-server-metrics", "", Map.of());
-        return Map.entry(full, standIn(KafkaMetric.class, Map.of(
-            "metricName", call -> full,
-            "metricValue", call -> (double) valueOf(node, start))));
-    }
-
     /** Some tests read the nodes' metrics from the registry of their own JVM, and clear that afterwards. */
     public static void registerMetrics(Class<?> test) throws ReflectiveOperationException {
         String name = test.getSimpleName();
         if (name.equals("ShareConsumerTest"))
-            register(Meter.class, "ShareGroupMetrics", "ackType=Renew", ExternalCluster.Node::isBroker,
+            registerMeter("ShareGroupMetrics", "ackType=Renew", ExternalCluster.Node::isBroker,
                 "kafka_server_sharegroupmetrics_recordacknowledgements_total{ackType=\"Renew\"} ");
         if (name.equals("UncleanLeaderElectionTest"))
-            register(Meter.class, "ControllerStats", "UncleanLeaderElectionsPerSec", node -> !node.isBroker(),
+            registerMeter("ControllerStats", "UncleanLeaderElectionsPerSec", node -> !node.isBroker(),
                 "kafka_controller_controllerstats_uncleanleaderelections_total ");
-        if (name.contains("EndToEndAuthorization"))
-            register(Gauge.class, "SocketServer", "ExpiredConnectionsKilledCount", ExternalCluster.Node::isBroker,
-                EXPIRED_CONNECTIONS);
     }
 
-    private static void register(
-            Class<? extends Metric> kind, String type, String shortName, Predicate<ExternalCluster.Node> hasIt, String start)
+    private static void registerMeter(String type, String shortName, Predicate<ExternalCluster.Node> hasIt, String start)
             throws ReflectiveOperationException {
         Answer<Long> total = call -> {
             long count = 0;
@@ -340,14 +317,13 @@ public final class StandIns {
                 count += valueOf(node, start);
             return count;
         };
-        Metric metric = standIn(kind, Map.of(
-            "stop", call -> null, "processWith", call -> null, "count", total, "value", call -> (double) total.answer(call)));
+        Meter meter = standIn(Meter.class, Map.of("stop", call -> null, "processWith", call -> null, "count", total));
         var name = new com.yammer.metrics.core.MetricName("kafka.server", type, shortName);
         MetricsRegistry registry = KafkaYammerMetrics.defaultRegistry();
         registry.removeMetric(name);
         Method add = MetricsRegistry.class.getDeclaredMethod("getOrAdd", name.getClass(), Metric.class);
         add.setAccessible(true);
-        add.invoke(registry, name, metric);
+        add.invoke(registry, name, meter);
     }
 
     /** The sum of the samples that begin with `start`. There must be one. */
