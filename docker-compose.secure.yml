@@ -43,6 +43,8 @@ x-cluster: &cluster
   KAFKA_SUPER_USERS: User:node1;User:node2;User:node3;User:admin
   KAFKA_DEFAULT_REPLICATION_FACTOR: 3
   KAFKA_MIN_INSYNC_REPLICAS: 2
+  # With FLUSH_MESSAGES=1, records are on disk before they are acknowledged. The default means never.
+  KAFKA_LOG_FLUSH_INTERVAL_MESSAGES: ${FLUSH_MESSAGES:-9223372036854775807}
   # The nodes report healthy only once the user and its ACLs exist.
   KAFKA_BARNABAS_APPLY_FILE: /cluster.yaml
 

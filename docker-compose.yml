@@ -30,6 +30,8 @@ x-cluster: &cluster
   KAFKA_INTER_BROKER_LISTENER_NAME: INTERNAL
   KAFKA_DEFAULT_REPLICATION_FACTOR: 3
   KAFKA_MIN_INSYNC_REPLICAS: 2
+  # With FLUSH_MESSAGES=1, records are on disk before they are acknowledged. The default means never.
+  KAFKA_LOG_FLUSH_INTERVAL_MESSAGES: ${FLUSH_MESSAGES:-9223372036854775807}
   # These cost nothing until their first request.
   KAFKA_GATEWAY_HOST: 0.0.0.0
   KAFKA_GATEWAY_REGISTRY_PORT: 8081

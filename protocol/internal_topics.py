@@ -12,6 +12,8 @@ from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_
 
 REMOTE_LOG_METADATA_TOPIC: Final = "__remote_log_metadata"
 SCHEMAS_TOPIC: Final = "_schemas"
+SCHEMAS_PRODUCER_ID: Final = 1 << 62
+"""Registries share this id, and use its sequence for conditional writes. Clusters count producer ids up from 0."""
 
 
 class InternalTopic(NamedTuple):

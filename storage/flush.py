@@ -69,6 +69,10 @@ class FlushJob:
         self._left_out: set[Segment] = set()
 
     @property
+    def only_syncs_batches(self) -> bool:
+        return not (self._sync_directory or self._sync_parent or self._sync_topic_id or self._snapshots or self.sealed)
+
+    @property
     def sealed(self) -> list[Segment]:
         """The segments whose index files are up to date after `run`."""
         return [segment for segment, is_sealed in self._segments if is_sealed and segment not in self._left_out]
@@ -96,9 +100,10 @@ class FlushJob:
     def _run(self) -> None:
         files = self._files
         path = f"{self._directory}/{LEADER_EPOCH_CHECKPOINT}"
-        with self._writing_epochs, self._rewriting():
-            if self._leader_epochs is not None:
-                _unless_gone(lambda data: files.write_atomically(path, data, sync_directory=False), self._leader_epochs)
+        with self._writing_epochs:
+            if (epochs := self._leader_epochs) is not None:
+                with self._rewriting():
+                    _unless_gone(lambda data: files.write_atomically(path, data, sync_directory=False), epochs)
         if self._sync_removals:
             # A truncated segment must not reappear beside its replacement.
             _unless_gone(files.sync_dir, self._directory)

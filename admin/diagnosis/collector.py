@@ -51,6 +51,7 @@ from client.tiered_storage import tiered_partitions_of
 from client.topics import describe_topics, find_hidden_topics
 from common.quantities import pluralize
 from protocol.errors import ErrorCode
+from protocol.extensions.log_recovery import RECOVERY_STATUS_KEY, RecoveryStatus
 from protocol.extensions.safeguards import SAFEGUARDS_KEY, Safeguard
 from protocol.extensions.tiering_status import STORE_ERROR_KEY
 from protocol.extensions.voter_conditions import is_certificate_expired, is_metadata_disk_full
@@ -187,8 +188,10 @@ class SnapshotCollector:
                 each.name for each in entries if each.name in broker.configs and each.config_source == DEFAULT
             ]
             listed = next((each.value for each in entries if each.name == SAFEGUARDS_KEY), None)
+            recovery = next((each.value for each in entries if each.name == RECOVERY_STATUS_KEY), None)
             try:
                 broker.safeguards = msgspec.json.decode(listed or "[]", type=list[Safeguard])
+                broker.recovery = msgspec.json.decode(recovery or "{}", type=RecoveryStatus)
             except msgspec.DecodeError as error:
                 self.snapshot.unknown[f"safeguards of broker {broker.id}"] = str(error)
 

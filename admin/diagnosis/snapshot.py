@@ -11,6 +11,7 @@ from typing import Final
 
 import msgspec
 
+from protocol.extensions.log_recovery import RecoveryStatus
 from protocol.extensions.safeguards import Safeguard
 from protocol.extensions.tiering_status import TieredPartition
 
@@ -106,6 +107,7 @@ class Broker(Struct):
     """The tiered partitions that it leads and that have segments to copy."""
     tiered_with_read_errors: list[TieredPartition] = []
     safeguards: list[Safeguard] = []
+    recovery: RecoveryStatus = RecoveryStatus()
 
 
 class Partition(Struct):

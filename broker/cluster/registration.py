@@ -31,6 +31,11 @@ from broker.metadata.registrations import Endpoint
 from common.peer_errors import LOG_AFTER_S, PeerErrorLog
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.full_directories import set_full_directories
+from protocol.extensions.log_recovery import (
+    IntactLogs,
+    LogReports,
+)
+from protocol.extensions.tags import Tag, encode_tag
 from protocol.features import VersionRange
 from protocol.ids import Uuid
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
@@ -91,6 +96,7 @@ class BrokerLifecycle:
         on_directory_unreported: Callable[[Uuid], None],
         cordoned_directories: Callable[[], Sequence[Uuid]] | None = None,
         full_directories: Callable[[], Set[Uuid]] = frozenset,
+        log_reports: Callable[[], LogReports | None] = lambda: None,
     ) -> None:
         """`metadata_offset` returns the last metadata offset that this node has published. `on_directory_unreported` is
         called if a failed directory cannot be reported to the controller in time. `cordoned_directories` is reported
@@ -105,6 +111,8 @@ class BrokerLifecycle:
         self._on_directory_unreported = on_directory_unreported
         self._cordoned_directories = cordoned_directories
         self._full_directories = full_directories
+        self._log_reports = log_reports
+        self._intact_logs: IntactLogs | None = None
         self._reported_full: Set[Uuid] = frozenset()
         self._state = BrokerState.NOT_RUNNING
         self._epoch = NO_EPOCH
@@ -134,7 +142,8 @@ class BrokerLifecycle:
         """The epoch of the last registration; -1 before the first."""
         return self._epoch
 
-    def start(self) -> None:
+    def start(self, intact_logs: IntactLogs | None = None) -> None:
+        self._intact_logs = intact_logs
         self._state = BrokerState.STARTING
         self._task = asyncio.get_running_loop().create_task(self._run())
 
@@ -171,7 +180,7 @@ class BrokerLifecycle:
         if leader_id is not None:
             self._wake.set()
 
-    def on_cordoned_change(self) -> None:
+    def send_heartbeat(self) -> None:
         self._wake.set()
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
@@ -306,6 +315,8 @@ class BrokerLifecycle:
             log_dirs=sorted(identity.directories),
             previous_broker_epoch=identity.previous_epoch,
         )
+        if self._intact_logs is not None:
+            encode_tag(request, Tag.INTACT_LOGS, self._intact_logs)
         response = await self._channel.send(request, timeout_s=self._registration_timeout_s)
         assert isinstance(response, BrokerRegistrationResponse)
         self._is_registered = True
@@ -326,6 +337,8 @@ class BrokerLifecycle:
             request.cordoned_log_dirs = list(self._cordoned_directories())
         self._reported_full = self._full_directories()
         set_full_directories(request, self._reported_full)
+        if self._is_ready and (reports := self._log_reports()) is not None:
+            encode_tag(request, Tag.LOG_REPORTS, reports)
         response = await self._channel.send(request, timeout_s=self._heartbeat_interval_s)
         assert isinstance(response, BrokerHeartbeatResponse)
         for directory in reported_offline:

@@ -14,12 +14,17 @@ from typing import Final
 from broker.controller import brokers, leadership
 from broker.controller.event_queue import Steps
 from broker.controller.heartbeats import BrokerControlState, BrokerHeartbeats, BrokerIncarnation
+from broker.controller.reported_logs import ReportedLogs
 from broker.controller.view import ActiveController, ControllerResult, MetadataQuorum, check_broker_epoch
 from broker.environment.environment import Clock
 from broker.metadata.image import MetadataImage
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.registrations import BrokerRegistration, Endpoint
 from protocol.extensions.full_directories import read_full_directories
+from protocol.extensions.log_recovery import (
+    LogReports,
+)
+from protocol.extensions.tags import Tag, decode_tag
 from protocol.ids import Uuid
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest
 from protocol.messages.broker_registration import BrokerRegistrationRequest
@@ -54,6 +59,7 @@ class BrokerSessions:
         self._registration_offsets: dict[int, int] = {}
         self.full_directories: dict[int, frozenset[Uuid]] = {}
         """Only brokers with a full disk have an entry."""
+        self.reported_logs = ReportedLogs(clock)
 
     def begin(self, image: MetadataImage) -> None:
         """The controller is about to become active with this image."""
@@ -66,6 +72,7 @@ class BrokerSessions:
         """The controller is no longer active."""
         self._registration_offsets.clear()
         self.full_directories.clear()
+        self.reported_logs = ReportedLogs(self._clock)
         self._heartbeats = BrokerHeartbeats(self._session_timeout_s)
 
     def _end_previous_session(self, image: MetadataImage) -> None:
@@ -79,6 +86,16 @@ class BrokerSessions:
             if isinstance(record, RegisterBrokerRecord):
                 self._registration_offsets[record.broker_id] = offset
                 self._heartbeats.forget_others(record.broker_id, record.broker_epoch)
+                self.reported_logs.update(record.broker_id, None)
+
+    def silent_brokers(self, image: MetadataImage) -> set[int]:
+        return {
+            broker.id
+            for broker in image.cluster.brokers.values()
+            if not broker.fenced
+            and broker.incarnation_id != self._local_incarnation
+            and self._heartbeats.is_silent(broker.id, broker.epoch)
+        }
 
     # ---- requests
 
@@ -109,6 +126,8 @@ class BrokerSessions:
         broker = view.image.cluster.brokers[request.broker_id]
         heartbeats.touch(broker.id, broker.epoch, self._clock.monotonic())
         self._note_full_directories(broker.id, read_full_directories(request))
+        reports = decode_tag(request, Tag.LOG_REPORTS, LogReports)
+        self.reported_logs.update(broker.id, reports)
         current = BrokerControlState.FENCED if broker.fenced else BrokerControlState.UNFENCED
         if heartbeats.is_shutting_down(broker.id, broker.epoch):
             current = BrokerControlState.CONTROLLED_SHUTDOWN
@@ -130,9 +149,16 @@ class BrokerSessions:
             heartbeats.end_controlled_shutdown(broker.id, broker.epoch)
         if broker.id in self.full_directories and following is BrokerControlState.UNFENCED:
             self._controller.do(self._move_leaders_off_full_disks(broker.id))
+        if reports is not None and current is following is BrokerControlState.UNFENCED:
+            self._controller.do(self._elect_reported(reports))
         if current is not following:
             logger.info("Broker %d goes from %s to %s.", broker.id, current.name, following.name)
         return ControllerResult(records, brokers.heartbeat_response(request, following, registration_offset))
+
+    def _elect_reported(self, reports: LogReports) -> Steps[None]:
+        records = yield from leadership.reported_log_records(self._controller.view, reports)
+        if records:
+            yield from self._controller.append(ControllerResult(records, None), "its replicas have reported their logs")
 
     def _note_full_directories(self, broker_id: int, full: frozenset[Uuid]) -> None:
         if full:

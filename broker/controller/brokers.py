@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
+from broker.controller.candidates import Restart, candidate_ids
 from broker.controller.event_queue import Steps
 from broker.controller.heartbeats import BrokerControlState
 from broker.controller.leadership import (
@@ -27,7 +28,7 @@ from broker.controller.leadership import (
 from broker.controller.view import ControllerResult, ControllerView
 from broker.metadata.image import MetadataImage
 from broker.metadata.image_records import VersionedRecord
-from broker.metadata.partitions import NO_LEADER, PartitionRegistration
+from broker.metadata.partitions import PartitionRegistration
 from broker.metadata.registrations import (
     MIGRATING_DIRECTORY,
     UNASSIGNED_DIRECTORY,
@@ -35,6 +36,10 @@ from broker.metadata.registrations import (
     is_reserved_directory,
 )
 from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.log_recovery import (
+    IntactLogs,
+)
+from protocol.extensions.tags import Tag, decode_tag
 from protocol.features import DISABLED, METADATA_VERSION, VersionRange
 from protocol.ids import Uuid
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
@@ -111,7 +116,11 @@ def register_broker(
             context.request_version >= FIRST_VERSION_WITH_PREVIOUS_EPOCH
             and stored_epoch == request.previous_broker_epoch
         )
-        records = yield from _previous_incarnation_records(view.after([registration]), record, existing, is_clean)
+        intact = decode_tag(request, Tag.INTACT_LOGS, IntactLogs)
+        restart = Restart(
+            request.broker_id, stored_epoch, is_clean, intact, existing is not None and existing.has_log_recovery
+        )
+        records = yield from _previous_incarnation_records(view.after([registration]), record, existing, restart)
     return ControllerResult([*records, registration], BrokerRegistrationResponse(broker_epoch=record.broker_epoch))
 
 
@@ -186,21 +195,21 @@ def _check_features(image: MetadataImage, request: BrokerRegistrationRequest, kr
 
 
 def _previous_incarnation_records(
-    view: ControllerView, new: RegisterBrokerRecord, previous: BrokerRegistration | None, is_clean: bool
+    view: ControllerView, new: RegisterBrokerRecord, previous: BrokerRegistration | None, restart: Restart
 ) -> Steps[list[VersionedRecord]]:
     """Returns records that take the previous incarnation out of the ISRs. It is no longer eligible either where it may
     have lost records: by an unclean shutdown, or with a log directory. `view` has the new registration."""
     broker_id = new.broker_id
 
     def may_lead(partition: PartitionRegistration) -> bool:
-        return broker_id in partition.isr or broker_id in partition.elr or broker_id in partition.last_known_elr
+        return broker_id in (*partition.isr, *partition.elr, *partition.last_known_elr, *candidate_ids(partition))
 
     # Brokers report new and moved logs with a delay, so any log may have been in a directory that is gone. Such a
     # replica leads only after the broker has reported it again.
     doubtful: tuple[Uuid, ...] = ()
     if previous is None:
         doubtful = (UNASSIGNED_DIRECTORY, *new.log_dirs)
-    elif not set(previous.directories) <= set(new.log_dirs) or (_is_of_restore(previous) and not is_clean):
+    elif not set(previous.directories) <= set(new.log_dirs) or (_is_of_restore(previous) and not restart.is_clean):
         doubtful = (UNASSIGNED_DIRECTORY, MIGRATING_DIRECTORY, *new.log_dirs)
     partitions = yield from concerned_partitions(view.image, may_lead)
     return (
@@ -208,7 +217,7 @@ def _previous_incarnation_records(
             view,
             partitions,
             broker_to_remove=broker_id,
-            broker_shut_down_uncleanly=NO_LEADER if is_clean else broker_id,
+            restart=restart,
             lost_directories=doubtful,
         )
     )

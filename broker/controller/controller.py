@@ -329,7 +329,15 @@ class Controller:
 
     @property
     def view(self) -> ControllerView:
-        return ControllerView(self._image, self._rules, self._settings, self.sessions.full_directories)
+        sessions = self.sessions
+        return ControllerView(
+            self._image,
+            self._rules,
+            self._settings,
+            sessions.full_directories,
+            sessions.silent_brokers(self._image),
+            sessions.reported_logs,
+        )
 
     def append(self, outcome: ControllerResult[Any], reason: str) -> Steps[int]:
         """Replays the records into the speculative image and has them written. Returns the offset of the last one."""

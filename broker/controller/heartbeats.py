@@ -28,13 +28,14 @@ class BrokerControlState(Enum):
 
 
 class _Heartbeat:
-    __slots__ = ("contact_time_s", "controlled_shutdown_offset", "is_lost", "metadata_offset")
+    __slots__ = ("contact_time_s", "controlled_shutdown_offset", "is_heard", "is_lost", "metadata_offset")
 
     def __init__(self) -> None:
         self.contact_time_s: float | None = None
         self.metadata_offset = -1
         self.controlled_shutdown_offset = -1
         self.is_lost = False
+        self.is_heard = False
 
 
 class BrokerHeartbeats:
@@ -55,6 +56,12 @@ class BrokerHeartbeats:
         entry = self._entry(broker_id, epoch)
         entry.contact_time_s = now_s
         entry.is_lost = False
+        entry.is_heard = True
+
+    def is_silent(self, broker_id: int, epoch: int) -> bool:
+        """Whether the broker's session is all that suggests that it is alive, or has ended too."""
+        entry = self._brokers.get(BrokerIncarnation(broker_id, epoch))
+        return entry is None or not entry.is_heard or entry.is_lost or entry.contact_time_s is None
 
     def last_heartbeat_s(self, incarnation: BrokerIncarnation) -> float | None:
         entry = self._brokers.get(incarnation)

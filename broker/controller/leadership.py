@@ -11,6 +11,7 @@ from collections.abc import Callable, Collection, Iterable
 from functools import cache
 from typing import NamedTuple
 
+from broker.controller.candidates import Restart
 from broker.controller.event_queue import Steps
 from broker.controller.partition_change import ElectionType, PartitionChange
 from broker.controller.view import NO_ERROR, ControllerResult, ControllerView, ResultError
@@ -19,6 +20,9 @@ from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import NO_LEADER, PartitionRegistration, without
 from broker.metadata.registrations import LOST_DIRECTORY
 from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.log_recovery import (
+    LogReports,
+)
 from protocol.ids import Uuid
 from protocol.messages.elect_leaders import ElectLeadersRequest, ElectLeadersResponse
 
@@ -78,7 +82,7 @@ def leader_and_isr_records(
     *,
     broker_to_remove: int = NO_LEADER,
     broker_to_add: int = NO_LEADER,
-    broker_shut_down_uncleanly: int = NO_LEADER,
+    restart: Restart | None = None,
     lost_directories: Collection[Uuid] = (),
 ) -> Steps[list[VersionedRecord]]:
     """Returns the changes of `partitions` when one broker leaves them or comes back.
@@ -87,7 +91,7 @@ def leader_and_isr_records(
     broker that shut down uncleanly may have lost acknowledged records, so it leaves the ELR, too. Replicas of the
     broker to remove that are assigned to one of `lost_directories` are marked as lost.
     """
-    gone = (broker_to_remove, broker_shut_down_uncleanly)
+    gone = (broker_to_remove,)
 
     def is_acceptable(broker_id: int) -> bool:
         if broker_id in gone:
@@ -100,8 +104,9 @@ def leader_and_isr_records(
         change = PartitionChange(view, topic, partition_id, partition, is_acceptable)
         if allows_unclean(topic.name):
             change.election = ElectionType.UNCLEAN
-        if broker_shut_down_uncleanly != NO_LEADER:
-            change.ineligible_replicas = (broker_shut_down_uncleanly,)
+        change.restart = restart
+        if restart is not None and not restart.is_clean:
+            change.ineligible_replicas = (restart.broker_id,)
         if lost_directories and partition.directory(broker_to_remove) in lost_directories:
             change.set_directory(broker_to_remove, LOST_DIRECTORY)
         change.isr = without(partition.isr, gone)
@@ -116,6 +121,17 @@ def records_without(view: ControllerView, broker_id: int) -> Steps[list[Versione
     """Returns the changes of all partitions that the broker is in sync for, as it leaves them."""
     partitions = yield from concerned_partitions(view.image, has_in_sync(broker_id))
     return (yield from leader_and_isr_records(view, partitions, broker_to_remove=broker_id))
+
+
+def reported_log_records(view: ControllerView, reports: LogReports) -> Steps[list[VersionedRecord]]:
+    """Returns the elections that a broker's reports allow by now."""
+    partitions = []
+    for report in reports.logs:
+        topic = view.image.topics.by_id.get(report.topic_id)
+        if topic is not None and report.partition in topic.partitions:
+            partitions.append(PartitionRef(topic, report.partition, topic.partitions[report.partition]))
+        yield
+    return (yield from leader_and_isr_records(view, partitions))
 
 
 def full_disk_records(view: ControllerView, broker_id: int) -> Steps[list[VersionedRecord]]:
@@ -144,7 +160,7 @@ def full_disk_records(view: ControllerView, broker_id: int) -> Steps[list[Versio
 def elect_leaders(view: ControllerView, request: ElectLeadersRequest) -> Steps[ControllerResult[ElectLeadersResponse]]:
     if request.election_type not in (PREFERRED_ELECTION, UNCLEAN_ELECTION):
         raise ApiError(ErrorCode.INVALID_REQUEST, f"{request.election_type} is not a valid election type.")
-    election = ElectionType.UNCLEAN if request.election_type == UNCLEAN_ELECTION else ElectionType.PREFERRED
+    election = ElectionType.FORCED if request.election_type == UNCLEAN_ELECTION else ElectionType.PREFERRED
     records: list[VersionedRecord] = []
     response = ElectLeadersResponse()
     wanted: Iterable[tuple[str, Iterable[int]]]
@@ -178,7 +194,7 @@ def _elect_leader(
     partition = topic.partitions.get(partition_id)
     if partition is None:
         return ResultError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"There is no partition {name}-{partition_id}.")
-    if partition.has_leader if election is ElectionType.UNCLEAN else partition.has_preferred_leader:
+    if partition.has_leader if election is not ElectionType.PREFERRED else partition.has_preferred_leader:
         return ResultError(ErrorCode.ELECTION_NOT_NEEDED, ErrorCode.ELECTION_NOT_NEEDED.message)
     change = PartitionChange(view, topic, partition_id, partition)
     change.election = election
@@ -186,7 +202,7 @@ def _elect_leader(
     if record is None:
         code = (
             ErrorCode.ELIGIBLE_LEADERS_NOT_AVAILABLE
-            if election is ElectionType.UNCLEAN
+            if election is not ElectionType.PREFERRED
             else ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE
         )
         return ResultError(code, code.message)

@@ -8,7 +8,8 @@ changed fields, or None. Invariants:
   shrinks the ISR to it and marks it as recovering;
 - the ELR has only replicas with all acknowledged records: they left the ISR when it was too small to acknowledge more,
   and have kept their log since;
-- if the ISR and the ELR are empty, every candidate has stopped uncleanly. The last known leader is then elected, but
+- if no replica qualifies, their logs are compared (longest_log.py), and a leader that may lack records is stored as a
+  loss. Beside brokers that report no logs, the last known leader is elected once the ISR and the ELR are empty, but
   never with a log that was created again;
 - a replica on a full disk is elected only if the partition would otherwise have no leader;
 - the leader epoch grows whenever the leader changes, and when a replica is dropped, so the dropped one is fenced off;
@@ -23,6 +24,8 @@ from collections.abc import Callable, Sequence
 from enum import Enum
 from typing import NamedTuple
 
+from broker.controller.candidates import Restart, can_compare_logs, update_candidates
+from broker.controller.longest_log import Completeness, ElectionState, add_loss, choose_leader
 from broker.controller.placement import default_directory
 from broker.controller.view import ControllerView
 from broker.metadata.image import TopicImage
@@ -31,11 +34,20 @@ from broker.metadata.partitions import (
     NO_LEADER,
     NO_LEADER_CHANGE,
     NO_RECOVERY_STATE_CHANGE,
+    RECOVERED,
     RECOVERING,
     PartitionRegistration,
     without,
 )
 from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.log_recovery import (
+    UNKNOWN,
+    Candidate,
+    LogReport,
+    Loss,
+    PendingElection,
+)
+from protocol.extensions.tags import Tag, encode_tag
 from protocol.features import MetadataVersion
 from protocol.ids import Uuid
 from protocol.metadata.topics import PartitionChangeRecord
@@ -44,7 +56,8 @@ from protocol.metadata.topics import PartitionChangeRecord
 class ElectionType(Enum):
     ONLINE = "keep the leader while it qualifies, else the first replica that does"
     PREFERRED = "the preferred replica if it qualifies, else as online"
-    UNCLEAN = "as online, and if none qualifies, the first live replica"
+    UNCLEAN = "as online, and if none qualifies, any live replica"
+    FORCED = "as unclean, without waiting for reports"
 
 
 class PartitionChange:
@@ -79,6 +92,10 @@ class PartitionChange:
         self.ineligible_replicas: tuple[int, ...] = ()
         """Replicas that may have lost records, such as by an unclean shutdown."""
         self._elr: tuple[int, ...] = partition.elr
+        self.restart: Restart | None = None
+        self._compares_logs = view.reported_logs is not None and can_compare_logs(self._cluster, partition.replicas)
+        self._candidates: list[Candidate] = []
+        self._losses = partition.losses
 
     def set_directory(self, broker_id: int, directory: Uuid) -> None:
         self._assigned[broker_id] = directory
@@ -89,9 +106,20 @@ class PartitionChange:
 
     def build(self) -> VersionedRecord | None:
         record = PartitionChangeRecord(partition_id=self._partition_id, topic_id=self._topic.id)
+        if self.restart is not None and self._partition.pending_election is None:
+            self._compares_logs &= self.restart.had_log_recovery
+        # Cancelling a reassignment uncleanly replaces the ISR.
+        is_replaced = bool(self.isr) and set(self.isr).isdisjoint((*self._partition.isr, *self._partition.elr))
+        if self._compares_logs and not is_replaced:
+            self._empty_doubtful_isr()
         self._complete_reassignment()
         self._update_elr()
+        if self._compares_logs:
+            self._update_candidates()
+            self._complete_last_loss()
         self._elect(record)
+        if self._compares_logs and is_replaced and self._losses == self._partition.losses:
+            self._note_loss(self.isr[0])
         if record.leader == NO_LEADER_CHANGE and not set(self._partition.replicas) <= set(self.replicas):
             record.leader = (
                 self._partition.leader
@@ -102,9 +130,131 @@ class PartitionChange:
         self._record_assignment(record)
         if self.recovery_state != self._partition.leader_recovery_state:
             record.leader_recovery_state = self.recovery_state
-        if _changes_nothing(record):
+        pending = self._pending_election(record) if self._compares_logs else None
+        if self._losses != self._partition.losses:
+            encode_tag(record, Tag.LOSSES, self._losses)
+        elif _changes_nothing(record) and pending == self._partition.pending_election:
             return None
+        if pending is not None:
+            encode_tag(record, Tag.PENDING_ELECTION, pending)
         return record, self._metadata_version.partition_record_version
+
+    @property
+    def _is_isr_stale(self) -> bool:
+        """Without ELR the stored ISR cannot be empty, so it keeps replicas that are only candidates."""
+        before = self._partition
+        return bool(before.isr) and not before.has_leader and before.pending_election is not None
+
+    def _empty_doubtful_isr(self) -> None:
+        """Hands no partition to brokers that may all be dead. They could acknowledge records as far as the metadata
+        knows, so the partition would depend on the last of them."""
+        if self._is_isr_stale:
+            self.isr = ()
+            self.ineligible_replicas = self._partition.isr
+        elif len(self.isr) < len(self._partition.isr) and all(each in self._view.silent_brokers for each in self.isr):
+            self.isr = ()
+
+    @property
+    def _may_acknowledge(self) -> bool:
+        return len(self.isr) >= (self._view.min_insync_replicas(self._topic.name) if self._elr_enabled else 1)
+
+    def _update_candidates(self) -> None:
+        before = self._partition
+        known = () if before.pending_election is None else before.pending_election.candidates
+        leaving = () if self._is_isr_stale else without((*before.isr, *before.elr), (*self.isr, *self._elr))
+        if self.restart is None or self.restart.is_clean:
+            # Kafka's rules keep these in the ELR, or as the last member of the ISR.
+            leaving = leaving if not self._elr_enabled and len(before.isr) > 1 else ()
+        if (known or leaving) and not self._may_acknowledge:
+            found = update_candidates(self._cluster, known, leaving, self.restart, (self._topic.id, self._partition_id))
+            self._candidates = [
+                each
+                for each in found
+                if each.broker_id in self.replicas and not self._is_directory_missing(each.broker_id)
+            ]
+
+    def _last_isr(self) -> tuple[int, ...]:
+        before = self._partition
+        if before.has_leader:
+            return before.leader, *without(before.isr, (before.leader,))
+        return () if before.pending_election is None else before.pending_election.last_isr
+
+    def _pending_election(self, record: PartitionChangeRecord) -> PendingElection | None:
+        candidates = tuple(each for each in self._candidates if each.broker_id not in self.isr)
+        if self._leader_after(record) != NO_LEADER:
+            return PendingElection((), candidates) if candidates and not self._may_acknowledge else None
+        last_isr = self._last_isr()
+        is_needed = not self.isr and (candidates or len(last_isr) > 1 or self._is_isr_stale)
+        return PendingElection(last_isr, candidates) if is_needed else None
+
+    def _leader_after(self, record: PartitionChangeRecord) -> int:
+        return self._partition.leader if record.leader == NO_LEADER_CHANGE else record.leader
+
+    def _reports(self, leader_epoch: int) -> tuple[dict[int, LogReport], float]:
+        assert self._view.reported_logs is not None
+        return self._view.reported_logs.find((self._topic.id, self._partition_id, leader_epoch))
+
+    def _elect_longest_log(self, replicas: Sequence[int]) -> tuple[int, bool]:
+        before = self._partition
+        if before.has_leader:
+            return NO_LEADER, False  # The replicas report their logs once those no longer change.
+        live = [each for each in replicas if self._can_lead(each)]
+        reports, waited_s = self._reports(before.leader_epoch)
+        last_isr = self._last_isr() or before.last_known_elr
+        members = {*self._elr, *self._last_known_leader(), *(each.broker_id for each in self._candidates)}
+        state = ElectionState(
+            replicas=tuple(replicas),
+            live=live,
+            reports={each: reports[each] for each in live if each in reports},
+            members=members,
+            intact=[
+                each.broker_id
+                for each in self._candidates
+                if each.intact_epoch == self._cluster.broker_epoch(each.broker_id)
+            ],
+            fallback=last_isr[0] if last_isr and last_isr[0] in members and set(self._elr) <= set(last_isr) else None,
+            waited_s=waited_s,
+        )
+        chosen = choose_leader(
+            state,
+            self._view.settings.election_wait_s,
+            allows_unclean=self._allows_unclean,
+            is_forced=self.election is ElectionType.FORCED,
+        )
+        if chosen is None:
+            return NO_LEADER, False
+        leader, completeness = chosen
+        self.isr = (leader,)
+        self._update_elr()
+        if completeness is not Completeness.COMPLETE:
+            self._note_loss(leader)
+        if completeness is not Completeness.UNCLEAN:
+            self.recovery_state = RECOVERED
+            self._complete_reassignment()
+            self._elr = tuple(each for each in self._elr if each in self.replicas)
+        return leader, completeness is Completeness.UNCLEAN
+
+    @property
+    def _allows_unclean(self) -> bool:
+        return self.election in (ElectionType.UNCLEAN, ElectionType.FORCED)
+
+    def _note_loss(self, leader: int) -> None:
+        """The leader's log defines the partition from now on, so no other replica counts as complete."""
+        assert self._view.reported_logs is not None
+        before = self._partition
+        report = None if before.has_leader else self._reports(before.leader_epoch)[0].get(leader)
+        end_offset = UNKNOWN if report is None else report.end_offset
+        loss = Loss(before.leader_epoch + 1, end_offset, self._view.reported_logs.time_ms)
+        self._losses = add_loss(self._losses, loss)
+        self._elr = ()
+        self._candidates = []
+
+    def _complete_last_loss(self) -> None:
+        """An operator can force an election before the new leader has reported its log."""
+        if self._losses and (last := self._losses[-1]).end_offset == UNKNOWN:
+            report = self._reports(last.leader_epoch)[0].get(self._partition.leader)
+            if report is not None:
+                self._losses = add_loss(self._losses, Loss(last.leader_epoch, report.end_offset, last.time_ms))
 
     def _complete_reassignment(self) -> None:
         completed = completed_reassignment(self.replicas, self.removing, self.adding, self.isr)
@@ -156,16 +306,20 @@ class PartitionChange:
         for replica in candidates:
             if self._qualifies(replica):
                 return replica, False
-        if self._can_elect_last_known_leader():
+        has_candidates = self._compares_logs and bool(self._partition.pending_election or self._candidates)
+        if not has_candidates and self._can_elect_last_known_leader():
             return self._partition.last_known_elr[0], True
-        if self.election is ElectionType.UNCLEAN:
+        if self._compares_logs:
+            return self._elect_longest_log(candidates)
+        if self._allows_unclean:
             for replica in candidates:
                 if self._can_lead(replica):
                     return replica, True
         return NO_LEADER, False
 
     def _qualifies(self, replica: int) -> bool:
-        in_sync = replica in self.isr or (not self.isr and replica in self._elr)
+        is_silent = self._compares_logs and replica in self._view.silent_brokers
+        in_sync = replica in self.isr or (not self.isr and replica in self._elr and not is_silent)
         return in_sync and self._can_lead(replica)
 
     def _is_full(self, replica: int) -> bool:
@@ -204,7 +358,7 @@ class PartitionChange:
 
     def _record_last_known_leader(self, record: PartitionChangeRecord) -> None:
         before = self._partition
-        leader = before.leader if record.leader == NO_LEADER_CHANGE else record.leader
+        leader = self._leader_after(record)
         is_needed = leader == NO_LEADER and (self._elr_enabled or not (before.isr or self.isr))
         last_known = self._last_known_leader() if is_needed else ()
         if last_known != before.last_known_elr:
@@ -216,8 +370,9 @@ class PartitionChange:
         before = self._partition
         last = self.isr[:1] or ((before.leader,) if before.has_leader else before.isr[:1] or before.last_known_elr)
         last = tuple(replica for replica in last if replica in self.replicas)
-        if self._elr and any(replica not in self._elr and self._is_directory_missing(replica) for replica in last):
-            return self._elr[-1:]
+        others = self._elr or tuple(each.broker_id for each in self._candidates)
+        if others and any(replica not in others and self._is_directory_missing(replica) for replica in last):
+            return others[-1:]
         return last
 
     def _record_assignment(self, record: PartitionChangeRecord) -> None:

@@ -12,6 +12,7 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+from broker.controller.candidates import candidate_ids
 from broker.controller.event_queue import Steps
 from broker.metadata.image import MetadataImage
 from broker.metadata.image_records import VersionedRecord
@@ -83,6 +84,9 @@ class PartitionChangeLogger:
             "by %s (%s)",
             logging.WARNING,
         )
+        self._incomplete = _ChangeCategory(
+            "{} more partitions are led by the longest log present", "on %s (%s)", logging.WARNING
+        )
         self._begun = _ChangeCategory("{} more partitions are being moved", "from %s to %s")
         self._done = _ChangeCategory("{} more partitions have been moved", "from %s to %s")
         self._cancelled = _ChangeCategory("The moves of {} more partitions are cancelled", "on %s")
@@ -115,7 +119,7 @@ class PartitionChangeLogger:
 
     @property
     def _kinds(self) -> tuple[_ChangeCategory, ...]:
-        return self._leaders, self._unclean, self._again, self._begun, self._done, self._cancelled
+        return self._leaders, self._unclean, self._again, self._incomplete, self._begun, self._done, self._cancelled
 
     def _end_period(self) -> None:
         self._period = None
@@ -130,10 +134,18 @@ class PartitionChangeLogger:
             self._leaders.log_change(
                 "The leader of %s-%d has changed from %s to %s: %s.", topic, number, was, new, reason
             )
-        elif is_last:
+        elif is_last and before.pending_election is None:
             self._again.log_change(
                 "%s-%d is led again by %s, its last leader, as no replica in sync has stopped cleanly: %s. Records "
                 "that its disk has not kept are lost.",
+                topic,
+                number,
+                new,
+                reason,
+            )
+        elif record.leader in candidate_ids(before):
+            self._incomplete.log_change(
+                "%s-%d is led by %s, the longest log present: %s. Records that only an absent replica has are lost.",
                 topic,
                 number,
                 new,

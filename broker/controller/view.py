@@ -13,6 +13,7 @@ from collections.abc import Mapping, Sequence, Set
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, Protocol, TypeVar
 
 from broker.controller.event_queue import Steps
+from broker.controller.reported_logs import ReportedLogs
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.dynamic_config import MIN_INSYNC_REPLICAS
 from broker.metadata.image import ConfigResource, MetadataImage
@@ -96,6 +97,7 @@ class ControllerSettings(NamedTuple):
     """None where there are no delegation tokens."""
     ignores_letter_case: bool = False
     """Whether this node's file system is case-insensitive."""
+    election_wait_s: float = 30.0
 
 
 class ControllerView(NamedTuple):
@@ -104,6 +106,9 @@ class ControllerView(NamedTuple):
     settings: ControllerSettings
     full_directories: Mapping[int, Set[Uuid]] = {}
     """The log directories that each broker reported as full in its last heartbeat. They are not in the metadata."""
+    silent_brokers: Set[int] = frozenset()
+    """Unfenced brokers that may be dead: this controller has had no heartbeat from them, or has lost them since."""
+    reported_logs: ReportedLogs | None = None
 
     def is_full(self, partition: PartitionRegistration, broker_id: int) -> bool:
         """Whether the broker's replica is on a full disk."""

@@ -15,6 +15,11 @@ from typing import Final
 import msgspec
 
 from broker.metadata.registrations import MIGRATING_DIRECTORY
+from protocol.extensions.log_recovery import (
+    Loss,
+    PendingElection,
+)
+from protocol.extensions.tags import Tag, decode_tag, encode_tag
 from protocol.features import MetadataVersion
 from protocol.ids import Uuid
 from protocol.metadata.topics import PartitionChangeRecord, PartitionRecord
@@ -26,6 +31,8 @@ NO_LEADER_CHANGE: Final = -2
 RECOVERED: Final = 0
 RECOVERING: Final = 1  # The leader was elected uncleanly, and has not finished its recovery.
 NO_RECOVERY_STATE_CHANGE: Final = -1
+
+_LOSSES: Final = tuple[Loss, ...]
 
 
 class PartitionRegistration(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -40,6 +47,9 @@ class PartitionRegistration(msgspec.Struct, frozen=True, kw_only=True, gc=False)
     leader_recovery_state: int = RECOVERED
     leader_epoch: int = 0
     partition_epoch: int = 0
+    pending_election: PendingElection | None = None
+    losses: tuple[Loss, ...] = ()
+    """Oldest first."""
 
     @classmethod
     def from_record(cls, record: PartitionRecord) -> PartitionRegistration:
@@ -55,6 +65,8 @@ class PartitionRegistration(msgspec.Struct, frozen=True, kw_only=True, gc=False)
             leader_recovery_state=_checked_recovery_state(record.leader_recovery_state),
             leader_epoch=record.leader_epoch,
             partition_epoch=record.partition_epoch,
+            pending_election=decode_tag(record, Tag.PENDING_ELECTION, PendingElection),
+            losses=decode_tag(record, Tag.LOSSES, _LOSSES) or (),
         )
 
     def merge(self, record: PartitionChangeRecord) -> PartitionRegistration:
@@ -82,6 +94,8 @@ class PartitionRegistration(msgspec.Struct, frozen=True, kw_only=True, gc=False)
             ),
             leader_epoch=self.leader_epoch + 1 if leader_changed else self.leader_epoch,
             partition_epoch=self.partition_epoch + 1,
+            pending_election=decode_tag(record, Tag.PENDING_ELECTION, PendingElection),
+            losses=decode_tag(record, Tag.LOSSES, _LOSSES) or self.losses,
         )
 
     def to_record(
@@ -104,6 +118,10 @@ class PartitionRegistration(msgspec.Struct, frozen=True, kw_only=True, gc=False)
         if elr_enabled:
             record.eligible_leader_replicas = list(self.elr) or None
             record.last_known_elr = list(self.last_known_elr) or None
+        if self.pending_election is not None:
+            encode_tag(record, Tag.PENDING_ELECTION, self.pending_election)
+        if self.losses:
+            encode_tag(record, Tag.LOSSES, self.losses)
         return record, metadata_version.partition_record_version
 
     @property

@@ -14,6 +14,9 @@ from typing import Final
 
 import msgspec
 
+from protocol.extensions.log_recovery import (
+    LOG_RECOVERY_FEATURE,
+)
 from protocol.features import MetadataVersion, VersionRange
 from protocol.ids import Uuid
 from protocol.metadata.brokers import RegisterBrokerRecord, RegisterControllerRecord
@@ -117,6 +120,11 @@ class BrokerRegistration(msgspec.Struct, frozen=True, kw_only=True):
         if not self.directories or self.cordoned_directories is None:
             return True
         return any(directory not in self.cordoned_directories for directory in self.directories)
+
+    @property
+    def has_log_recovery(self) -> bool:
+        """False for Apache Kafka and for older releases."""
+        return LOG_RECOVERY_FEATURE in self.supported_features
 
     def has_online_directory(self, directory: Uuid) -> bool:
         if directory in (UNASSIGNED_DIRECTORY, MIGRATING_DIRECTORY):

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from broker.network.peer import Peer
 
 RECONNECT_BACKOFF_S: Final = 0.05
+CHECKS_IN_FLIGHT: Final = 64
 SHARE_REQUESTS_IN_FLIGHT: Final = 8
 
 
@@ -95,6 +96,14 @@ def for_markers(
 ) -> BrokerLinks:
     """Connections to partition leaders, for WriteTxnMarkers."""
     return BrokerLinks(f"broker-{config.node_id}-txn-marker-sender", config, clock, random, on_attempt, security)
+
+
+def for_transaction_checks(
+    config: NodeConfig, clock: Clock, random: Random, on_attempt: OnAttempt, security: Outgoing
+) -> BrokerLinks:
+    """Connections between transaction coordinators and partition leaders, for syncs and for recovery from a loss."""
+    client_id = f"broker-{config.node_id}-txn-checks"
+    return BrokerLinks(client_id, config, clock, random, on_attempt, security, CHECKS_IN_FLIGHT)
 
 
 def for_share_groups(

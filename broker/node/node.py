@@ -52,7 +52,10 @@ from config.authorizer import allows_without_acl, has_authorizer, super_users
 from config.listeners import SECURITY_PROTOCOLS, Endpoint
 from config.node_config import NodeConfig
 from protocol.errors import DecodeError, StorageError
-from protocol.features import supported_features
+from protocol.extensions.log_recovery import (
+    LOG_RECOVERY_FEATURE,
+)
+from protocol.features import VersionRange, supported_features
 from protocol.ids import Uuid
 from raft.events import DuplicateNodeIdError, QuorumInvariantError
 from raft.quorum_state import QuorumStateError
@@ -265,14 +268,19 @@ class Node:
         await self.listeners.open_of_controller(self.controller_server)
 
     async def _start_broker(self, incarnation: Uuid) -> None:
+        needs_recovery = self._loading is None
         if self._loading is None:
             await self._unless_failed(self._until_replayed())
             self.dynamic_config.take(self.quorum.loader.image)
             self.broker.replica_publisher.foresee(self.quorum.loader.image)
             self._loading = asyncio.ensure_future(self._load_logs())
         await self._unless_failed(self._loading)
-        self.broker.lifecycle.start()
+        run_state, loader = self.broker.run_state, self.quorum.loader
+        self.broker.lifecycle.start(await run_state.find_intact_logs(loader.image) if needs_recovery else None)
         await self._unless_failed(self._until_registered(incarnation))
+        own = loader.broker(self._config.node_id)
+        assert own is not None
+        await run_state.begin(own.epoch)
         problem = problem_with_unknown_topics(self.directories, self.quorum.loader.image.topics)
         if problem is not None:
             raise StartupError(problem)
@@ -392,7 +400,7 @@ class Node:
             incarnation,
             self._registered_endpoints(is_controller=False),
             config.broker_rack,
-            supported_features(),
+            {**supported_features(), LOG_RECOVERY_FEATURE: VersionRange(0, 1)},
             [each.id for each in self.directories.directories.values() if each.id is not None],
             self._logs.previous_broker_epoch,
         )
@@ -529,12 +537,16 @@ class Node:
                 logs.give_up_recovery()
             await asyncio.gather(self._loading, return_exceptions=True)
         if not logs.is_loaded or self._fault is not None:
+            if logs.is_loaded:
+                await self.broker.run_state.remove(logs.directories.offline)
             logs.directories.release_locks()
             return
         await self.broker.replicas.finish_writes()
         if self._has_replicas:
             await self.broker.maintenance.checkpoint_high_watermarks()
         await logs.close(self.broker.lifecycle.broker_epoch)
+        if self.broker.lifecycle.broker_epoch >= 0:
+            await self.broker.run_state.remove(logs.directories.directories.values())
 
     def _on_fault(self, fault: BaseException) -> None:
         if self._fault is not None:

@@ -324,6 +324,7 @@ def _settings(config: NodeConfig, cluster_id: str, *, ignores_case: bool) -> Con
         voter_ids=tuple(voter.id for voter in config.controller_quorum_voters),
         tokens=_token_settings(config),
         ignores_letter_case=ignores_case,
+        election_wait_s=config.barnabas_election_wait_ms / 1000,
     )
 
 

@@ -42,7 +42,7 @@ from broker.replication.directories.missing_records import note_missing_start
 from broker.replication.partition import Partition
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
-from broker.replication.topic_settings import TopicSettings, effective_overrides, topic_settings
+from broker.replication.topic_settings import TopicSettings, always_synced_topics, effective_overrides, topic_settings
 from common.log_throttle import LogThrottle
 from config.dynamic import ConfigLayers
 from protocol.errors import ApiError, ErrorCode, StorageError
@@ -112,6 +112,7 @@ class ReplicaPublisher:
         self._executor = executor
         manager.moves.assign_directory = assign_directory
         self._image = EMPTY_IMAGE
+        self._synced_topics: set[str] = set()
         self._high_watermarks: dict[TopicPartition, int] = {}
         """The high watermarks that were checkpointed before this start; empty once the first image has been applied."""
         self._is_first = True
@@ -135,7 +136,7 @@ class ReplicaPublisher:
 
     def foresee(self, image: MetadataImage) -> None:
         """Sets the metadata used to open logs at startup. It equals the first published image, or is slightly older."""
-        self._image = image
+        self._set_image(image)
 
     def log_config(self, topic: str) -> LogConfig:
         """Returns the configuration with which to open a log at the start, as far as the metadata is known by then.
@@ -144,6 +145,8 @@ class ReplicaPublisher:
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> LongWork | None:
         self._image = image
+        if self._is_first or delta.topics_delta is not None:
+            self._set_image(image)
         self._manager.lost_leaders.on_metadata()
         is_first, self._is_first = self._is_first, False
         concerned = [] if delta.configs_delta is None or is_first else self._concerned_by(delta.configs_delta)
@@ -237,8 +240,19 @@ class ReplicaPublisher:
 
     # Configuration.
 
+    def is_synced(self, topic: str) -> bool:
+        return self._settings_of(topic).is_synced
+
+    def _set_image(self, image: MetadataImage) -> None:
+        self._image = image
+        synced = always_synced_topics(self._layers.effective, image)
+        self._has_new_defaults |= synced != self._synced_topics and not self._is_first
+        self._synced_topics = synced
+
     def _settings_of(self, topic: str) -> TopicSettings:
         overrides = effective_overrides(topic, self._image.configs.of_topic(topic))
+        if topic in self._synced_topics:
+            overrides = {**overrides, "flush.messages": "1"}
         key = tuple(sorted(overrides.items()))
         settings = self._settings.get(key)
         if settings is None:

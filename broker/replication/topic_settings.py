@@ -10,13 +10,14 @@ from typing import Final
 
 import msgspec
 
+from broker.metadata.image import MetadataImage
 from config.definition import ConfigValue, as_int, as_list
 from config.dynamic import ConfigLayers
 from config.node_config import NodeConfig
 from config.stored_settings import KEEPING_VALUES
 from config.tiered_topics import copy_lag, is_tiered_and_compacted, local_retention
-from protocol.coordinator.partitioning import SHARE_STATE_TOPIC
-from protocol.internal_topics import COORDINATOR_TOPICS, REMOTE_LOG_METADATA_TOPIC
+from protocol.coordinator.partitioning import SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
+from protocol.internal_topics import COORDINATOR_TOPICS, REMOTE_LOG_METADATA_TOPIC, SCHEMAS_TOPIC
 from protocol.records.compression import CompressionType
 from storage.log_config import LogConfig
 from storage.validation import CREATE_TIME, LOG_APPEND_TIME, ValidationRules
@@ -66,6 +67,16 @@ def effective_overrides(topic: str, overrides: Mapping[str, str]) -> Mapping[str
     if topic in COORDINATOR_TOPICS and "remote.storage.enable" in overrides:
         return {**overrides, "remote.storage.enable": "false"}
     return overrides
+
+
+def always_synced_topics(config: NodeConfig, image: MetadataImage) -> set[str]:
+    """Returns the topics that have flush.messages=1 regardless of their settings.
+
+    A lost schema would give its id to another one. A transaction log without a second replica has only its disk."""
+    topics = {SCHEMAS_TOPIC}
+    log = image.topics.by_name.get(TRANSACTION_STATE_TOPIC)
+    is_single = log is not None and any(len(each.replicas) == 1 for each in log.partitions.values())
+    return topics | {TRANSACTION_STATE_TOPIC} if is_single and config.barnabas_transaction_sync_enable else topics
 
 
 def topic_settings(layers: ConfigLayers, overrides: Mapping[str, str]) -> TopicSettings:

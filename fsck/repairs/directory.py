@@ -26,6 +26,7 @@ from fsck.repairs.log import LogLocation, LogStep
 from fsck.repairs.salvage import plan_salvage
 from fsck.repairs.steps import LostRecords, Step, UnrepairedDamage
 from protocol.errors import ApiError, DecodeError, StorageError
+from protocol.extensions.files import RUN_STATE
 from protocol.ids import METADATA_TOPIC_NAME, TopicPartition, Uuid
 from storage.checkpoints import (
     CLEAN_SHUTDOWN,
@@ -398,6 +399,10 @@ def run_repair(
         try:
             if step.directory not in marks:
                 marks[step.directory] = _remove_clean_shutdown_file(files, step.directory, archive)
+            if step.lost and files.exists(proof := f"{step.directory}/{RUN_STATE}"):
+                archive.keep(RUN_STATE)
+                files.remove(proof)  # It would tell the controller that the crash lost nothing.
+                files.sync_dir(step.directory)
             step.run(archive)
         except (OSError, StorageError, ApiError, DecodeError) as error:
             failed.append(_describe_failure(step.path, error))

@@ -3,13 +3,25 @@
 from __future__ import annotations
 
 from enum import IntEnum
+from typing import TypeVar
 
+import msgspec
+
+from protocol.errors import DecodeError
 from protocol.schema import Message
+
+T = TypeVar("T")
 
 
 class Tag(IntEnum):
     DISK_FULL = 10_000
     CERTIFICATE_EXPIRED = 10_001
+    INTACT_LOGS = 10_002
+    LOG_REPORTS = 10_003
+    PENDING_ELECTION = 10_004
+    LOSSES = 10_005
+    TRANSACTION_CALL = 10_006
+    LAST_COMMIT = 10_007
 
 
 def set_tag(message: Message, tag: Tag, value: bytes = b"") -> None:
@@ -19,3 +31,16 @@ def set_tag(message: Message, tag: Tag, value: bytes = b"") -> None:
 def read_tag(message: Message, tag: Tag) -> bytes | None:
     fields = message.unknown_tagged_fields
     return fields.get(tag) if fields else None
+
+
+def encode_tag(message: Message, tag: Tag, value: object) -> None:
+    """Stores a structured value as MessagePack."""
+    set_tag(message, tag, msgspec.msgpack.encode(value))
+
+
+def decode_tag(message: Message, tag: Tag, kind: type[T]) -> T | None:
+    data = read_tag(message, tag)
+    try:
+        return None if data is None else msgspec.msgpack.decode(data, type=kind)
+    except msgspec.DecodeError as error:
+        raise DecodeError(f"tagged field {int(tag)} of {type(message).__name__}: {error}") from None

@@ -79,7 +79,7 @@ def drop_changes(elr):
 PLANTED = {
     "a replica without its directory stays eligible": (keep_replicas_without_directory, 2, "could be elected"),
     "the last leader is elected with an empty disk": (keep_last_leader_without_disk, 1, "could be elected"),
-    "an unclean stop is ignored": (ignore_in_registration("broker_shut_down_uncleanly"), 1, "could be elected"),
+    "an unclean stop is ignored": (ignore_in_registration("restart"), 1, "could be elected"),
     "a move is assumed to be reported": (ignore_in_registration("lost_directories"), 2, "could be elected"),
     "a lower minimum keeps the ELR": (drop_changes([]), 1, "could be elected"),
     "the leader does not know a higher minimum": (drop_changes(None), 1, "could be elected"),

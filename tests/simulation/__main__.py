@@ -19,8 +19,9 @@ from collections import Counter
 from pathlib import Path
 
 from tests.simulation.batch import run_batch, seed_range
+from tests.simulation.power_world import new_world
 from tests.simulation.seeds import CAUGHT_BY, FIXED, REGRESSIONS, catch
-from tests.simulation.world import Result, World
+from tests.simulation.world import Result
 
 
 def main() -> int:
@@ -46,7 +47,7 @@ def main() -> int:
 
     def run(seed: int) -> None:
         began_s = time.process_time()
-        result = World(seed, log=_print if options.verbose else None).run()
+        result = new_world(seed, log=_print if options.verbose else None).run()
         _report(result, time.process_time() - began_s)
         totals.update(result.counts)
         totals["seeds"] += 1

@@ -21,7 +21,8 @@ from pathlib import Path
 from typing import Any, Final
 
 from tests.simulation.faults import ALL
-from tests.simulation.world import Result, World
+from tests.simulation.power_world import new_world
+from tests.simulation.world import Result
 
 SEEDS_A_PROCESS: Final = 100
 COUNTED: Final = {
@@ -127,7 +128,7 @@ def _prepare() -> None:
 def _run_one(seed: int, commit: str) -> tuple[Line, list[str]]:
     events: list[str] = []
     wall_s, cpu_s = time.monotonic(), time.process_time()
-    world = World(seed, log=events.append)
+    world = new_world(seed, log=events.append)
     try:
         result = world.run()
     except Exception:

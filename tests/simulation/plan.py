@@ -127,6 +127,9 @@ COMBINED: Final = range(7_000_000, 8_000_000)
 """These seeds have a random subset of the features, a light load, and faults that damage files and objects."""
 DAMAGED_BACKUPS: Final = range(7_500_000, 8_000_000)
 """This subset always has a backup, and only the cluster repairs the damage to its objects."""
+POWER: Final = range(8_000_000, 9_000_000)
+"""These seeds have no `Plan`: see power_world.py."""
+POWER_FLOOR: Final = {"acknowledged": 25, "faults": 4, "commits": 10}
 COMBINED_FLOOR: Final = {"acknowledged": 100, "faults": 3}
 RESERVED_BYTES: Final = 256 << 10
 COMBINED_PROPERTIES: Final = {
@@ -283,6 +286,8 @@ def _left_out(seed: int) -> tuple[str, ...]:
 
 def counts_for(seed: int) -> dict[str, int]:
     """Returns the minimum of each event for a run of this seed to count."""
+    if seed in POWER:
+        return POWER_FLOOR
     if seed in BACKUPS:
         return BACKUP_FLOOR
     if seed in COMBINED:

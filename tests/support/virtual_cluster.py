@@ -20,9 +20,11 @@ CLUSTER_ID = "MkU3OEVBNTcwNTJENDM2Qg"
 class VirtualCluster:
     """Each node is a broker and a controller."""
 
-    def __init__(self, size: int, properties: Mapping[str, str]) -> None:
+    def __init__(
+        self, size: int, properties: Mapping[str, str], *, seed: int = 0, levels: Mapping[str, int] | None = None
+    ) -> None:
         self.loop = VirtualLoop()
-        self._network = self.loop.network = Network(self.loop, random.Random(0))
+        self._network = self.loop.network = Network(self.loop, random.Random(seed))
         self._client_life = Life("client", "10.0.1.1")
         self.clock = LifeClock(self.loop, self._client_life)
         self._errors: list[str] = []
@@ -47,8 +49,10 @@ class VirtualCluster:
                 "node.id": str(each),
                 "listeners": f"PLAINTEXT://10.0.0.{each}:{PORT},CONTROLLER://10.0.0.{each}:9093",
             }
-            machine = Machine(self.loop, self._network, each, common | own, random.Random(each), self._errors.append)
-            machine.format(CLUSTER_ID, {}, None)
+            machine = Machine(
+                self.loop, self._network, each, common | own, random.Random(10 * seed + each), self._errors.append
+            )
+            machine.format(CLUSTER_ID, levels or {}, None)
             self.machines.append(machine)
 
     def run(self, test: Callable[[], Awaitable[None]]) -> None:

@@ -16,8 +16,8 @@ RETRY_S = 0.1
 
 
 class TopicCluster(VirtualCluster):
-    def __init__(self, size, properties):
-        super().__init__(size, properties)
+    def __init__(self, size, properties, **options):
+        super().__init__(size, properties, **options)
         self.nodes = {each.id: each for each in self.machines}
         self._connections = {}
 

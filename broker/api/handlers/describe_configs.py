@@ -24,6 +24,7 @@ from config.definition import Type
 from config.dynamic import ConfigEntry, ConfigSource
 from protocol.acls import Operation
 from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.log_recovery import RECOVERY_STATUS_KEY, RecoveryStatus
 from protocol.extensions.safeguards import SAFEGUARDS_KEY
 from protocol.extensions.tiering_status import PARTITIONS_KEY, STORE_ERROR_KEY, VERIFY_KEY
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
@@ -175,6 +176,8 @@ def _status(resource: Resource, context: AnyContext) -> list[Config]:
         entries = {**entries, STORE_ERROR_KEY: tier.status.store_error}
     if isinstance(context.node, NodeServices) and (active := context.node.replicas.safeguards.listed()):
         entries = {**entries, SAFEGUARDS_KEY: msgspec.json.encode(active).decode()}
+    if isinstance(context.node, NodeServices) and (status := context.node.log_reporter.status()) != RecoveryStatus():
+        entries = {**entries, RECOVERY_STATUS_KEY: msgspec.json.encode(status).decode()}
     return [
         _status_entry(name, value)
         for name, value in entries.items()

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import logging
 import struct
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence, Set
 from typing import TYPE_CHECKING, Any, Final
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup
@@ -18,6 +18,7 @@ from broker.coordinator.groups.classic.membership import Membership
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.expiry import DeletedTopics, OffsetExpiry
 from broker.coordinator.groups.group import STREAMS_RECORD_TYPES, Group, Groups, LazyGroupManager
+from broker.coordinator.groups.lost_offsets import LostOffsets
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.offset_records import offset_tombstones
 from broker.coordinator.groups.offset_requests import OffsetRequests
@@ -26,6 +27,7 @@ from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.groups.stale_commits import StaleCommits
 from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers
 from broker.environment.environment import Clock
+from broker.metadata.losses import Losses
 from protocol.coordinator.group import (
     LegacyOffsetCommitKey,
     LegacyOffsetCommitValue,
@@ -70,6 +72,7 @@ class GroupShard:
         counters: GroupCounters,
         topics: TopicMetadataCache,
         retention_clock: Clock,
+        losses: Losses,
     ) -> None:
         from broker.coordinator.groups.consumer.consumer_groups import ConsumerGroups  # a new node has no groups yet
         from broker.coordinator.groups.share.share_groups import ShareGroups
@@ -98,8 +101,16 @@ class GroupShard:
             *(kind.decoded_record_types for kind in self.groups.kinds)
         )
         self._stale_commits = StaleCommits(self.classic, self.consumer, self.store, topics, timers)
+        self._lost_offsets = LostOffsets(losses, self.store, self.classic, topics, timers)
         self.offsets = OffsetRequests(
-            self.groups, self.store, topics, self.classic.rebalances.on_commit, settings, counters, self._stale_commits
+            self.groups,
+            self.store,
+            topics,
+            self.classic.rebalances.on_commit,
+            settings,
+            counters,
+            self._stale_commits,
+            self._lost_offsets,
         )
         self._expiry = OffsetExpiry(
             topic_partition, self.groups, self.store, settings, timers, counters, retention_clock
@@ -200,7 +211,11 @@ class GroupShard:
             yield from kind.finish_loading(now_ms)
         yield from self._stale_commits.finish_loading()
         yield from self._remove_orphans()
+        self._lost_offsets.on_loaded()
         self._expiry.schedule()
+
+    def on_losses(self, partitions: Set[TopicPartition]) -> None:
+        self._lost_offsets.on_losses(partitions, self._end_offset)
 
     def _remove_orphans(self) -> Iterator[None]:
         """Removes offsets of topics that were deleted while no node had this shard, or before its node got to them.

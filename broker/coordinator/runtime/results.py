@@ -53,3 +53,7 @@ def concat_results(outcomes: Sequence[ResultOrFuture[list[T]]]) -> ResultOrFutur
 def map_result(outcome: ResultOrFuture[T], make: Callable[[T], R]) -> ResultOrFuture[R]:
     """Returns the response that `make` makes of this one."""
     return then(outcome, make) if isinstance(outcome, asyncio.Future) else make(outcome)
+
+
+async def resolve(outcome: ResultOrFuture[T]) -> T:
+    return await outcome if isinstance(outcome, asyncio.Future) else outcome

@@ -19,6 +19,9 @@ from typing import Final
 
 import msgspec
 
+from protocol.extensions.transaction_calls import (
+    Commit,
+)
 from protocol.ids import TopicPartition
 
 NO_PRODUCER_ID: Final = -1
@@ -83,6 +86,8 @@ class Transaction(msgspec.Struct, frozen=True, kw_only=True):
     last_update_ms: int
     client_version: int = 0
     """The transaction.version that the client has used."""
+    last_commit: Commit | None = None
+    """Kept until the next commit, for a partition that loses its marker."""
 
     @property
     def is_epoch_exhausted(self) -> bool:

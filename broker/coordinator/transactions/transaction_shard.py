@@ -7,19 +7,16 @@ A prepared transaction is completed in three steps: its record is committed, its
 that says so is appended. After a load, the coordinator starts again from the first step. Markers are never sent
 before the decision is committed, because they cannot be taken back. Counterpart: TransactionStateManager, and half
 of TransactionCoordinator.
-
-A record's key is a transactional id, and its value is the whole Transaction. Values have version 0 while
-transaction.version is 0, and 1 (KIP-915, KIP-890: tagged fields, the ids before and after) from then on. Partitions are
-sorted, where Kafka writes them in the order of a hash. Counterpart: TransactionLog.
 """
 
 from __future__ import annotations
 
 import logging
 from collections import deque
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence, Set
 from functools import partial
-from typing import Any, Final, NamedTuple
+from itertools import islice
+from typing import Any, Final, NamedTuple, TypeVar
 
 import msgspec
 
@@ -35,9 +32,12 @@ from broker.coordinator.transactions.decisions import (
     verify_partitions,
 )
 from broker.coordinator.transactions.listing import ListFilter
+from broker.coordinator.transactions.loss_recovery import LossRecovery, retire
+from broker.coordinator.transactions.partitions import Partitions, check_until
 from broker.coordinator.transactions.pending_markers import Markers, PendingMarkers
 from broker.coordinator.transactions.settings import TransactionSettings
 from broker.coordinator.transactions.transaction import (
+    EPOCH_BUMP_VERSION,
     NO_PRODUCER_EPOCH,
     NO_PRODUCER_ID,
     ProducerIdAndEpoch,
@@ -46,22 +46,31 @@ from broker.coordinator.transactions.transaction import (
     complete_end,
     identity_when_complete,
 )
+from broker.coordinator.transactions.transaction_records import record_of, tombstone, transaction_of
+from broker.metadata.losses import Adjustment
 from protocol.coordinator.serde import TRANSACTION_RECORDS, CoordinatorRecord
 from protocol.coordinator.transaction import TransactionLogKey, TransactionLogValue
-from protocol.errors import DecodeError, ErrorCode
+from protocol.errors import ErrorCode
+from protocol.extensions.transaction_calls import (
+    CheckResult,
+    Commit,
+    OpenTransaction,
+)
 from protocol.ids import TopicPartition, by_topic
 from protocol.messages.describe_transactions import DescribeTransactionsResponse
 from protocol.messages.list_transactions import ListTransactionsResponse
 from protocol.schema import Buffer
 
+T = TypeVar("T")
+
 logger = logging.getLogger(__name__)
 
 TIMEOUTS_KEY: Final = ("abort-timed-out",)
 EXPIRY_KEY: Final = ("expire-transactional-ids",)
+RECOVERY_KEY: Final = ("recover-from-loss",)
+RECOVERY_RETRY_MS: Final = 100
 IDS_PER_SLICE: Final = 200
 RETRY_MS: Final = 500
-
-FLEXIBLE_VALUE_TRANSACTION_VERSION: Final = 1
 
 
 class TransactionCounters:
@@ -90,6 +99,16 @@ class ProducerReply(NamedTuple):
     epoch: int = NO_PRODUCER_EPOCH
 
 
+class CheckedCommit(NamedTuple):
+    """The transaction as it was when its partitions were checked, and its first record in each."""
+
+    transaction: Transaction
+    starts: Sequence[OpenTransaction]
+
+
+_BUSY: Final = ErrorCode.CONCURRENT_TRANSACTIONS
+
+
 class TransactionShard:
     def __init__(
         self,
@@ -97,6 +116,7 @@ class TransactionShard:
         settings: TransactionSettings,
         timers: ShardTimers,
         markers: Markers,
+        partitions: Partitions,
         *,
         take_producer_id: TakeProducerId,
         transaction_version: Callable[[], int],
@@ -113,6 +133,8 @@ class TransactionShard:
         self._settings = settings
         self._timers = timers
         self._markers = markers
+        self._partitions = partitions
+        self.recovery = LossRecovery(topic_partition, self.transactions, partitions)
         self._take_producer_id = take_producer_id
         self._transaction_version = transaction_version
         self._coordinator_epoch = coordinator_epoch
@@ -138,6 +160,7 @@ class TransactionShard:
         if value is None:
             self.transactions.pop(transactional_id, None)
             self._ongoing.pop(transactional_id, None)
+            self.recovery.on_replay(transactional_id, offset)
             return
         assert isinstance(value, TransactionLogValue)
         announced = self._announced.get(id(value))
@@ -146,6 +169,8 @@ class TransactionShard:
         else:
             transaction = transaction_of(transactional_id, value)
         self.transactions[transactional_id] = transaction
+        if self.recovery.surviving_end or self.recovery.to_abort:
+            self.recovery.on_replay(transactional_id, offset)
         if transaction.state is TransactionState.ONGOING:
             self._ongoing[transactional_id] = None
         else:
@@ -167,9 +192,10 @@ class TransactionShard:
 
     def finish_loading(self, now_ms: int) -> Iterator[None]:
         for transaction in list(self.transactions.values()):
-            if transaction.state.is_prepared:
+            if self.recovery.on_loaded(transaction) and transaction.state.is_prepared:
                 self._complete_when_committed(transaction.transactional_id, 0)
             yield
+        self._schedule_recovery(0)
         self._schedule_timeouts()
         self._schedule_expiry()
 
@@ -177,12 +203,49 @@ class TransactionShard:
         for pending in self.completing.values():
             pending.cancel()
         self.completing.clear()
+        self.recovery.to_retire.clear()
+
+    # ---- after a loss
+
+    def on_losses(self, partitions: Set[TopicPartition]) -> None:
+        self.recovery.on_losses(self._ongoing, partitions)
+        self._schedule_recovery(0)
+
+    def _schedule_recovery(self, delay_ms: int) -> None:
+        if self.recovery.to_retire or self.recovery.to_abort:
+            self._timers.schedule(RECOVERY_KEY, delay_ms, self._recover)
+
+    def _recover(self, now_ms: int) -> CoordinatorResult[None]:
+        recovery, version = self.recovery, self._transaction_version()
+        retiring = islice(filter(recovery.can_retire, recovery.to_retire), IDS_PER_SLICE)
+        changed = [retire(self.transactions[each]) for each in retiring]
+        for each in islice(recovery.to_abort, IDS_PER_SLICE):
+            decision = abort_without_client(self.transactions[each], version, self._take_producer_id, now_ms)
+            if isinstance(decision, Transaction):
+                changed.append(decision)
+
+        def on_done(error: ErrorCode, now_ms: int) -> None:
+            for transactional_id in (each.transactional_id for each in changed):
+                if not recovery.is_pending(transactional_id):
+                    self._partitions.losses.report(Adjustment.PRODUCER, repr(transactional_id))
+                    self._on_decided(transactional_id, error)
+            self._schedule_recovery(RETRY_MS if error else 0 if changed else RECOVERY_RETRY_MS)
+
+        return CoordinatorResult(None, self._records(*changed), saw=(), is_atomic=False, on_done=on_done)
+
+    def _is_busy(self, transactional_id: str) -> bool:
+        """Whether the id has to wait for the recovery, or for the sync of its last completion."""
+        pending = self.completing.get(transactional_id)
+        is_syncing = pending is not None and pending.is_synced and not pending.remaining
+        return is_syncing or self.recovery.is_pending(transactional_id)
 
     # ---- requests
 
     def init_producer_id(
         self, transactional_id: str, timeout_ms: int, expected: ProducerIdAndEpoch | None, now_ms: int
     ) -> CoordinatorResult[ProducerReply]:
+        if self._is_busy(transactional_id):
+            return CoordinatorResult(ProducerReply(_BUSY), saw=())
         decision = init_producer_id(
             transactional_id,
             self.transactions.get(transactional_id),
@@ -208,6 +271,8 @@ class TransactionShard:
         client_version: int,
         now_ms: int,
     ) -> CoordinatorResult[ErrorCode]:
+        if self._is_busy(transactional_id):
+            return CoordinatorResult(_BUSY, saw=())
         decision = add_partitions(self.transactions.get(transactional_id), producer, partitions, client_version, now_ms)
         if isinstance(decision, ErrorCode):
             return CoordinatorResult(decision, saw=(transactional_id,))
@@ -216,14 +281,25 @@ class TransactionShard:
     def verify_partitions(
         self, transactional_id: str, producer: ProducerIdAndEpoch, partitions: frozenset[TopicPartition]
     ) -> CoordinatorResult[dict[TopicPartition, ErrorCode]]:
+        if self._is_busy(transactional_id):
+            return CoordinatorResult(dict.fromkeys(partitions, _BUSY), saw=())
         verified = verify_partitions(self.transactions.get(transactional_id), producer, partitions)
         errors = dict.fromkeys(partitions, verified) if isinstance(verified, ErrorCode) else verified
         return CoordinatorResult(errors, saw=(transactional_id,))
 
     def end_transaction(
-        self, transactional_id: str, producer: ProducerIdAndEpoch, is_commit: bool, client_version: int, now_ms: int
-    ) -> CoordinatorResult[ProducerReply]:
+        self,
+        transactional_id: str,
+        producer: ProducerIdAndEpoch,
+        is_commit: bool,
+        client_version: int,
+        checked: CheckedCommit | None,
+        now_ms: int,
+    ) -> CoordinatorResult[ProducerReply | Transaction]:
+        """Replies with the transaction if its partitions have to be checked first."""
         transaction = self.transactions.get(transactional_id)
+        if self._is_busy(transactional_id):
+            return CoordinatorResult(ProducerReply(_BUSY), saw=())
         decision = end_transaction(transaction, producer, is_commit, client_version, self._take_producer_id, now_ms)
         if decision == ErrorCode.NONE:
             assert transaction is not None
@@ -231,6 +307,16 @@ class TransactionShard:
             return CoordinatorResult(reply, saw=(transactional_id,))
         if isinstance(decision, ErrorCode):
             return CoordinatorResult(ProducerReply(decision), saw=(transactional_id,))
+        if is_commit:
+            assert transaction is not None
+            own_epoch = transaction.epoch if client_version >= EPOCH_BUMP_VERSION else None
+            if checked is None and (own_epoch is None or self._partitions.needs_sync(transaction.partitions)):
+                return CoordinatorResult(transaction, saw=())
+            if checked is not None and checked.transaction is not transaction:
+                return CoordinatorResult(ProducerReply(_BUSY), saw=())
+            starts = tuple(checked.starts) if checked is not None and own_epoch is None else ()
+            commit = Commit(transaction.producer_id, own_epoch, starts) if self._partitions.can_recover else None
+            decision = msgspec.structs.replace(decision, last_commit=commit)
         return self._record_decision(decision, ProducerReply(ErrorCode.NONE, *identity_when_complete(decision)))
 
     def describe(self, transactional_id: str) -> CoordinatorResult[DescribeTransactionsResponse.TransactionState]:
@@ -284,7 +370,7 @@ class TransactionShard:
             self._announced[id(record.value)] = record.value, transaction
         return records
 
-    def _record_decision(self, transaction: Transaction, reply: ProducerReply) -> CoordinatorResult[ProducerReply]:
+    def _record_decision(self, transaction: Transaction, reply: T) -> CoordinatorResult[T]:
         transactional_id = transaction.transactional_id
         return CoordinatorResult(
             reply, self._records(transaction), on_done=lambda error, _: self._on_decided(transactional_id, error)
@@ -316,11 +402,34 @@ class TransactionShard:
         pending = PendingMarkers(transaction, self._coordinator_epoch, self._on_written)
         self.completing[transactional_id] = pending
         if pending.remaining:
-            self._markers.send(pending)
+            pending.is_synced = self._partitions.needs_sync(transaction.partitions)
+            self._after_sync(pending, (self.topic_partition,), self._markers.send)
         else:
             self._schedule_completion(pending, 0)
 
+    def _after_sync(
+        self, pending: PendingMarkers, partitions: Collection[TopicPartition], then: Callable[[PendingMarkers], None]
+    ) -> None:
+        def accept(found: CheckResult) -> bool:
+            if found is not None and not pending.is_cancelled:
+                then(pending)
+            return found is not None or pending.is_cancelled
+
+        if pending.is_synced:
+            check_until(partial(self._partitions.check, pending.producer_id, partitions, syncs=True), accept)
+        else:
+            then(pending)
+
     def _on_written(self, pending: PendingMarkers) -> None:
+        self._after_sync(pending, self.transactions[pending.transactional_id].partitions, self._complete_now)
+
+    def _on_completed(self, pending: PendingMarkers) -> None:
+        del self.completing[pending.transactional_id]
+        self._counters.count_completed(pending.is_commit)
+        if pending.on_completed is not None:
+            pending.on_completed()
+
+    def _complete_now(self, pending: PendingMarkers) -> None:
         # This is done at once, because the producer has to repeat all its requests until then.
         self._timers.run(_completion_key(pending), partial(self._complete, pending))
 
@@ -341,8 +450,7 @@ class TransactionShard:
                 self._counters.completions_retried += 1
                 self._schedule_completion(pending, RETRY_MS)
             else:
-                del self.completing[transactional_id]
-                self._counters.count_completed(pending.is_commit)
+                self._after_sync(pending, (self.topic_partition,), self._on_completed)
 
         return CoordinatorResult(None, self._records(complete_end(transaction, now_ms)), saw=(), on_done=on_done)
 
@@ -359,7 +467,7 @@ class TransactionShard:
         aborts: list[Transaction] = []
         for transactional_id in _slice(transactional_ids):
             transaction = self.transactions.get(transactional_id)
-            if transaction is None or not transaction.has_timed_out(now_ms):
+            if transaction is None or not transaction.has_timed_out(now_ms) or self._is_busy(transactional_id):
                 continue
             decision: Decision = abort_without_client(
                 transaction, self._transaction_version(), self._take_producer_id, now_ms
@@ -413,68 +521,3 @@ def _slice(transactional_ids: deque[str]) -> Sequence[str]:
     """Takes out as many ids as one loop iteration may deal with."""
     count = min(len(transactional_ids), IDS_PER_SLICE)
     return [transactional_ids.popleft() for _ in range(count)]
-
-
-def value_version(transaction_version: int) -> int:
-    return 1 if transaction_version >= FLEXIBLE_VALUE_TRANSACTION_VERSION else 0
-
-
-def record_of(transaction: Transaction, transaction_version: int) -> CoordinatorRecord:
-    version = value_version(transaction_version)
-    value = TransactionLogValue(
-        producer_id=transaction.producer_id,
-        producer_epoch=transaction.epoch,
-        transaction_timeout_ms=transaction.timeout_ms,
-        transaction_status=int(transaction.state),
-        transaction_partitions=_partitions_schema(transaction),
-        transaction_last_update_timestamp_ms=transaction.last_update_ms,
-        transaction_start_timestamp_ms=transaction.start_ms,
-    )
-    if version >= 1:
-        value.previous_producer_id = transaction.previous_producer_id
-        value.next_producer_id = transaction.next_producer_id
-        value.client_transaction_version = transaction.client_version
-        value.last_producer_epoch = transaction.last_epoch
-    return CoordinatorRecord(TransactionLogKey(transactional_id=transaction.transactional_id), value, version)
-
-
-def tombstone(transactional_id: str) -> CoordinatorRecord:
-    return CoordinatorRecord(TransactionLogKey(transactional_id=transactional_id), None, 0)
-
-
-def transaction_of(transactional_id: str, value: TransactionLogValue) -> Transaction:
-    """Makes a Transaction of a record. Raises DecodeError for a state that is never written."""
-    try:
-        state = TransactionState(value.transaction_status)
-    except ValueError:
-        raise DecodeError(f"{transactional_id!r} is in the unknown state {value.transaction_status}") from None
-    partitions: frozenset[TopicPartition] = frozenset()
-    if state is not TransactionState.EMPTY:
-        partitions = frozenset(
-            TopicPartition(topic.topic, index)
-            for topic in value.transaction_partitions or ()
-            for index in topic.partition_ids
-        )
-    return Transaction(
-        transactional_id=transactional_id,
-        producer_id=value.producer_id,
-        previous_producer_id=value.previous_producer_id,
-        next_producer_id=value.next_producer_id,
-        epoch=value.producer_epoch,
-        last_epoch=value.last_producer_epoch,
-        timeout_ms=value.transaction_timeout_ms,
-        state=state,
-        partitions=partitions,
-        start_ms=value.transaction_start_timestamp_ms,
-        last_update_ms=value.transaction_last_update_timestamp_ms,
-        client_version=value.client_transaction_version,
-    )
-
-
-def _partitions_schema(transaction: Transaction) -> list[TransactionLogValue.PartitionsSchema] | None:
-    if not transaction.partitions:
-        return None if transaction.state is TransactionState.EMPTY else []
-    return [
-        TransactionLogValue.PartitionsSchema(topic=topic, partition_ids=partitions)
-        for topic, partitions in by_topic(transaction.partitions).items()
-    ]

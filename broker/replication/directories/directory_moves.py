@@ -302,7 +302,8 @@ class DirectoryMoves:
         this must be retried."""
         finished: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
         replica, now_ms = move.replica, self._manager.clock.wall_ms()
-        epoch, is_synced = replica.state.leader_epoch, replica.settings.is_synced
+        epoch = replica.state.leader_epoch
+        is_synced = replica.settings.is_synced or replica.log.producer_state.has_transactional_producers
 
         def copied(outcome: tuple[bool, int] | Exception) -> None:
             if isinstance(outcome, Exception):

@@ -96,7 +96,7 @@ class RejectedBatches:
         """Raises ApiError if the log would accept this as a producer's first batch although an earlier one was
         rejected."""
         self._forget_old()
-        if not _is_idempotent(batch) or batch.producer_id in replica.log.producer_state.producers:
+        if not _is_idempotent(batch) or replica.log.producer_state.knows_next_sequence(batch.producer_id):
             return
         refusal = self._pending_rejection(replica, batch)
         if refusal is not None and _is_behind(batch.base_sequence, refusal.first):

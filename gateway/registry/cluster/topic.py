@@ -13,7 +13,7 @@ from collections.abc import Callable, Sequence
 from typing import Final, TypeVar
 
 from client.client import Client
-from client.configs import TOPIC, Resource, describe_configs
+from client.configs import TOPIC, Resource, alter_configs, describe_configs
 from client.errors import ClientError, RefusedError, UnreachableError, check
 from client.fetched import Fetched
 from client.offsets import LATEST, offsets_from
@@ -22,6 +22,7 @@ from gateway.registry.options import Options
 from gateway.registry.state.records import TopicRecord
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition, Uuid
+from protocol.internal_topics import SCHEMAS_PRODUCER_ID, SCHEMAS_TOPIC
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.messages.produce import ProduceRequest, ProduceResponse
@@ -30,13 +31,13 @@ from protocol.records.record import Record
 
 T = TypeVar("T")
 
-PRODUCER_ID: Final = 1 << 62
-"""Clusters count producer ids up from 0, so no client gets this one."""
+PRODUCER_ID: Final = SCHEMAS_PRODUCER_ID
 POLL_MS: Final = 2000
 PIECE_BYTES: Final = 1 << 20
 _FETCH_BY_ID: Final = 13
 """From this version on, a fetch fails if the topic was deleted and created again."""
 _PRODUCE_BY_NAME: Final = 12
+_FLUSH: Final = "flush.messages"
 _POLICY: Final = "cleanup.policy"
 _REPEATED: Final = (
     ErrorCode.UNKNOWN_TOPIC_OR_PARTITION,
@@ -174,7 +175,7 @@ class SchemasTopic:
             raise UnsuitableTopicError(f"The topic {name} has {partitions} partitions, and a registry needs exactly 1")
         resource = Resource(TOPIC, name)
         try:
-            entries = self._retry(lambda: describe_configs(self._client, [resource], keys=[_POLICY]))[resource]
+            entries = self._retry(lambda: describe_configs(self._client, [resource], keys=[_POLICY, _FLUSH]))[resource]
         except RefusedError as error:
             if error.missing_permission is None:
                 raise
@@ -185,3 +186,12 @@ class SchemasTopic:
             raise UnsuitableTopicError(
                 f"The topic {name} has {_POLICY}={policy}, so the cluster would delete schemas: set it to compact"
             )
+        if name != SCHEMAS_TOPIC and not any(each.name == _FLUSH and each.value == "1" for each in entries):
+            self._require_syncs(resource)
+
+    def _require_syncs(self, resource: Resource) -> None:
+        """A node recognizes the topic only by its usual name."""
+        try:
+            alter_configs(self._client, resource, {_FLUSH: "1"})
+        except RefusedError as error:
+            logger.warning("set %s=1 on %s, or a power failure can lose schemas: %s", _FLUSH, resource.name, error)

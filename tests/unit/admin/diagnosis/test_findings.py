@@ -28,6 +28,7 @@ from admin.diagnosis.snapshot import (
     UnusableLog,
 )
 from client.advice import advising_for
+from protocol.extensions.log_recovery import RecoveryStatus
 from protocol.extensions.safeguards import Safeguard
 from protocol.extensions.tiering_status import STORE_ERROR_KEY, TieredPartition
 from protocol.internal_topics import INTERNAL_TOPICS
@@ -317,6 +318,23 @@ def test_only_replicas_that_can_lead_without_loss_are_advised_to_return() -> Non
     part.leader, part.isr, part.heirs = None, [], [3]
     (found,) = findings(snapshot)
     assert found.remedy.startswith("start broker 3 again, with its disks")
+
+
+def test_the_choice_of_an_unclean_election_names_the_log_ends() -> None:
+    snapshot = healthy()
+    offline(snapshot)
+    name = f"{snapshot.topics[2].name}-0"
+    for number, end_offset in ((1, 70), (2, 90)):
+        at(snapshot, number).recovery = RecoveryStatus(end_offsets={name: end_offset})
+    (found,) = findings(snapshot)
+    assert f"({name} ends at 70 on broker 1, {name} ends at 90 on broker 2)" in found.remedy
+
+
+def test_adjustments_after_a_loss_are_a_note() -> None:
+    snapshot = healthy()
+    at(snapshot, 2).recovery = RecoveryStatus(adjustments="group offsets moved back: 1")
+    (found,) = findings(snapshot)
+    assert found.severity is Severity.NOTE and "group offsets moved back: 1" in found.text
 
 
 def test_no_lower_factor_is_advised_where_a_broker_is_only_away() -> None:

@@ -49,7 +49,8 @@ class BackupCluster(VirtualCluster):
         await asyncio.sleep(0.01)
         backup = self.running[0].node.broker.backup
         now_ms = backup._clock.wall_ms()
-        await self.until(lambda: backup.status.current_ms > now_ms)
+        # While it is starting, the time is from the store, and the previous process may have had a faster clock.
+        await self.until(lambda: backup.status.state != "starting" and backup.status.current_ms > now_ms)
 
     async def ask(self, machine, request, version, response_type):
         client = await self.connect(machine)

@@ -203,7 +203,7 @@ async def test_cordoned_directories_are_sent_once_the_cluster_supports_them() ->
     assert all(beat.cordoned_log_dirs is None for beat in bench.controller.heartbeats)
     bench.publish()
     told = len(bench.controller.heartbeats)
-    bench.lifecycle.on_cordoned_change()
+    bench.lifecycle.send_heartbeat()
     await until(lambda: len(bench.controller.heartbeats) > told)
     assert bench.controller.heartbeats[-1].cordoned_log_dirs == [uuid(102)]
     await bench.lifecycle.close()

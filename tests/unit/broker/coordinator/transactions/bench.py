@@ -12,6 +12,7 @@ from broker.coordinator.transactions.settings import TransactionSettings
 from broker.coordinator.transactions.transaction import ProducerIdAndEpoch, Transaction
 from broker.coordinator.transactions.transaction_coordinator import TransactionCoordinator
 from broker.coordinator.transactions.transaction_shard import ProducerReply, TransactionShard
+from broker.metadata.losses import Losses
 from protocol.coordinator.partitioning import TRANSACTION_STATE_TOPIC
 from protocol.coordinator.serde import TRANSACTION_RECORDS, CoordinatorRecord
 from protocol.errors import ErrorCode
@@ -55,6 +56,21 @@ class HeldMarkers:
             pending.written(set(pending.remaining))
 
 
+class KafkaPartitions:
+    """Partitions whose leaders neither sync nor recover transactions. tests/power has the real ones."""
+
+    can_recover = False
+
+    def __init__(self, clock):
+        self.losses = Losses(1, clock)
+
+    def needs_sync(self, partitions):
+        return False
+
+    def check(self, producer_id, partitions, *, syncs):
+        return []
+
+
 class Bench:
     """A coordinator with one partition, so that all ids are in one shard."""
 
@@ -69,6 +85,7 @@ class Bench:
             self.log,
             self.ids,
             self.markers,
+            KafkaPartitions(self.time),
             lambda: self.transaction_version,
             self.time,
             self.time,

@@ -639,13 +639,11 @@ async def test_a_sync_of_the_log_before_that_fails_leaves_nobody_waiting(
     replica, flusher = replica_of(node), node.replicas._flusher
     requested: list[Replica] = []
     monkeypatch.setattr(flusher, "request", requested.append)
-    failed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-    failed.set_exception(StorageError("/before", "as if"))
     await fill(client, 1)
     job = replica.log.flush_begin()
     assert job is not None
     flusher._again.add(replica)
-    flusher._on_flushed(replica, job, failed, 0.0)
+    flusher._on_failed(replica, job, StorageError("/before", "as if"))
     assert requested == [replica]
 
 

@@ -56,5 +56,7 @@ async def test_the_answer_waits_for_the_next_leader(tmp_path: Path) -> None:
 async def test_the_answer_waits_no_longer_than_it_may(tmp_path: Path) -> None:
     async with mini_cluster(tmp_path, properties={}) as cluster, connected(cluster.nodes[2]) as client:
         await lose_leader(cluster)
+        # A refusal that came only after the response would extend the wait.
+        cluster.nodes[2].replicas.lost_leaders.lost(1, is_refused=True)
         assert await ask(client) == 1
         assert cluster.nodes[2].replicas.lost_leaders.left_s([1]) <= 0

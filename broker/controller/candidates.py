@@ -1,0 +1,59 @@
+"""Tracks the replicas that an election by the longest log waits for, and which of them provably lost nothing.
+
+Kafka forgets a replica that restarts uncleanly. Here it becomes a candidate, for as long as the partition acknowledges
+no further record. Its proof has to be renewed at every restart, so one that another controller has handled ends it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from broker.metadata.image import ClusterImage
+from broker.metadata.partitions import PartitionRegistration
+from protocol.extensions.log_recovery import UNKNOWN, Candidate, IntactLogs
+from protocol.ids import Uuid
+
+
+class Restart(NamedTuple):
+    broker_id: int
+    previous_epoch: int
+    is_clean: bool
+    intact: IntactLogs | None
+    had_log_recovery: bool
+    """False after Apache Kafka or an older release. They leave no proof, and their data opens as it would there."""
+
+    def has_kept(self, topic_id: Uuid, partition: int) -> bool:
+        intact = self.intact
+        return self.is_clean or (
+            intact is not None
+            and intact.broker_epoch == self.previous_epoch
+            and partition in intact.partitions.get(topic_id, ())
+        )
+
+
+def can_compare_logs(cluster: ClusterImage, replicas: Iterable[int]) -> bool:
+    return all(cluster.brokers[each].has_log_recovery for each in replicas if each in cluster.brokers)
+
+
+def candidate_ids(partition: PartitionRegistration) -> tuple[int, ...]:
+    pending = partition.pending_election
+    return () if pending is None else tuple(each.broker_id for each in pending.candidates)
+
+
+def update_candidates(
+    cluster: ClusterImage,
+    known: Iterable[Candidate],
+    leaving: Iterable[int],
+    restart: Restart | None,
+    partition: tuple[Uuid, int],
+) -> list[Candidate]:
+    """Adds the replicas that are leaving the ISR and ELR. `cluster` already has the registration of the restart."""
+    epochs = {each.broker_id: each.intact_epoch for each in known}
+    for each in leaving:
+        is_restarting = restart is not None and each == restart.broker_id
+        epochs.setdefault(each, restart.previous_epoch if restart and is_restarting else cluster.broker_epoch(each))
+    if restart is not None and restart.broker_id in epochs:
+        is_intact = epochs[restart.broker_id] == restart.previous_epoch and restart.has_kept(*partition)
+        epochs[restart.broker_id] = cluster.broker_epoch(restart.broker_id) if is_intact else UNKNOWN
+    return [Candidate(*each) for each in epochs.items()]

@@ -1,0 +1,92 @@
+"""Chooses the leader of a partition that has no eligible replica, from the log ends that its replicas report.
+
+Kafka assumes that replicas fail independently, and elects the last known leader once all have stopped uncleanly. After
+a power failure that may be the shortest log. Here the longest log leads:
+
+| the members of the last ISR and ELR                  | election             | records             |
+|------------------------------------------------------|----------------------|---------------------|
+| one that provably lost nothing has reported          | after the short wait | complete            |
+| all have reported                                    | after the short wait | all that a disk has |
+| the last leader has reported, or unclean is allowed  | after the long wait  | unclean             |
+| otherwise                                            | only on request      | unclean             |
+
+A wait ends once every replica has reported.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from enum import Enum
+from typing import Final, NamedTuple
+
+from protocol.extensions.log_recovery import UNKNOWN, LogReport, Loss
+
+SHORT_WAIT_S: Final = 3.0
+LOSSES_MAX: Final = 8
+"""The coordinators have applied older ones long ago."""
+
+
+class Completeness(Enum):
+    COMPLETE = "it has every acknowledged record"
+    LONGEST = "no replica has more, but all may have lost records"
+    UNCLEAN = "an absent replica may have more"
+
+
+class ElectionState(NamedTuple):
+    replicas: tuple[int, ...]
+    """In order of preference."""
+    live: Collection[int]
+    reports: Mapping[int, LogReport]
+    """Only those of live replicas."""
+    members: Collection[int]
+    """The replicas that had all acknowledged records when they stopped."""
+    intact: Collection[int]
+    """The members that provably still have them."""
+    fallback: int | None
+    """The last leader, unless an eligible replica had stopped before it: that one did not share its failure."""
+    waited_s: float
+
+
+def choose_leader(
+    state: ElectionState, long_wait_s: float, *, allows_unclean: bool, is_forced: bool
+) -> tuple[int, Completeness] | None:
+    """Returns None while the partition has to wait."""
+    reports = state.reports
+    present = [each for each in state.members if each in reports]
+    wait_s = min(SHORT_WAIT_S, long_wait_s)
+    if any(each in reports for each in state.intact):
+        completeness = Completeness.COMPLETE
+    elif present and len(present) == len(state.members):
+        completeness = Completeness.LONGEST
+    elif state.fallback in reports or allows_unclean:
+        completeness = Completeness.UNCLEAN
+        if present:
+            wait_s = long_wait_s
+        elif len(reports) == len(state.live):
+            wait_s = 0.0  # No member has restarted, so nothing suggests that the others are booting.
+    else:
+        return None
+    if not reports:
+        first = next((each for each in state.replicas if each in state.live), None)
+        return (first, completeness) if is_forced and first is not None else None
+    if not is_forced and len(reports) < len(state.replicas) and state.waited_s < wait_s:
+        return None
+    ends = {each: _log_end(reports[each], reports.values()) for each in state.replicas if each in reports}
+    if completeness is Completeness.COMPLETE:
+        # Any other replica may end in a later epoch with records that were never committed, and lack committed ones.
+        last_epoch, _ = max(ends[each] for each in present)
+        ends = {each: end for each, end in ends.items() if end[0] == last_epoch}
+    return max(ends, key=lambda each: (ends[each], each in state.intact, each in present)), completeness
+
+
+def _log_end(report: LogReport, reports: Collection[LogReport]) -> tuple[int, int]:
+    """A log that retention has emptied has no last record, but is not behind the logs that end before it."""
+    if report.last_epoch != UNKNOWN:
+        return report.last_epoch, report.end_offset
+    return max(each.last_epoch for each in reports if each.end_offset <= report.end_offset), report.end_offset
+
+
+def add_loss(losses: tuple[Loss, ...], loss: Loss) -> tuple[Loss, ...]:
+    """A loss replaces the earlier ones that it includes."""
+    earlier = [each for each in losses if each.end_offset != UNKNOWN and not 0 <= loss.end_offset <= each.end_offset]
+    return (*earlier, loss)[-LOSSES_MAX:]

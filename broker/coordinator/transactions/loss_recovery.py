@@ -1,0 +1,142 @@
+"""Decides what becomes of a shard's transactions after a log may have lost its end.
+
+- If a partition has, every undecided transaction that includes it is aborted, in a new epoch.
+- If the shard's own log has, it may have forgotten epochs, partitions and decisions. So every producer id from before
+  the loss is retired: it gets the last epoch, and the next producer a new id, whose commits cannot cover old records.
+  The shard sends no markers for it, since a marker ends whichever transaction is open. Instead each leader asks about
+  its open transactions (open_transactions.py), and commits only those that the stored `Commit` covers.
+
+Everything follows from the log and the metadata, so the next coordinator continues an interrupted recovery.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence, Set
+from functools import partial
+
+import msgspec
+
+from broker.coordinator.transactions.partitions import Partitions, check_until
+from broker.coordinator.transactions.transaction import (
+    EPOCH_MAX,
+    NO_PRODUCER_EPOCH,
+    NO_PRODUCER_ID,
+    Transaction,
+    TransactionState,
+)
+from protocol.extensions.transaction_calls import (
+    CheckResult,
+    Commit,
+    OpenTransaction,
+    Outcome,
+)
+from protocol.ids import TopicPartition
+
+
+class LossRecovery:
+    def __init__(self, log: TopicPartition, transactions: Mapping[str, Transaction], partitions: Partitions) -> None:
+        self._transactions = transactions
+        self._partitions = partitions
+        self.surviving_end = partitions.surviving_end(log) if partitions.can_recover else 0
+        self.to_retire: dict[str, None] = {}
+        self.to_abort: dict[str, None] = {}
+        self._marked: set[str] = set()
+        """The ids to retire whose decided commit has reached all its partitions."""
+        self._is_loaded = False
+
+    def is_pending(self, transactional_id: str) -> bool:
+        return transactional_id in self.to_retire or transactional_id in self.to_abort
+
+    def on_replay(self, transactional_id: str, offset: int) -> None:
+        transaction = self._transactions.get(transactional_id)
+        if transaction is None or transaction.state is not TransactionState.ONGOING:
+            self.to_abort.pop(transactional_id, None)
+        if transaction is None or is_retired(transaction) or (offset >= self.surviving_end and not self._is_loaded):
+            self.to_retire.pop(transactional_id, None)
+            self._marked.discard(transactional_id)
+        elif offset < self.surviving_end:
+            self.to_retire[transactional_id] = None
+
+    def on_loaded(self, transaction: Transaction) -> bool:
+        """Returns whether a decided transaction is to be completed with markers, as usual."""
+        self._is_loaded = True
+        if transaction.transactional_id not in self.to_retire:
+            losses = (loss for each in transaction.partitions for loss in self._partitions.losses.of(*each))
+            if transaction.state is TransactionState.ONGOING and any(
+                transaction.start_ms <= each.time_ms for each in losses
+            ):
+                self.to_abort[transaction.transactional_id] = None
+            return True
+        if transaction.state is TransactionState.PREPARE_COMMIT and transaction.last_commit is not None:
+            self._wait_for_markers(transaction, transaction.last_commit)
+        return _is_commit_without_evidence(transaction)
+
+    def _wait_for_markers(self, transaction: Transaction, commit: Commit) -> None:
+        """The next commit would replace the evidence, so the id stays blocked until no partition needs that."""
+
+        def accept(found: CheckResult) -> bool:
+            if found is None or any(map(commit.covers, found)):
+                return transaction.transactional_id not in self.to_retire
+            self._marked.add(transaction.transactional_id)
+            return True
+
+        check_until(partial(self._partitions.check, commit.producer_id, transaction.partitions, syncs=True), accept)
+
+    def on_losses(self, ongoing: Iterable[str], partitions: Set[TopicPartition]) -> None:
+        for each in ongoing:
+            if each not in self.to_retire and not partitions.isdisjoint(self._transactions[each].partitions):
+                self.to_abort[each] = None
+
+    def can_retire(self, transactional_id: str) -> bool:
+        is_committing = self._transactions[transactional_id].state is TransactionState.PREPARE_COMMIT
+        return not is_committing or transactional_id in self._marked
+
+    def find_outcomes(self, asked: Sequence[tuple[OpenTransaction, int | None]]) -> list[Outcome]:
+        transactions = self._transactions.values()
+        owners = {each.last_commit.producer_id: each for each in transactions if each.last_commit is not None}
+        owners |= {each.producer_id: each for each in transactions}
+        return [self._outcome(owners.get(found.producer_id), found, loss_epoch) for found, loss_epoch in asked]
+
+    def _outcome(self, owner: Transaction | None, found: OpenTransaction, loss_epoch: int | None) -> Outcome:
+        if owner is None:
+            return Outcome.ABORT_AND_FENCE
+        is_current = owner.producer_id == found.producer_id and not is_retired(owner)
+        if loss_epoch is None and is_current and owner.transactional_id not in self.to_retire:
+            return Outcome.CONTINUE
+        partition = self._partitions.partition_of(found)
+        if owner.last_commit is not None and owner.last_commit.covers(found):
+            return Outcome.COMMIT
+        if _is_commit_without_evidence(owner) and partition in owner.partitions:
+            return Outcome.COMMIT
+        if not is_current:
+            return Outcome.ABORT_AND_FENCE
+        if partition is None or loss_epoch is None or self.is_pending(owner.transactional_id):
+            return Outcome.RETRY
+        # Until this node knows of the loss, it could still commit the transaction's other records.
+        is_known = any(each.leader_epoch >= loss_epoch for each in self._partitions.losses.of(*partition))
+        return Outcome.ABORT if is_known else Outcome.RETRY
+
+
+def _is_commit_without_evidence(transaction: Transaction) -> bool:
+    """Apache Kafka, older releases and transaction.version 0 store none. Their decision is carried out as they would,
+    since aborting the rest would split a transaction even if nothing was lost."""
+    return transaction.state is TransactionState.PREPARE_COMMIT and transaction.last_commit is None
+
+
+def is_retired(transaction: Transaction) -> bool:
+    return transaction.epoch == EPOCH_MAX and transaction.state.is_at_rest
+
+
+def retire(transaction: Transaction) -> Transaction:
+    state = transaction.state
+    if not state.is_at_rest:
+        state = TransactionState.COMPLETE_COMMIT if transaction.is_commit else TransactionState.COMPLETE_ABORT
+    return msgspec.structs.replace(
+        transaction,
+        state=state,
+        epoch=EPOCH_MAX,
+        last_epoch=NO_PRODUCER_EPOCH,
+        next_producer_id=NO_PRODUCER_ID,
+        partitions=frozenset(),
+        client_version=0,
+    )

@@ -1,0 +1,93 @@
+"""The records of `__transaction_state`.
+
+A record's key is a transactional id, and its value is the whole Transaction. Values have version 0 while
+transaction.version is 0, and 1 (KIP-915, KIP-890: tagged fields, the ids before and after) from then on. Partitions are
+sorted, where Kafka writes them in the order of a hash. Counterpart: TransactionLog.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from broker.coordinator.transactions.transaction import (
+    Transaction,
+    TransactionState,
+)
+from protocol.coordinator.serde import CoordinatorRecord
+from protocol.coordinator.transaction import TransactionLogKey, TransactionLogValue
+from protocol.errors import DecodeError
+from protocol.extensions.tags import Tag, decode_tag, encode_tag
+from protocol.extensions.transaction_calls import (
+    Commit,
+)
+from protocol.ids import TopicPartition, by_topic
+
+FLEXIBLE_VALUE_TRANSACTION_VERSION: Final = 1
+
+
+def value_version(transaction_version: int) -> int:
+    return 1 if transaction_version >= FLEXIBLE_VALUE_TRANSACTION_VERSION else 0
+
+
+def record_of(transaction: Transaction, transaction_version: int) -> CoordinatorRecord:
+    version = value_version(transaction_version)
+    value = TransactionLogValue(
+        producer_id=transaction.producer_id,
+        producer_epoch=transaction.epoch,
+        transaction_timeout_ms=transaction.timeout_ms,
+        transaction_status=int(transaction.state),
+        transaction_partitions=_partitions_schema(transaction),
+        transaction_last_update_timestamp_ms=transaction.last_update_ms,
+        transaction_start_timestamp_ms=transaction.start_ms,
+    )
+    if version >= 1:
+        value.previous_producer_id = transaction.previous_producer_id
+        value.next_producer_id = transaction.next_producer_id
+        value.client_transaction_version = transaction.client_version
+        value.last_producer_epoch = transaction.last_epoch
+        if transaction.last_commit is not None:
+            encode_tag(value, Tag.LAST_COMMIT, transaction.last_commit)
+    return CoordinatorRecord(TransactionLogKey(transactional_id=transaction.transactional_id), value, version)
+
+
+def tombstone(transactional_id: str) -> CoordinatorRecord:
+    return CoordinatorRecord(TransactionLogKey(transactional_id=transactional_id), None, 0)
+
+
+def transaction_of(transactional_id: str, value: TransactionLogValue) -> Transaction:
+    """Makes a Transaction of a record. Raises DecodeError for a state that is never written."""
+    try:
+        state = TransactionState(value.transaction_status)
+    except ValueError:
+        raise DecodeError(f"{transactional_id!r} is in the unknown state {value.transaction_status}") from None
+    partitions: frozenset[TopicPartition] = frozenset()
+    if state is not TransactionState.EMPTY:
+        partitions = frozenset(
+            TopicPartition(topic.topic, index)
+            for topic in value.transaction_partitions or ()
+            for index in topic.partition_ids
+        )
+    return Transaction(
+        transactional_id=transactional_id,
+        producer_id=value.producer_id,
+        previous_producer_id=value.previous_producer_id,
+        next_producer_id=value.next_producer_id,
+        epoch=value.producer_epoch,
+        last_epoch=value.last_producer_epoch,
+        timeout_ms=value.transaction_timeout_ms,
+        state=state,
+        partitions=partitions,
+        start_ms=value.transaction_start_timestamp_ms,
+        last_update_ms=value.transaction_last_update_timestamp_ms,
+        client_version=value.client_transaction_version,
+        last_commit=decode_tag(value, Tag.LAST_COMMIT, Commit),
+    )
+
+
+def _partitions_schema(transaction: Transaction) -> list[TransactionLogValue.PartitionsSchema] | None:
+    if not transaction.partitions:
+        return None if transaction.state is TransactionState.EMPTY else []
+    return [
+        TransactionLogValue.PartitionsSchema(topic=topic, partition_ids=partitions)
+        for topic, partitions in by_topic(transaction.partitions).items()
+    ]

@@ -1,0 +1,107 @@
+"""The partitions that may have lost acknowledged records, and the report of what this node has adjusted to them.
+
+The controller stores each loss with its election, so every node knows the surviving end before the first new append.
+This publisher comes before those of the replicas and the coordinators' elections.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections import Counter
+from collections.abc import Callable, Set
+from enum import Enum
+from typing import Final
+
+from broker.environment.environment import Clock
+from broker.metadata.delta import MetadataDelta
+from broker.metadata.image import MetadataImage
+from broker.metadata.publishers import LoaderManifest
+from protocol.extensions.log_recovery import Loss
+from protocol.ids import TopicPartition
+from protocol.internal_topics import INTERNAL_TOPICS
+
+logger = logging.getLogger(__name__)
+
+RECENT_MS: Final = 86_400_000
+"""How long adjustments are reported, and clients are expected to hold positions from before a loss."""
+LOG_DELAY_S: Final = 3.0
+"""The adjustments within this time share one log line."""
+NAMED_MAX: Final = 3
+NAME_LENGTH_MAX: Final = 300
+
+
+class Adjustment(Enum):
+    LOG = "partitions that may have lost their newest records"
+    OFFSET = "group offsets moved back"
+    PRODUCER = "transactional producers fenced"
+    ABORT = "open transactions aborted"
+    COMMIT = "lost commit markers written again"
+
+
+class Losses:
+    def __init__(self, node_id: int, clock: Clock) -> None:
+        self._node_id = node_id
+        self._clock = clock
+        self.by_topic: dict[str, dict[int, tuple[Loss, ...]]] = {}
+        self.latest_ms = -1
+        """The time of the latest loss. Offsets committed afterwards get a later time, whatever the clock says."""
+        self.listeners: list[Callable[[Set[TopicPartition]], None]] = []
+        self._counts: Counter[Adjustment] = Counter()
+        self._examples: dict[Adjustment, list[str]] = {}
+        self._until_s = 0.0
+        self._timer: asyncio.TimerHandle | None = None
+
+    def of(self, topic: str, partition: int) -> tuple[Loss, ...]:
+        partitions = self.by_topic.get(topic)
+        return partitions.get(partition, ()) if partitions else ()
+
+    def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
+        topics = delta.topics_delta
+        if topics is None:
+            return
+        for topic_id in topics.deleted_topic_ids:
+            self.by_topic.pop(topics.image.by_id[topic_id].name, None)
+        changed = set()
+        for topic in topics.changed.values():
+            for index, partition in topic.partition_changes.items():
+                if not partition.losses or partition.losses == self.of(topic.name, index):
+                    continue
+                self.by_topic.setdefault(topic.name, {})[index] = partition.losses
+                changed.add(name := TopicPartition(topic.name, index))
+                last = partition.losses[-1]
+                self.latest_ms = max(self.latest_ms, last.time_ms)
+                if partition.leader == self._node_id and last.end_offset >= 0:
+                    example = None if topic.name in INTERNAL_TOPICS else f"{name} continues at {last.end_offset}"
+                    self.report(Adjustment.LOG, example)
+        for listener in self.listeners if changed else ():
+            listener(changed)
+
+    def report(self, adjustment: Adjustment, example: str | None) -> None:
+        now_s = self._clock.monotonic()
+        if now_s >= self._until_s:
+            self._counts.clear()
+            self._examples.clear()
+        self._until_s = now_s + RECENT_MS / 1000
+        self._counts[adjustment] += 1
+        examples = self._examples.setdefault(adjustment, [])
+        if example is not None and len(examples) < NAMED_MAX:
+            examples.append(example[:NAME_LENGTH_MAX])
+        if self._timer is None:
+            self._timer = asyncio.get_running_loop().call_later(LOG_DELAY_S, self.flush)
+
+    def describe_adjustments(self) -> str:
+        if self._clock.monotonic() >= self._until_s:
+            return ""
+        return "; ".join(self._describe(each) for each in Adjustment if self._counts[each])
+
+    def _describe(self, adjustment: Adjustment) -> str:
+        count, examples = self._counts[adjustment], self._examples[adjustment]
+        named = ", ".join(examples if count == len(examples) else [*examples, "..."])
+        return f"{adjustment.value}: {count}" + (f" ({named})" if examples else "")
+
+    def flush(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+            logger.warning("recovered from a power failure or an unclean election: %s", self.describe_adjustments())

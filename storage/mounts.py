@@ -1,0 +1,51 @@
+"""Identifies the page cache behind a file. While that identity stays, unsynced writes have not been lost."""
+
+from __future__ import annotations
+
+import os
+import struct
+from contextlib import suppress
+from typing import Final
+
+_AT_FDCWD: Final = -100
+_STATX_MNT_ID_UNIQUE: Final = 0x4000
+_STATX: Final = struct.Struct("=I140xQ104x")
+"""stx_mask and stx_mnt_id."""
+
+
+def page_cache_id(path: str) -> str | None:
+    """Returns a text that changes with a reboot, a new mount of the file system, or a copy of the file. Returns None
+    if the system cannot tell."""
+    try:
+        with open("/proc/sys/kernel/random/boot_id", encoding="ascii") as file:
+            boot_id = file.read().strip()
+        status = os.stat(path)
+    except OSError:
+        return None
+    mount_id = _superblock_id(status.st_dev) or _unique_mount_id(path)
+    return mount_id and f"{boot_id} {mount_id} {status.st_ino} {status.st_ctime_ns}"
+
+
+def _superblock_id(device: int) -> str | None:
+    """Each mount of ext4 or XFS creates a sysfs folder with a new inode number. Unlike a mount id, it outlasts the
+    bind mounts that containers and systemd make for each start."""
+    for kind in ("ext4", "xfs"):
+        with suppress(OSError):
+            name = os.path.basename(os.readlink(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}"))
+            return f"{kind}:{os.stat(f'/sys/fs/{kind}/{name}').st_ino}"
+    return None
+
+
+def _unique_mount_id(path: str) -> str | None:
+    """Needs Linux 6.8. The ids in /proc/self/mountinfo are reused, and prove nothing."""
+    try:
+        import ctypes  # Most nodes never need it.
+
+        statx = ctypes.CDLL(None).statx
+    except (ImportError, AttributeError, OSError):
+        return None
+    result = ctypes.create_string_buffer(_STATX.size)
+    if statx(_AT_FDCWD, os.fsencode(path), 0, _STATX_MNT_ID_UNIQUE, result):
+        return None
+    mask, mount_id = _STATX.unpack(result.raw)
+    return f"mount:{mount_id}" if mask & _STATX_MNT_ID_UNIQUE else None

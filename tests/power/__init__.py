@@ -1,0 +1,1 @@
+"""Recovery from crashes and power failures (docs/durability.md)."""

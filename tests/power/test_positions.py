@@ -1,0 +1,169 @@
+"""Groups and idempotent producers continue at the surviving end of a log."""
+
+import asyncio
+
+import pytest
+
+from protocol.errors import ErrorCode
+from protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
+from protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
+from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
+from tests.simulation.clients import TOPIC
+from tests.simulation.loop import WALL_START_MS
+from tests.simulation.power_cluster import WITHOUT_SYNCS, PowerCluster, try_commit
+from tests.support.requests_in_memory import delete
+
+SUBSCRIPTION = b"\0\0\0\0\0\1\0\6events\xff\xff\xff\xff"
+
+sizes = pytest.mark.parametrize("size", [1, 3])
+
+
+async def commit(cluster, offset, leader_epoch=-1, **member):
+    group = cluster.group()
+    while not await try_commit(group, offset, leader_epoch, **member):
+        await asyncio.sleep(0.2)
+
+
+async def committed(cluster):
+    return (await cluster.group().awaited_offsets([0]))[0]
+
+
+async def lose_50_of_60(cluster, offset=60, **member):
+    await cluster.write([b"old"] * 10)
+    cluster.write_back()
+    await cluster.write([b"lost"] * 50)
+    await commit(cluster, offset, **member)
+    cluster.write_back("__consumer_offsets-0")
+    await cluster.restart()
+    await cluster.write([b"new"] * 100)
+
+
+async def join(cluster, member_id=""):
+    coordinator = cluster.group().coordinator
+    protocols = [JoinGroupRequest.JoinGroupRequestProtocol(name="range", metadata=SUBSCRIPTION)]
+    request = JoinGroupRequest(
+        group_id="billing",
+        member_id=member_id,
+        session_timeout_ms=60_000,
+        rebalance_timeout_ms=60_000,
+        protocol_type="consumer",
+        protocols=protocols,
+    )
+    joined = await coordinator.ask(request, JoinGroupResponse, 3)
+    request = SyncGroupRequest(group_id="billing", generation_id=joined.generation_id, member_id=joined.member_id)
+    assert not (await coordinator.ask(request, SyncGroupResponse, 2)).error_code
+    return {"member_id": joined.member_id, "generation_id_or_member_epoch": joined.generation_id}
+
+
+@sizes
+@pytest.mark.parametrize("clock_error_ms", [0, -3_600_000])
+def test_an_offset_moves_back_once_whatever_the_clock_says(size, clock_error_ms, monkeypatch):
+    cluster = PowerCluster(size)
+    boot = cluster.boot
+
+    async def boot_with_wrong_clocks():
+        monkeypatch.setattr("tests.simulation.loop.WALL_START_MS", WALL_START_MS + clock_error_ms)
+        await boot()
+
+    cluster.boot = boot_with_wrong_clocks
+
+    async def test():
+        await lose_50_of_60(cluster)
+        assert await committed(cluster) == 10
+        await cluster.until(lambda: "'billing' in events-0 from 60 to 10" in cluster.adjustments)
+        await commit(cluster, 60)
+        await cluster.restart(loses_power=False)
+        assert await committed(cluster) == 60
+        assert cluster.adjustments == ""
+
+    cluster.run(test)
+
+
+@sizes
+@pytest.mark.parametrize("is_first_epoch", [True, False])
+def test_a_late_commit_is_recognized_by_its_leader_epoch(size, is_first_epoch):
+    cluster = PowerCluster(size)
+
+    async def test():
+        if not is_first_epoch:
+            await cluster.restart(loses_power=False)
+        epoch = cluster.partition(TOPIC).leader_epoch
+        await lose_50_of_60(cluster, offset=5)
+        assert await committed(cluster) == 5
+        for _ in range(2):
+            await commit(cluster, 60, epoch)
+            assert await committed(cluster) == 10
+        await commit(cluster, 60, cluster.partition(TOPIC).leader_epoch)
+        assert await committed(cluster) == 60
+
+    cluster.run(test)
+
+
+@sizes
+def test_a_surviving_member_without_epochs_has_to_rejoin(size):
+    cluster = PowerCluster(size)
+
+    async def test():
+        member = await join(cluster)
+        await lose_50_of_60(cluster, **member)
+        await commit(cluster, 70, **member)
+        assert await committed(cluster) == 10
+        request = HeartbeatRequest(group_id="billing", generation_id=1, member_id=member["member_id"])
+        response = await cluster.group().coordinator.ask(request, HeartbeatResponse, 2)
+        assert response.error_code == ErrorCode.REBALANCE_IN_PROGRESS
+        await commit(cluster, 70, **await join(cluster, member["member_id"]))
+        assert await committed(cluster) == 70
+
+    cluster.run(test)
+
+
+def test_an_unclean_election_moves_an_offset_back():
+    cluster = PowerCluster(3, {"min.insync.replicas": "1", "unclean.leader.election.enable": "true"})
+
+    async def test():
+        await delete(await cluster.connect(cluster.nodes[1]), TOPIC)
+        await cluster.create(TOPIC, [1, 3])
+        await cluster.write([b"old"] * 10)
+        await cluster.stop(cluster.nodes[3])
+        await cluster.write([b"lost"] * 50)
+        await commit(cluster, 60)
+        await cluster.stop(cluster.nodes[1])
+        await cluster.boot(3)
+        await cluster.write([b"new"] * 100)
+        assert await committed(cluster) == 10
+
+    cluster.run(test)
+
+
+@sizes
+@pytest.mark.parametrize("loses_power", [True, False])
+def test_a_producer_may_skip_sequences_once_after_a_loss(size, loses_power):
+    cluster = PowerCluster(size)
+
+    async def write(sequence):
+        result = await cluster.write([b"%d" % sequence], producer_id=7, producer_epoch=0, base_sequence=sequence)
+        return None if result.error_code else result.base_offset
+
+    async def test():
+        assert [await write(each) for each in (0, 1)] == [0, 1]
+        cluster.write_back()
+        await cluster.restart(loses_power=loses_power)
+        assert await write(1) == 1, "a surviving batch is a duplicate"
+        assert await write(5) == (2 if loses_power else None)
+        assert await write(9) is None
+        await cluster.restart(loses_power=False)
+        assert await write(9) is None
+
+    cluster.run(test)
+
+
+def test_schemas_are_on_disk_when_they_are_acknowledged():
+    cluster = PowerCluster(1, WITHOUT_SYNCS)
+
+    async def test():
+        await cluster.create("_schemas", [1])
+        assert not await cluster.produce("_schemas", size=1)
+        await cluster.restart()
+        assert await cluster.read("_schemas") == [b"\0"]
+
+    cluster.run(test)
