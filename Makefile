@@ -42,7 +42,7 @@ help:
 .venv/.run: pyproject.toml $(NATIVE_SOURCES)
 	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info < (3, 11))' \
 		|| { echo "Python 3.11 or later is needed; say which: make PYTHON=python3.12"; exit 1; }
-	@$(PYTHON) -m venv .venv 2> /dev/null || { \
+	@$(BIN)/python -m pip --version > /dev/null 2>&1 || $(PYTHON) -m venv .venv 2> /dev/null || { \
 		test "$$(id -u)" = 0 && command -v apt-get > /dev/null \
 		&& apt-get update -qq && apt-get install -qq -y --no-install-recommends python3-venv > /dev/null \
 		&& $(PYTHON) -m venv --clear .venv; } \
