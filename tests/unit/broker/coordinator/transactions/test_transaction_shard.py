@@ -186,7 +186,7 @@ async def test_answers_and_markers_wait_for_the_high_watermark() -> None:
     assert not any(isinstance(each, asyncio.Future) and each.done() for each in (added, ended, refused))
     assert bench.markers.sent == []
     bench.log.advance(PARTITION)
-    assert now(added) == ErrorCode.NONE and now(ended).error == ErrorCode.NONE
+    assert now(added) == ErrorCode.NONE and (await ended).error == ErrorCode.NONE
     assert now(refused) == ErrorCode.PRODUCER_FENCED
     assert [each.remaining for each in bench.markers.sent] == [{A, B}]
 
@@ -197,7 +197,7 @@ async def test_a_decision_that_is_committed_late_is_carried_out_all_the_same() -
     bench.log.is_held = True
     ended = bench.end(who)
     bench.time.pass_ms(1_100)
-    assert now(ended).error == NOT_AVAILABLE
+    assert (await ended).error == NOT_AVAILABLE
     bench.time.pass_ms(20_000)
     assert bench.markers.sent == []
     bench.log.is_held = False
@@ -232,7 +232,7 @@ async def test_losing_leadership_fails_waiting_requests_and_cancels_markers() ->
     ended = bench.end(who)
     (pending,) = bench.markers.sent
     bench.coordinator.on_resignation(0, bench.leader_epoch + 1)
-    assert now(ended).error == ErrorCode.NOT_COORDINATOR
+    assert (await ended).error == ErrorCode.NOT_COORDINATOR
     assert pending.is_cancelled and pending.coordinator_epoch() is None
     pending.written({A})
     bench.time.pass_ms(60_000)
