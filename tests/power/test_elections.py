@@ -29,7 +29,7 @@ async def elect_uncleanly(cluster):
 
 
 @pytest.mark.parametrize("order", list(permutations((1, 2, 3))))
-@pytest.mark.parametrize("has_elr", [True, False])
+@pytest.mark.parametrize("has_elr", [True, pytest.param(False, marks=pytest.mark.extended)])
 def test_the_longest_log_leads_in_any_order_of_starting(order, has_elr):
     cluster = PowerCluster(3, has_elr=has_elr)
 

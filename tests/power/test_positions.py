@@ -167,3 +167,15 @@ def test_schemas_are_on_disk_when_they_are_acknowledged():
         assert await cluster.read("_schemas") == [b"\0"]
 
     cluster.run(test)
+
+
+def test_a_tool_that_always_sends_epoch_0_can_set_the_offset_of_a_new_group():
+    cluster = PowerCluster(1)
+
+    async def test():
+        await cluster.restart()
+        await cluster.write([b"new"] * 100)
+        await commit(cluster, 100, 0)
+        assert await committed(cluster) == 100
+
+    cluster.run(test)

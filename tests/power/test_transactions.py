@@ -1,9 +1,11 @@
 """No transaction hangs after a loss, and only a stored decision commits records."""
 
 import asyncio
+from unittest.mock import patch
 
 import pytest
 
+from broker.coordinator.transactions.marker_sender import MarkerSender
 from tests.simulation.power_cluster import DURABLE, LEDGER, WITHOUT_SYNCS, PowerCluster, try_commit
 from tests.simulation.transaction_history import Outcome
 from tests.simulation.transactional_producer import NEWER, OLDER
@@ -13,7 +15,7 @@ STATE, OFFSETS = "__transaction_state-0", "__consumer_offsets-0"
 LOGS = ("ledger-0", "ledger-1", OFFSETS)
 
 pytestmark = [
-    pytest.mark.parametrize("size", [1, 3]),
+    pytest.mark.parametrize("size", [1, pytest.param(3, marks=pytest.mark.extended)]),
     pytest.mark.parametrize("dialect", [OLDER, NEWER], ids=["reused epoch", "own epoch"]),
 ]
 
@@ -162,5 +164,48 @@ def test_a_synced_transaction_is_whole_or_absent_at_every_step_of_its_commit(siz
                 break
         assert is_acknowledged
         assert outcomes == {False, True}
+
+    cluster.run(test)
+
+
+def test_a_decision_without_its_completion_does_not_cover_the_next_transaction(size, dialect):
+    cluster = PowerCluster(size, WITHOUT_SYNCS)
+    send_markers = MarkerSender.send
+
+    def write_back_and_send(*arguments):
+        cluster.write_back(STATE)
+        send_markers(*arguments)
+
+    async def test():
+        producer = await cluster.transactional_producer(dialect)
+        await send(producer, b"decided")
+        cluster.write_back()
+        with patch.object(MarkerSender, "send", write_back_and_send):
+            await end(producer)
+        await send(producer, b"next")
+        cluster.write_back("ledger-0")
+        await cluster.restart()
+        assert await cluster.read_ledger() == [[b"decided"]] * 2
+        await commit_anew(cluster, dialect, b"repeated")
+        assert await cluster.read_ledger() == [[b"decided", b"repeated"]] * 2
+
+    cluster.run(test)
+
+
+def test_a_trim_does_not_move_an_earlier_loss_into_an_open_transaction(size, dialect):
+    cluster = PowerCluster(size)
+
+    async def test():
+        await cluster.restart()
+        producer = await cluster.transactional_producer(dialect)
+        await producer.send(0, [b"trimmed", b"kept"])
+        cluster.leader_log(LEDGER).advance_log_start_offset(1)
+        await asyncio.sleep(2)
+        await cluster.stop(*cluster.machines)
+        await cluster.boot()
+        await cluster.until_healthy()
+        await asyncio.sleep(2)
+        await end(producer)
+        assert await cluster.read(LEDGER) == [b"kept"]
 
     cluster.run(test)

@@ -141,7 +141,7 @@ class PowerCluster(TopicCluster):
 
     async def read(self, topic=TOPIC, number=0):
         """Returns the committed values, once no transaction is open."""
-        client, values, position = self.client(topic=topic), [], 0
+        client, values, position = self.client(topic=topic), [], self.leader_log(topic, number).log_start_offset
         await self.until(lambda: (log := self.leader_log(topic, number)).last_stable_offset == log.log_end_offset, 20)
         while position < self.leader_log(topic, number).log_end_offset:
             fetched = await client.fetch(number, position, 1 << 20, 100, is_stable=True)

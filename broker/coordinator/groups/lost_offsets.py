@@ -199,7 +199,7 @@ class LostOffsets:
                 # The position may be new, and then its records would be processed twice.
                 raise ApiError(ErrorCode.ILLEGAL_GENERATION)
             return True
-        if epoch == 0 and (generation >= 0 or not is_transactional):
+        if epoch == 0 and (generation >= 0 or (stored is not None and not is_transactional)):
             # Some clients always send 0, and must not be held back for good.
             return self._old_positions.setdefault(key, offset) == offset
         return 0 < epoch < loss.leader_epoch

@@ -63,7 +63,7 @@ class LossRecovery:
         if transaction.transactional_id not in self.to_retire:
             losses = (loss for each in transaction.partitions for loss in self._partitions.losses.of(*each))
             if transaction.state is TransactionState.ONGOING and any(
-                transaction.start_ms <= each.time_ms for each in losses
+                transaction.last_update_ms <= each.time_ms for each in losses
             ):
                 self.to_abort[transaction.transactional_id] = None
             return True
@@ -108,7 +108,8 @@ class LossRecovery:
             return Outcome.COMMIT
         if _is_commit_without_evidence(owner) and partition in owner.partitions:
             return Outcome.COMMIT
-        if not is_current:
+        # A decided commit is retired only once its partitions have recovered, so they must not wait for that.
+        if not is_current or (owner.state.is_prepared and owner.transactional_id in self.to_retire):
             return Outcome.ABORT_AND_FENCE
         if partition is None or loss_epoch is None or self.is_pending(owner.transactional_id):
             return Outcome.RETRY

@@ -276,6 +276,9 @@ class TransactionShard:
         decision = add_partitions(self.transactions.get(transactional_id), producer, partitions, client_version, now_ms)
         if isinstance(decision, ErrorCode):
             return CoordinatorResult(decision, saw=(transactional_id,))
+        if now_ms <= (loss_ms := self._partitions.losses.latest_ms):
+            # This clock is behind, and the next coordinator would take the transaction for one from before the loss.
+            decision = msgspec.structs.replace(decision, last_update_ms=loss_ms + 1)
         return CoordinatorResult(ErrorCode.NONE, self._records(decision))
 
     def verify_partitions(
