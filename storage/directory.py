@@ -59,6 +59,7 @@ from storage.identity import DirectoryError, read_meta_properties, verify_identi
 from storage.log import Deletion, Log
 from storage.log_config import LogConfig
 from storage.log_folders import describe_foreign, has_log_files, remove_log_folder, return_foreign_files
+from storage.log_setup import topic_id_path
 from storage.open_segments import OpenSegments
 from storage.readable_log import floor_of
 from storage.segment import revoke_files
@@ -508,6 +509,11 @@ class LogDirectories:
         path = directory.file(name)
         delay_ms = log.config.file_delete_delay_ms
         open_files = log.close_files()
+        if log.topic_id is None:
+            # A power failure may have torn this file. Apache Kafka reads it in stray folders too, and would not start.
+            with suppress(OSError):
+                self._files.remove(topic_id_path(log.directory))
+                self._files.sync_dir(log.directory)
         self._rename(log, log.directory, path)
         original = log.directory
         log.moved_to(path)

@@ -179,3 +179,19 @@ def test_a_tool_that_always_sends_epoch_0_can_set_the_offset_of_a_new_group():
         assert await committed(cluster) == 100
 
     cluster.run(test)
+
+
+def test_a_stray_log_keeps_no_torn_topic_id_that_would_stop_apache_kafka():
+    cluster = PowerCluster(1)
+
+    async def test():
+        disk = cluster.nodes[1].disk
+        await cluster.write([b"kept"])
+        disk.write_bytes(f"{cluster.leader_log(TOPIC).directory}/partition.metadata", b"")
+        cluster.write_back()
+        await cluster.restart()
+        (stray,) = cluster.running[0].directories.stray_directories
+        assert b"kept" in disk.read_bytes(f"{stray}/{0:020}.log")
+        assert "partition.metadata" not in disk.list_dir(stray)
+
+    cluster.run(test)
