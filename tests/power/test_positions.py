@@ -1,9 +1,11 @@
 """Groups and idempotent producers continue at the surviving end of a log."""
 
 import asyncio
+from unittest.mock import patch
 
 import pytest
 
+from broker.coordinator.transactions.marker_sender import MarkerSender
 from protocol.errors import ErrorCode
 from protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
@@ -11,6 +13,7 @@ from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 from tests.simulation.clients import TOPIC
 from tests.simulation.loop import WALL_START_MS
 from tests.simulation.power_cluster import WITHOUT_SYNCS, PowerCluster, try_commit
+from tests.simulation.transactional_producer import OLDER, MustAbortError
 from tests.support.requests_in_memory import delete
 
 SUBSCRIPTION = b"\0\0\0\0\0\1\0\6events\xff\xff\xff\xff"
@@ -193,5 +196,40 @@ def test_a_stray_log_keeps_no_torn_topic_id_that_would_stop_apache_kafka():
         (stray,) = cluster.running[0].directories.stray_directories
         assert b"kept" in disk.read_bytes(f"{stray}/{0:020}.log")
         assert "partition.metadata" not in disk.list_dir(stray)
+
+    cluster.run(test)
+
+
+def test_a_transaction_without_a_generation_cannot_commit_an_old_position_before_the_rebalance():
+    cluster = PowerCluster(1)
+
+    async def test():
+        member = await join(cluster)
+        await lose_50_of_60(cluster, **member)
+        producer = await cluster.transactional_producer(OLDER)
+        with pytest.raises(MustAbortError, match="ILLEGAL_GENERATION"):
+            await producer.commit_offsets("billing", {0: (110, -1)})
+        await join(cluster, member["member_id"])
+        await producer.commit_offsets("billing", {0: (20, -1)})
+        await producer.end(is_commit=True)
+        assert await committed(cluster) == 20
+
+    cluster.run(test)
+
+
+def test_a_transactional_producer_continues_if_only_aborted_records_are_lost():
+    cluster = PowerCluster(1)
+
+    async def test():
+        producer = await cluster.transactional_producer(OLDER)
+        await producer.send(0, [b"first"])
+        await producer.end(is_commit=True)
+        await producer.send(0, [b"aborted"])
+        with patch.object(MarkerSender, "send"):
+            await producer.end(is_commit=False)
+        await cluster.restart()
+        await producer.send(0, [b"second"])
+        await producer.end(is_commit=True)
+        assert await cluster.read_ledger() == [[b"first", b"second"], []]
 
     cluster.run(test)

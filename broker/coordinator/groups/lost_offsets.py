@@ -190,8 +190,10 @@ class LostOffsets:
         generation = request.generation_id_or_member_epoch
         is_transactional = isinstance(request, TxnOffsetCommitRequest)
         group, old_generation, since_ms = self._old_generations.get(key.group_id, (None, -1, 0))
+        # Producers before KIP-447, such as aiokafka's, do not say which member they commit for.
+        assumed = group.generation_id if group is not None and is_transactional and generation < 0 else generation
         if (
-            0 <= generation <= old_generation
+            0 <= assumed <= old_generation
             and since_ms <= loss.time_ms
             and group is self._classic.groups.get(key.group_id)
         ):
