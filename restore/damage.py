@@ -54,8 +54,8 @@ class Losses:
             return
         if not self.skips_damage:
             raise DamagedLogError(
-                f"{name} has a damaged batch, or has lost one: {damage.reason}. `barnabas restore --skip-damage` "
-                "restores everything else, and lists the lost offsets"
+                f"{name} has a damaged batch, or has lost one: {damage.reason}. If the stores are mounted and are the "
+                "right ones, `barnabas restore --skip-damage` restores everything else, and lists the lost offsets"
             )
         self.add(Loss(name.topic, name.partition, start_offset, damage.end_offset, damage.reason))
 

@@ -19,6 +19,7 @@ from broker.backup.status import CheckResult, Instant
 from broker.backup.writer import PointWriter
 from broker.environment.store_clients import Lane
 from common.backoff import Backoff
+from protocol.extensions.safeguards import Reason
 from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from storage.backup.points import PointHeader
 from storage.remote.errors import StoreError
@@ -50,9 +51,18 @@ class Checker:
         self._backoff = Backoff(context.interval_s, self._period_s)
         self._failures_count = 0
         self._read_objects: set[str] = set()
+        self._tiered_store = self._tiered_store_now()
         writer.on_loss = self._on_loss
 
+    def _tiered_store_now(self) -> tuple[int, str | None]:
+        """The result changes when the tiered store is found to be another one, is back, or is accepted."""
+        safeguards, config = self._context.replicas.safeguards, self._context.image().configs.of_cluster()
+        return safeguards.count(Reason.TIERED_STORE_REPLACED), config.get("barnabas.tiered.accept.store")
+
     def start_if_due(self) -> None:
+        if (tiered_store := self._tiered_store_now()) != self._tiered_store:
+            self._tiered_store = tiered_store
+            self.drop_proof()
         latest, now = self._writer.latest, self._context.now()
         is_repairing = self.result.damage and (self._maintenance.is_repairing or self._writer.draft.needs_full)
         if self._running is None and latest is not None and not is_repairing and now.monotonic_s >= self._due_s:

@@ -13,7 +13,18 @@ from protocol.ids import Uuid
 from storage.backup.chain import DAMAGED_POINTS_MAX, Chain
 from storage.backup.data_objects import DataObjectEncoder
 from storage.backup.encoding import BackupFormatError, decode_backup_id, encode_backup_id, encode_point
-from storage.backup.points import BACKUP_ID, DATA, METADATA, POINTS, Gap, Point, PointHeader, number_of, point_key
+from storage.backup.points import (
+    BACKUP_ID,
+    DATA,
+    FIRST_NUMBER,
+    METADATA,
+    POINTS,
+    Gap,
+    Point,
+    PointHeader,
+    number_of,
+    point_key,
+)
 from storage.backup.state import BackupState, full_point, repeated_point
 from storage.backup.times import time_of
 from storage.files import File
@@ -21,6 +32,8 @@ from storage.remote.errors import (
     CorruptObjectError,
     DamagedCopyError,
     ObjectExistsError,
+    ObjectNotFoundError,
+    StoreAccessError,
     StoreFullError,
     WrongStoreError,
 )
@@ -200,7 +213,15 @@ def compare_with_restored(store: ObjectStore, latest: PointHeader) -> tuple[Poin
 
 
 def append_point(store: ObjectStore, backup_id: Uuid, number: int, data: bytes) -> None:
+    """A store that was reset to a snapshot keeps its id, so it must also have the point before."""
     confirm_store(store, backup_id)
+    try:
+        if number > FIRST_NUMBER:
+            store.get_range(point_key(number - 1), 0, 1)
+    except ObjectNotFoundError:
+        raise WrongStoreError(f"point {number - 1} has disappeared from the store") from None
+    except (DamagedCopyError, StoreAccessError):
+        pass  # A check reports these, and the repair needs a new point.
     Chain(store).append_encoded(number, data)
 
 

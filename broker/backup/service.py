@@ -96,6 +96,9 @@ class BackupService:
             header = writer.latest.header
             oldest_ms = writer.oldest_ms if dates_order_points(header, _clock_margin_ms(self._context)) else -1
             status = replace(status, point=header.number, point_ms=header.time_ms, oldest_ms=oldest_ms)
+        elif writer.is_owner or (status.is_owner and not status.point):
+            self._current = self._proven = None  # The store has no point, whatever a former one had.
+            status = replace(status, point=0, point_ms=-1, current_ms=-1, age_ms=-1, proven_ms=-1, proven_age_ms=-1)
         if self._current is not None:
             status = replace(status, current_ms=self._current.wall_ms, age_ms=self._age_ms(self._current))
         if self._proven is not None:
@@ -192,7 +195,7 @@ class BackupService:
                 is_starting = self.status.state is State.STARTING
                 delay_s = begun_s + min(interval_s, 1.0 if is_starting else interval_s) - self._clock.monotonic()
             self._log_state()
-            await self._remember_store()
+            await self._remember_store(self.status.backup_id)
             await asyncio.sleep(delay_s)
 
     async def _step(self) -> None:
@@ -280,13 +283,15 @@ class BackupService:
             logger.log(level, "The backup in %s is %s: %s", location, status.state, status.reason)
         self._logged = status.state
 
-    async def _remember_store(self) -> None:
+    async def _remember_store(self, found: Uuid) -> None:
         """Reports another store at the same URL, until the former is back or its points would have expired."""
-        context, file, found = self._context, self._context.known_store, self.status.backup_id
+        if found == ZERO_UUID:
+            return
+        context, file = self._context, self._context.known_store
         known, now_ms = file.store, context.replicas.retention_clock.wall_ms()
-        if found != ZERO_UUID and found.hex() not in (known.id, known.former_id):
+        if found.hex() not in (known.id, known.former_id):
             await file.remember(found.hex(), known.former_id or known.id, now_ms)
-        elif found != ZERO_UUID and (found.hex() != known.id or now_ms - known.replaced_ms > context.window_s * 1000):
+        elif found.hex() != known.id or now_ms - known.replaced_ms > context.window_s * 1000:
             await file.remember(found.hex())
         detail = _REPLACED if file.store.former_id else None
         context.replicas.safeguards.update(Reason.BACKUP_STORE_REPLACED, str(context.store.location), detail)
@@ -300,13 +305,19 @@ class BackupService:
         self._stop_coordinating()
         self._participant.drop_cut()
         self._brokers.close()
+        if not is_clean:
+            return
         status, location = self.status, self._context.store.location
-        if is_clean and status.state not in (State.FENCED, State.UNSUPPORTED):
+        state, reason = status.state, status.reason
+        if state not in (State.FENCED, State.UNSUPPORTED):
             state, reason = await finish_backup(self._context, self._writer, self._participant.uploader, status.check)
-            if state is State.OK:
-                logger.info("The backup in %s has all records of this broker", location)
-            else:
-                logger.error("The backup in %s is %s: %s. Keep the disks: it may lack records", location, state, reason)
+            await self._remember_store(self._writer.backup_id)
+        if state is not State.OK:
+            logger.error("The backup in %s is %s: %s. Keep the disks: it may lack records", location, state, reason)
+        elif self._context.known_store.store.former_id:
+            logger.error("The last records are in %s, but %s. Keep the disks if that is a mistake", location, _REPLACED)
+        else:
+            logger.info("The backup in %s has all records of this broker", location)
 
 
 def _clock_margin_ms(context: BackupContext) -> int:

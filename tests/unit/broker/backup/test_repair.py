@@ -157,7 +157,7 @@ def test_a_clean_stop_repairs_what_was_lost_since_the_last_check(damage, caplog)
         restore_node(cluster.view)
 
     scenario()
-    assert "Keep the disks" not in caplog.text
+    assert ("Keep the disks" in caplog.text) == (damage == "everything")  # That looks like an empty mount point.
 
 
 def test_a_clean_stop_reports_damage_that_the_last_broker_cannot_repair(caplog):

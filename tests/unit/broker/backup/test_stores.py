@@ -189,3 +189,64 @@ async def test_a_full_store_keeps_its_newest_point_and_a_restore_names_the_way_o
     cluster.store.capacity_bytes = None
     await cluster.until_state("ok")
     check_intact(cluster)
+
+
+@pytest.mark.parametrize("size", [1, 3])
+@pytest.mark.parametrize("is_noticed", [False, True])
+def test_a_stop_reports_success_only_in_the_right_store(size, is_noticed, caplog):
+    @run(size, **OFTEN)
+    async def scenario(cluster):
+        await fill(cluster)
+        await asyncio.sleep(2)
+        swap(cluster, "empty/")
+        if is_noticed:
+            await cluster.until(lambda: safeguards(cluster))
+        await cluster.stop(*cluster.machines)
+        assert caplog.text.count("Keep the disks") == size and "has all records" not in caplog.text
+        caplog.clear()
+        swap(cluster, None)
+        await cluster.start(*cluster.machines)
+        await cluster.until_state("ok")
+        await cluster.stop(*cluster.machines)
+        assert caplog.text.count("has all records") == size and "backup-store-replaced" not in caplog.text
+
+    caplog.set_level("INFO")
+    scenario()
+
+
+def test_a_fenced_broker_logs_an_error_at_its_stop(caplog):
+    @run(**OFTEN)
+    async def scenario(cluster):
+        await fill(cluster)
+        restore_node(cluster.view, force=True)
+        await cluster.until_state("fenced")
+        await cluster.stop(*cluster.machines)
+
+    scenario()
+    assert any("is fenced" in each and "Keep the disks" in each for each in caplog.messages)
+
+
+@pytest.mark.parametrize("kept", ["", "backup-id"])
+def test_no_point_builds_on_one_that_the_store_has_lost(kept):
+    @run()
+    async def scenario(cluster):
+        await cluster.until_state("ok")
+        snapshot = cluster.keys(kept)
+        await fill(cluster)
+        cluster.view.delete(set(cluster.keys("")) - set(snapshot))
+        await cluster.produce("orders", b"later")
+        await cluster.until_backed_up()
+        assert cluster.values("orders") == [*VALUES, b"later"]
+        check_intact(cluster)
+
+    scenario()
+
+
+@run(3, **OFTEN)
+async def test_a_store_without_a_point_has_no_age_and_no_proof(cluster):
+    await fill(cluster)
+    swap(cluster, "empty/")
+    cluster.store.capacity_bytes = 0
+    await asyncio.sleep(10)
+    for status in map(cluster.status, cluster.machines):
+        assert (status.state, status.point, status.age_ms, status.proven_age_ms) == ("failing", 0, -1, -1)

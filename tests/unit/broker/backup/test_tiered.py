@@ -17,7 +17,7 @@ from tests.simulation.loop import LifeClock
 from tests.simulation.object_store import _Requests
 from tests.support import requests_in_memory as requests
 from tests.unit.broker.backup.cluster import run
-from tests.unit.broker.backup.test_repair import check_stays_damaged, flipped
+from tests.unit.broker.backup.test_repair import ROOT, check_stays_damaged, flipped
 from tests.unit.broker.tiering.test_storage_manager import encrypted
 
 pytestmark = pytest.mark.extended
@@ -346,3 +346,21 @@ async def test_a_check_lists_only_the_folders_of_its_topics(cluster):
     with patch.object(_Requests, "list", autospec=True, side_effect=_Requests.list) as listing:
         await asyncio.sleep(20)
     assert {call.args[1][:7] for call in listing.call_args_list if "tiered" in call.args[0]._root} == {"events-"}
+
+
+@run(
+    barnabas_tiered_url="s3://bucket/tiered",
+    remote_log_manager_task_interval_ms=1000,
+    log_initial_task_delay_ms=0,
+    rlmm_config_remote_log_metadata_topic_num_partitions=1,
+)
+async def test_the_backup_is_checked_at_once_when_the_tiered_store_is_replaced_or_back(cluster):
+    await create_tiered(cluster)
+    await cluster.until_backed_up()
+    cluster.store.swap(ROOT.replace("backup", "tiered"), "empty/")
+    for _ in range(3):
+        await cluster.produce("events", b"later")
+    await cluster.until(lambda: cluster.status().state == "damaged", 15)
+    await asyncio.sleep(100)
+    cluster.store.swap(ROOT.replace("backup", "tiered"), None)
+    await cluster.until(lambda: cluster.status().state == "ok", 15)
