@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from protocol.extensions.files import RUN_STATE
 from protocol.ids import TopicPartition
 from protocol.records.batch import iter_batches
 from storage.checkpoints import RECOVERY_POINT_CHECKPOINT, decode_offsets
@@ -25,6 +26,7 @@ ROLES = {1: BROKER, 2: BROKER, 3: BROKER, 9: CONTROLLER}
 def lose_power(node: ClusterNode) -> None:
     """Kills the node, and takes away half of the batches that were in the page cache only."""
     node.kill()
+    (node.data / RUN_STATE).unlink(missing_ok=True)  # It would prove that the page cache has survived.
     segment = max((node.data / "t-0").glob("*.log"))
     checkpoint = node.data / RECOVERY_POINT_CHECKPOINT
     offsets = decode_offsets(checkpoint.read_bytes()) if checkpoint.exists() else {}
