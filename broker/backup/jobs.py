@@ -128,8 +128,10 @@ class GuardedJob(NamedTuple, Generic[T]):
         return result
 
 
-def prepare_store(store: ObjectStore, new_id: Uuid) -> tuple[Uuid, bool]:
+def prepare_store(store: ObjectStore, new_id: Uuid, had_id: bool = False) -> tuple[Uuid, bool]:
     """Gives the backup an id if it has none. Returns its id, and whether the store honours conditional writes."""
+    if had_id:
+        confirm_store(store, new_id)  # An empty store that has just taken its place must not get the same id.
     with suppress(ObjectExistsError):
         store.create(BACKUP_ID, encode_backup_id(read_backup_id(store) or new_id))
     if (backup_id := read_backup_id(store)) is None:

@@ -77,9 +77,8 @@ class PointWriter:
 
     @property
     def is_full_due(self) -> bool:
-        if self.latest is None or self.draft.needs_full or self.is_taking_over:
-            return True
-        return self.next_number - self.latest.header.base >= POINTS_PER_FULL
+        is_due = self.latest is None or self.next_number - self.latest.header.base >= POINTS_PER_FULL
+        return is_due or self.draft.needs_full or self.is_taking_over
 
     @property
     def is_in_sync(self) -> bool:
@@ -122,7 +121,7 @@ class PointWriter:
         if self._is_prepared:
             return
         wanted = self._context.environment.random.uuid() if self.backup_id == ZERO_UUID else self.backup_id
-        found, is_conditional = await self._store.call(jobs.prepare_store, wanted)
+        found, is_conditional = await self._store.call(jobs.prepare_store, wanted, self.found_id is not None)
         if found != wanted:
             raise RetryError("another writer has given the store its id")
         if not is_conditional and self._context.config.barnabas_backup_require_conditional_writes:

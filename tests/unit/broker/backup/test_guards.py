@@ -156,3 +156,11 @@ def test_expiry_continues_after_the_oldest_points_are_gone():
     backup, chain = backup_with((b"a", {}), (b"b", {}), (b"c", {"is_full": True}))
     backup.store.delete([point_key(1)])
     assert find_oldest(backup.store, chain.latest(), START_MS).number == 3
+
+
+def test_an_empty_store_does_not_get_the_id_that_was_just_read_from_another():
+    backup = BackupBuilder()
+    before = keys(backup)
+    with pytest.raises(WrongStoreError):
+        prepare_store(backup.store, BACKUP_ID, had_id=True)
+    assert keys(backup) == before
