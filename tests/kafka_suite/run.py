@@ -94,6 +94,8 @@ class Suite:
         class_name, _, prefix = name.partition("#")
         reports = self.work / "reports" / name
         command = [*isolate_network(), "java", "-Xmx1g", *JVM, f"-Djava.io.tmpdir={self.scratch}", *self.properties]
+        if ".Ssl" in class_name:
+            command += ["-XX:TieredStopAtLevel=4"]  # They generate an RSA key per client, which needs the optimizer.
         command += [f"-Djunit.jupiter.execution.timeout.default={TEST_DEADLINE_S}s"]
         command += ["-Djunit.jupiter.execution.timeout.thread.mode.default=SEPARATE_THREAD"]
         command += self._of_streams if class_name.startswith(STREAMS_PACKAGES) else ["-cp", self.class_path]

@@ -55,7 +55,7 @@ SERVER = _classes(
     """
     BrokerRegistrationRequestTest CordonedLogDirsIntegrationTest EligibleLeaderReplicasIntegrationTest
     LogManagerIntegrationTest MetadataRequestTest UncleanLeaderElectionTest config.DynamicConfigTest
-    log.LogAppendTimeTest quota.ClientQuotasRequestTest
+    log.LogAppendTimeTest quota.ClientQuotasRequestTest BootstrapControllersIntegrationTest
     """,
 )
 TOOLS = _classes(
@@ -68,7 +68,7 @@ TOOLS = _classes(
     consumer.ConsoleConsumerTest MetadataQuorumCommandTest BrokerApiVersionsCommandTest GroupsCommandTest
     DeleteRecordsCommandTest UserScramCredentialsCommandTest LeaderElectionCommandTest
     reassign.ReassignPartitionsCommandTest
-    consumer.group.AuthorizerIntegrationTest
+    consumer.group.AuthorizerIntegrationTest ResetIntegrationTest
     """,
 )
 CORE = _classes(
@@ -85,6 +85,7 @@ CORE = _classes(
     server.DescribeUserScramCredentialsRequestTest network.DynamicConnectionQuotaTest api.AuthorizerIntegrationTest
     admin.AddPartitionsTest api.TransactionsBounceTest server.FetchFromFollowerIntegrationTest server.ReplicaFetchTest
     server.SaslApiVersionsRequestTest server.epoch.LeaderEpochIntegrationTest
+    api.SslConsumerTest api.SslProducerSendTest server.LogOffsetTest server.ServerShutdownTest
     """,
 )
 STREAMS = _classes(
