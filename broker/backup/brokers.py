@@ -10,7 +10,7 @@ import msgspec
 
 from broker.backup.context import BackupContext
 from broker.backup.messages import Call, Reply
-from broker.backup.status import BackupError, UnsupportedError
+from broker.backup.status import BackupError, RetryError, UnsupportedError
 from broker.metadata.registrations import Endpoint
 from broker.network.peer import Peer
 from protocol.errors import ErrorCode
@@ -35,7 +35,7 @@ class Brokers:
         else:
             reply = await self._send(broker_id, call)
         if reply.error:
-            raise BackupError(f"broker {broker_id}: {reply.error}")
+            raise (RetryError if reply.is_race else BackupError)(f"broker {broker_id}: {reply.error}")
         return reply
 
     async def _send(self, broker_id: int, call: Call) -> Reply:

@@ -136,6 +136,7 @@ Call = GetStatus | Poll | Pause | Resume | Upload
 
 class Reply(msgspec.Struct, frozen=True, omit_defaults=True):
     error: str = ""
+    is_race: bool = False
     status: BackupStatus | None = None
     digest: bytes = b""
     was_paused: bool = False

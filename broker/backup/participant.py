@@ -49,7 +49,7 @@ class Participant:
             case Pause():
                 return self._pause(call)
             case _ if call.cut != self._cut:
-                return Reply(error="another coordinator has begun a backup point")
+                return Reply(error="another coordinator has begun a backup point", is_race=True)
             case Resume():
                 was_paused = self._resume()
                 positions = await self._positions(self._snapshots)
@@ -100,7 +100,7 @@ class Participant:
         # An upload may outlast the timeout of a request, so the coordinator asks repeatedly.
         await asyncio.wait((upload,), timeout=UPLOAD_WAIT_S)
         if upload.cancelled():
-            return Reply(error="its upload was cancelled")
+            return Reply(uploaded=Uploaded(problem="another coordinator has cancelled an upload"))
         return Reply(uploaded=upload.result() if upload.done() else None)
 
     def drop_cut(self) -> None:

@@ -54,6 +54,7 @@ class BackupService:
     def __init__(self, context: BackupContext) -> None:
         self._context = context
         self._clock = context.environment.clock
+        self._url = str(context.store.location)
         self._participant = Participant(context.replicas, context.store, context.environment)
         self._brokers = Brokers(context, self._handle)
         self._writer = PointWriter(context)
@@ -87,7 +88,7 @@ class BackupService:
             if coordinator.has_succeeded and checker.has_checked:
                 evidence = evidence._replace(reported=None)
             status = replace(status, check=checker.result, proven_point=checker.proven_point, is_owner=writer.is_owner)
-            status = replace(status, backup_id=writer.backup_id, shares_segments=False)
+            status = replace(status, backup_id=writer.backup_id, url=self._url, shares_segments=False)
             self._current = _later(self._current, coordinator.current)
             self._proven = _later(self._proven, checker.proven)
         if self._fence is not None:
@@ -195,7 +196,7 @@ class BackupService:
                 is_starting = self.status.state is State.STARTING
                 delay_s = begun_s + min(interval_s, 1.0 if is_starting else interval_s) - self._clock.monotonic()
             self._log_state()
-            await self._remember_store(self.status.backup_id)
+            await self._remember_store(status.backup_id if (status := self.status).url == self._url else ZERO_UUID)
             await asyncio.sleep(delay_s)
 
     async def _step(self) -> None:
@@ -288,13 +289,9 @@ class BackupService:
         if found == ZERO_UUID:
             return
         context, file = self._context, self._context.known_store
-        known, now_ms = file.store, context.replicas.retention_clock.wall_ms()
-        if found.hex() not in (known.id, known.former_id):
-            await file.remember(found.hex(), known.former_id or known.id, now_ms)
-        elif found.hex() != known.id or now_ms - known.replaced_ms > context.window_s * 1000:
-            await file.remember(found.hex())
+        await file.observe(found.hex(), context.replicas.retention_clock.wall_ms(), context.window_s * 1000)
         detail = _REPLACED if file.store.former_id else None
-        context.replicas.safeguards.update(Reason.BACKUP_STORE_REPLACED, str(context.store.location), detail)
+        context.replicas.safeguards.update(Reason.BACKUP_STORE_REPLACED, self._url, detail)
 
     async def stop(self, *, is_clean: bool) -> None:
         """The broker must have stopped serving. After a clean stop it writes a final point."""

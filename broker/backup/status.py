@@ -105,6 +105,8 @@ class BackupStatus(msgspec.Struct, frozen=True):
     """`proven_age_ms`, or the age of this process if no check has succeeded."""
     check: CheckResult = CheckResult()
     backup_id: Uuid = ZERO_UUID
+    url: str = ""
+    """Where `backup_id` was read. Brokers differ in it while a rolling restart changes the URL."""
 
     def as_entries(self) -> dict[str, str]:
         """Returns the status as DescribeConfigs shows it."""

@@ -33,6 +33,14 @@ class KnownStoreFile:
             if found.url == self.store.url:
                 self.store = found
 
+    async def observe(self, store_id: str, now_ms: int, window_ms: float) -> None:
+        """Adopts the store, and keeps the former one's id until it is back or the window has passed."""
+        known = self.store
+        if store_id not in (known.id, known.former_id):
+            await self.remember(store_id, known.former_id or known.id, now_ms)
+        elif store_id != known.id or now_ms - known.replaced_ms > window_ms:
+            await self.remember(store_id)
+
     async def remember(self, store_id: str, former_id: str = "", replaced_ms: int = 0) -> None:
         store, environment = KnownStore(self.store.url, store_id, former_id, replaced_ms), self._environment
         if store == self.store:

@@ -250,3 +250,37 @@ async def test_a_store_without_a_point_has_no_age_and_no_proof(cluster):
     await asyncio.sleep(10)
     for status in map(cluster.status, cluster.machines):
         assert (status.state, status.point, status.age_ms, status.proven_age_ms) == ("failing", 0, -1, -1)
+
+
+@run(3, **OFTEN)
+async def test_a_new_url_by_a_rolling_restart_is_no_replaced_store(cluster):
+    await cluster.until_state("ok")
+    for machine in reversed(cluster.machines):
+        await cluster.stop(machine)
+        machine.reconfigure({"barnabas.backup.url": "s3://bucket/new"})
+        await cluster.start(machine)
+        await asyncio.sleep(3)
+    for machine in cluster.machines:
+        await cluster.until_state("ok", machine)
+        await asyncio.sleep(1)
+        assert not machine.node.broker.replicas.safeguards.listed()
+
+
+@run(**OFTEN)
+async def test_an_attempt_that_another_coordinator_interrupts_is_no_failure(cluster):
+    await cluster.until_state("ok")
+    participant = cluster.machines[0].node.broker.backup._participant
+    await fill(cluster)
+    upload = participant.uploader.upload
+
+    async def interrupted(*_):
+        participant.uploader.upload = upload
+        participant.drop_cut()
+        await asyncio.sleep(1)
+
+    participant.uploader.upload = interrupted
+    await cluster.produce("orders", b"later")
+    for _ in range(1000):
+        await asyncio.sleep(0.01)
+        assert cluster.status().state == "ok"
+    assert cluster.values("orders")[-1] == b"later"
