@@ -8,7 +8,7 @@ import random
 import sys
 from itertools import count
 
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 
 
 def say(*words):
@@ -39,6 +39,9 @@ def main(bootstrap, run, limit=None):
         while value != written:
             record = consumer.poll(120)
             assert record is not None, f"{written} was skipped"
+            if record.error() is not None and record.error().code() == KafkaError.NOT_COORDINATOR:
+                consumer.assign([TopicPartition("input", 0)])  # librdkafka does not ask for the offset again.
+                continue
             assert record.error() is None, record.error()
             value = record.value().decode()
             if random.random() < 0.2:

@@ -18,7 +18,8 @@ class DiskImage:
     def __init__(self, path, kind):
         self.path = path
         self.image = path.with_name(f"{path.name}.image")
-        self._options = "loop,commit=300" if kind == "ext4" else "loop"
+        # Another mount namespace may still hold the image before the cut, which has the same UUID.
+        self._options = "loop,commit=300" if kind == "ext4" else "loop,nouuid"
 
     def mount(self):
         _run("mount", "-o", self._options, self.image, self.path)
