@@ -47,7 +47,7 @@ def test_each_api_checks_exactly_its_listed_acls(tmp_path: Path) -> None:
         stack.callback(node.kill)
         node.start(LEVEL)
         ports = warm_up(node.port)
-        admin = Client(ports.broker, "rights", controller_port=ports.controller)
+        admin = Client(ports.broker, "acls", controller_port=ports.controller)
         grant(admin, of_administrator())
         grant(admin, (acl(visit.host, permission) for visit in VISITS for permission in visit.permissions))
         for visit in FIRST_AND_LAST:
@@ -91,7 +91,7 @@ def test_an_unauthorized_broker_config_change_reveals_nothing(tmp_path: Path) ->
         {"node.id": "7"},
     )
     with running_node(tmp_path / "node", PROPERTIES | SETTINGS) as node:
-        admin = Client(node.port, "rights")
+        admin = Client(node.port, "acls")
         grant(admin, of_administrator())
         admin.close()
         guest = HostClient(node.port, "127.1.0.1")

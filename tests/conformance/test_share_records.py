@@ -42,7 +42,7 @@ def two_members(b: Client, v: int) -> None:
 def refusals(b: Client, v: int) -> None:
     member = Member(Queue(b), "one", v)
     member.fetch(share_session_epoch=77)
-    member.fetch(share_session_epoch=1, member_id="stranger")
+    member.fetch(share_session_epoch=1, member_id="unknown")
     member.fetch(share_session_epoch=1, member_id="x" * 37)
     member.fetch((0, 0, ACCEPT), share_session_epoch=0)
     member.fetch((0, 0, ACCEPT))

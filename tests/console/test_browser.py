@@ -40,7 +40,7 @@ ROWS: Final = "#records tbody tr:not(.opened)"
 FOR_EVER: Final = {"retention.ms": "-1"}
 """The record of the transaction that hangs is from 1970."""
 USUAL: Final = ("/", "/topics", "/topics/orders", "/group", "/schema", "/transactions", "/access/acls", "/new-topic")
-USERS: Final = ("admin", "reader", "stranger")
+USERS: Final = ("admin", "reader", "unprivileged")
 
 
 @pytest.fixture(scope="module")
@@ -373,7 +373,7 @@ def test_a_schema_is_checked_before_it_is_registered(page: Page) -> None:
 def test_each_of_three_users_sees_only_what_the_cluster_allows(browser: Browser, served: Served, address: str) -> None:
     """The administrator opens each page first, so that any cache that users shared would have the secrets."""
     secrets = {"reader": ["payments", "page-views", "ledger", "onerror", "259200000", "authorizer.class.name"]}
-    secrets["stranger"] = [*secrets["reader"], "orders", "analytics", "customer"]
+    secrets["unprivileged"] = [*secrets["reader"], "orders", "analytics", "customer"]
     with (
         serving("console", "-b", served.for_users) as console,
         tab(browser, console) as admin,
