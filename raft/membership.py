@@ -15,9 +15,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from protocol.errors import ErrorCode, error_code
 from protocol.exchange import first_request
-from protocol.extensions.voter_conditions import (
-    set_conditions,
-)
+from protocol.extensions.voter_conditions import set_conditions
 from protocol.messages.add_raft_voter import AddRaftVoterRequest, AddRaftVoterResponse
 from protocol.messages.api_versions import ApiVersionsResponse
 from protocol.messages.describe_quorum import DescribeQuorumRequest, DescribeQuorumResponse

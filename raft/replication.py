@@ -15,10 +15,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from protocol.errors import DecodeError, ErrorCode, error_code
-from protocol.extensions.voter_conditions import (
-    read_conditions,
-    set_conditions,
-)
+from protocol.extensions.voter_conditions import read_conditions, set_conditions
 from protocol.ids import METADATA_TOPIC_ID, OffsetAndEpoch
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.fetch_snapshot import FetchSnapshotRequest, FetchSnapshotResponse

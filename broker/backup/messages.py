@@ -1,4 +1,4 @@
-"""The calls between brokers, which travel as MessagePack in the private API (`protocol.extensions.backup_api.py`).
+"""The calls between brokers, which travel as MessagePack in the private API (`protocol/extensions/backup_api.py`).
 
 Brokers of different releases exchange them during an upgrade, so fields may only be added, last and with defaults.
 """

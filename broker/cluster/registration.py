@@ -31,10 +31,7 @@ from broker.metadata.registrations import Endpoint
 from common.peer_errors import LOG_AFTER_S, PeerErrorLog
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.full_directories import set_full_directories
-from protocol.extensions.log_recovery import (
-    IntactLogs,
-    LogReports,
-)
+from protocol.extensions.log_recovery import IntactLogs, LogReports
 from protocol.extensions.tags import Tag, encode_tag
 from protocol.features import VersionRange
 from protocol.ids import Uuid

@@ -21,9 +21,7 @@ from broker.metadata.image import MetadataImage
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.registrations import BrokerRegistration, Endpoint
 from protocol.extensions.full_directories import read_full_directories
-from protocol.extensions.log_recovery import (
-    LogReports,
-)
+from protocol.extensions.log_recovery import LogReports
 from protocol.extensions.tags import Tag, decode_tag
 from protocol.ids import Uuid
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest

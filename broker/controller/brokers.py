@@ -36,9 +36,7 @@ from broker.metadata.registrations import (
     is_reserved_directory,
 )
 from protocol.errors import ApiError, ErrorCode
-from protocol.extensions.log_recovery import (
-    IntactLogs,
-)
+from protocol.extensions.log_recovery import IntactLogs
 from protocol.extensions.tags import Tag, decode_tag
 from protocol.features import DISABLED, METADATA_VERSION, VersionRange
 from protocol.ids import Uuid

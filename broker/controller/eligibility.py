@@ -46,9 +46,8 @@ def add_min_isr_changes(view: ControllerView, result: ControllerResult[Response]
             continue
         for index, partition in topic.partitions.items():
             yield
-            if (partition.elr or (partition.has_leader and partition.pending_election)) and len(partition.isr) >= min(
-                old, new
-            ):
+            has_candidates = partition.elr or (partition.has_leader and partition.pending_election)
+            if has_candidates and len(partition.isr) >= min(old, new):
                 record = PartitionChangeRecord(partition_id=index, topic_id=topic.id, eligible_leader_replicas=[])
                 emptied.append((record, version))
             if partition.has_leader and old < min(new, len(partition.replicas)):

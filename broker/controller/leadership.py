@@ -20,9 +20,7 @@ from broker.metadata.image_records import VersionedRecord
 from broker.metadata.partitions import NO_LEADER, PartitionRegistration, without
 from broker.metadata.registrations import LOST_DIRECTORY
 from protocol.errors import ApiError, ErrorCode
-from protocol.extensions.log_recovery import (
-    LogReports,
-)
+from protocol.extensions.log_recovery import LogReports
 from protocol.ids import Uuid
 from protocol.messages.elect_leaders import ElectLeadersRequest, ElectLeadersResponse
 
@@ -91,10 +89,9 @@ def leader_and_isr_records(
     broker that shut down uncleanly may have lost acknowledged records, so it leaves the ELR, too. Replicas of the
     broker to remove that are assigned to one of `lost_directories` are marked as lost.
     """
-    gone = (broker_to_remove,)
 
     def is_acceptable(broker_id: int) -> bool:
-        if broker_id in gone:
+        if broker_id == broker_to_remove:
             return False
         return broker_id == broker_to_add or view.image.cluster.is_active(broker_id)
 
@@ -109,7 +106,7 @@ def leader_and_isr_records(
             change.ineligible_replicas = (restart.broker_id,)
         if lost_directories and partition.directory(broker_to_remove) in lost_directories:
             change.set_directory(broker_to_remove, LOST_DIRECTORY)
-        change.isr = without(partition.isr, gone)
+        change.isr = without(partition.isr, (broker_to_remove,))
         record = change.build()
         if record is not None:
             records.append(record)
@@ -194,17 +191,14 @@ def _elect_leader(
     partition = topic.partitions.get(partition_id)
     if partition is None:
         return ResultError(ErrorCode.UNKNOWN_TOPIC_OR_PARTITION, f"There is no partition {name}-{partition_id}.")
-    if partition.has_leader if election is not ElectionType.PREFERRED else partition.has_preferred_leader:
+    is_preferred = election is ElectionType.PREFERRED
+    if partition.has_preferred_leader if is_preferred else partition.has_leader:
         return ResultError(ErrorCode.ELECTION_NOT_NEEDED, ErrorCode.ELECTION_NOT_NEEDED.message)
     change = PartitionChange(view, topic, partition_id, partition)
     change.election = election
     record = change.build()
     if record is None:
-        code = (
-            ErrorCode.ELIGIBLE_LEADERS_NOT_AVAILABLE
-            if election is not ElectionType.PREFERRED
-            else ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE
-        )
+        code = ErrorCode.PREFERRED_LEADER_NOT_AVAILABLE if is_preferred else ErrorCode.ELIGIBLE_LEADERS_NOT_AVAILABLE
         return ResultError(code, code.message)
     records.append(record)
     return NO_ERROR

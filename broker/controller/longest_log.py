@@ -79,9 +79,8 @@ def choose_leader(
         # Any other replica may end in a later epoch with records that were never committed, and lack committed ones.
         last_epoch, _ = max(ends[each] for each in present)
         ends = {each: end for each, end in ends.items() if end[0] == last_epoch}
-    return max(
-        ends, key=lambda each: (ends[each], each in state.intact, each == state.fallback, each in present)
-    ), completeness
+    leader = max(ends, key=lambda each: (ends[each], each in state.intact, each == state.fallback, each in present))
+    return leader, completeness
 
 
 def _log_end(report: LogReport, reports: Collection[LogReport]) -> tuple[int, int]:

@@ -40,13 +40,7 @@ from broker.metadata.partitions import (
     without,
 )
 from protocol.errors import ApiError, ErrorCode
-from protocol.extensions.log_recovery import (
-    UNKNOWN,
-    Candidate,
-    LogReport,
-    Loss,
-    PendingElection,
-)
+from protocol.extensions.log_recovery import UNKNOWN, Candidate, LogReport, Loss, PendingElection
 from protocol.extensions.tags import Tag, encode_tag
 from protocol.features import MetadataVersion
 from protocol.ids import Uuid

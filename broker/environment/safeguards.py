@@ -1,5 +1,7 @@
-"""Keeps the node's active data safeguards
-(`protocol/extensions/safeguards.py`) for the log, the metric and `doctor`."""
+"""Keeps the node's active data safeguards for the log, the metric and `doctor`.
+
+`protocol/extensions/safeguards.py` defines them.
+"""
 
 from __future__ import annotations
 

@@ -15,10 +15,7 @@ from typing import Final
 import msgspec
 
 from broker.metadata.registrations import MIGRATING_DIRECTORY
-from protocol.extensions.log_recovery import (
-    Loss,
-    PendingElection,
-)
+from protocol.extensions.log_recovery import Loss, PendingElection
 from protocol.extensions.tags import Tag, decode_tag, encode_tag
 from protocol.features import MetadataVersion
 from protocol.ids import Uuid

@@ -14,9 +14,7 @@ from typing import Final
 
 import msgspec
 
-from protocol.extensions.log_recovery import (
-    LOG_RECOVERY_FEATURE,
-)
+from protocol.extensions.log_recovery import LOG_RECOVERY_FEATURE
 from protocol.features import MetadataVersion, VersionRange
 from protocol.ids import Uuid
 from protocol.metadata.brokers import RegisterBrokerRecord, RegisterControllerRecord

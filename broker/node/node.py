@@ -52,9 +52,7 @@ from config.authorizer import allows_without_acl, has_authorizer, super_users
 from config.listeners import SECURITY_PROTOCOLS, Endpoint
 from config.node_config import NodeConfig
 from protocol.errors import DecodeError, StorageError
-from protocol.extensions.log_recovery import (
-    LOG_RECOVERY_FEATURE,
-)
+from protocol.extensions.log_recovery import LOG_RECOVERY_FEATURE
 from protocol.features import VersionRange, supported_features
 from protocol.ids import Uuid
 from raft.events import DuplicateNodeIdError, QuorumInvariantError

@@ -1,5 +1,7 @@
-"""Reports the brokers' active data safeguards
-(`protocol/extensions/safeguards.py`), each with the command that resolves it."""
+"""Reports the brokers' active data safeguards, each with the command that resolves it.
+
+`protocol/extensions/safeguards.py` defines them.
+"""
 
 from __future__ import annotations
 

@@ -6,7 +6,6 @@ identified by id from version 10. Counterpart: KafkaApis.handleOffsetFetchReques
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Iterable
 from typing import Final
 
@@ -15,7 +14,7 @@ from msgspec.structs import replace
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.api.handlers.group_requests import client_of
 from broker.coordinator.groups.errors import fetch_group_error
-from broker.coordinator.runtime.results import ResultOrFuture, gather_results, map_result
+from broker.coordinator.runtime.results import ResultOrFuture, gather_results, map_result, resolve
 from broker.environment.time_slicing import slices
 from broker.metadata.encoded import EncodedResponse, LongResponse
 from broker.metadata.image import TopicsImage
@@ -58,7 +57,7 @@ async def _handle_slowly(request: OffsetFetchRequest, context: RequestContext) -
     response = LongResponse(OffsetFetchResponse(), context.api_version, context.node.clock)
     for groups in slices(request.groups, GROUPS_AT_ONCE):
         responses = gather_results([_fetch(group, request.require_stable, context) for group in groups])
-        found = await responses if isinstance(responses, asyncio.Future) else responses
+        found = await resolve(responses)
         await response.add(OffsetFetchResponse(groups=found), len(found))
     return response.encoded()
 

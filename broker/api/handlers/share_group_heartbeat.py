@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
-
 from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.api.handlers.group_requests import client_of, require_share_state_topic, share_requests, with_offsets_topic
 from broker.coordinator.groups.modern.members import LEAVING_EPOCH
+from broker.coordinator.runtime.results import resolve
 from protocol.acls import Operation, ResourceType
 from protocol.coordinator.partitioning import SHARE_STATE_TOPIC
 from protocol.errors import ApiError, ErrorCode
@@ -22,7 +21,7 @@ def handle(request: ShareGroupHeartbeatRequest, context: RequestContext) -> Hand
     async def heartbeat_with_state_topic() -> ShareGroupHeartbeatResponse:
         await require_share_state_topic(context)
         response = requests.heartbeat(client_of(context), request)
-        return await response if isinstance(response, asyncio.Future) else response
+        return await resolve(response)
 
     # Kafka responds without an error and without partitions, so that the member never learns why it waits.
     if request.member_epoch != LEAVING_EPOCH and context.node.auto_topics.why_missing(SHARE_STATE_TOPIC):

@@ -8,10 +8,7 @@ from __future__ import annotations
 from broker.api.handlers.context import RequestContext
 from broker.coordinator.runtime.results import ResultOrFuture, map_result
 from protocol.extensions.tags import Tag, decode_tag, encode_tag
-from protocol.extensions.transaction_calls import (
-    Call,
-    Reply,
-)
+from protocol.extensions.transaction_calls import Call, Reply
 from protocol.messages.write_txn_markers import WriteTxnMarkersRequest, WriteTxnMarkersResponse
 
 

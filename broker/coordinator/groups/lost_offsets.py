@@ -170,14 +170,16 @@ class LostOffsets:
                 key = OffsetKey(request.group_id, topic.name, each.partition_index)
                 for loss in self.losses.of(key.topic, key.partition):
                     if self._is_old(request, key, each.committed_offset, each.committed_leader_epoch, loss):
-                        stored = self._store.committed.get(*key)
-                        if stored is None or stored.committed_offset != loss.end_offset:
-                            self.losses.report(
-                                Adjustment.OFFSET, _describe(key, each.committed_offset, loss.end_offset)
-                            )
+                        self._report_commit(key, each.committed_offset, loss)
                         each.committed_offset = loss.end_offset
                         each.committed_leader_epoch = NO_EPOCH
         return max(now_ms, self.losses.latest_ms + 1)
+
+    def _report_commit(self, key: OffsetKey, offset: int, loss: Loss) -> None:
+        """A consumer may repeat its old position, which counts as one adjustment."""
+        stored = self._store.committed.get(*key)
+        if stored is None or stored.committed_offset != loss.end_offset:
+            self.losses.report(Adjustment.OFFSET, _describe(key, offset, loss.end_offset))
 
     def _is_old(
         self, request: OffsetCommitRequest | TxnOffsetCommitRequest, key: OffsetKey, offset: int, epoch: int, loss: Loss

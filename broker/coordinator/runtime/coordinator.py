@@ -12,7 +12,7 @@ from itertools import islice
 from typing import Any, Final, Generic, TypeVar
 
 from broker.coordinator.runtime.partition_writer import PartitionWriter
-from broker.coordinator.runtime.results import ResultOrFuture, result_or_future
+from broker.coordinator.runtime.results import ResultOrFuture, resolve, result_or_future
 from broker.coordinator.runtime.runtime_context import RuntimeContext, RuntimeCounters, RuntimeSettings
 from broker.coordinator.runtime.shard import (
     CoordinatorResult,
@@ -246,7 +246,7 @@ class Coordinator(Generic[S]):
 
             while not is_done:
                 deferred = self._list_from_shard(partition, name, list_some)
-                error, listed = await deferred if isinstance(deferred, asyncio.Future) else deferred
+                error, listed = await resolve(deferred)
                 if error and error != ErrorCode.NOT_COORDINATOR:
                     return error, []
                 is_done |= bool(error)

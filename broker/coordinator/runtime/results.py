@@ -30,7 +30,7 @@ def gather_results(outcomes: Sequence[ResultOrFuture[T]]) -> ResultOrFuture[list
 
 
 async def _gather(outcomes: Sequence[ResultOrFuture[T]]) -> list[T]:
-    return [await outcome if isinstance(outcome, asyncio.Future) else outcome for outcome in outcomes]
+    return [await resolve(outcome) for outcome in outcomes]
 
 
 async def query_in_batches(
@@ -39,8 +39,8 @@ async def query_in_batches(
     """Queries `size` items at a time, yielding to the event loop in between, and returns all results."""
     found: list[T] = []
     for some in slices(items, size):
-        outcome = ask(some)
-        found += await outcome if isinstance(outcome, asyncio.Future) else outcome
+        results = await resolve(ask(some))
+        found += results
         await asyncio.sleep(0)
     return found
 

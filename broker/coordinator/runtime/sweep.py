@@ -1,4 +1,4 @@
-"""Removes obsolete entries, such as expired offsets, from a shard in slices of a few milliseconds.
+"""Removes or replaces obsolete entries, such as expired offsets, from a shard in slices of a few milliseconds.
 
 A shard may have a million entries, so a scan takes many loop iterations. Requests run in between, so each candidate is
 rechecked in the iteration that removes it. Entries are removed in full batches, however few each slice finds, and the
@@ -31,8 +31,8 @@ class Sweep(Generic[T]):
         on_end: Callable[[ErrorCode, int], None],
     ) -> None:
         """`candidates` yields each entry that seems obsolete, and None for others. `tombstones` returns the records
-        that remove an entry, or none if it is no longer obsolete. `on_end` is called once, with an error or NONE and
-        the number of removed entries."""
+        that remove or replace an entry, or none if it is no longer obsolete. `on_end` is called once, with an error or
+        NONE and the number of those entries."""
         self._timers = timers
         self._key = key
         self._candidates = candidates

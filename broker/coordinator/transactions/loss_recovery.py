@@ -24,12 +24,7 @@ from broker.coordinator.transactions.transaction import (
     Transaction,
     TransactionState,
 )
-from protocol.extensions.transaction_calls import (
-    CheckResult,
-    Commit,
-    OpenTransaction,
-    Outcome,
-)
+from protocol.extensions.transaction_calls import CheckResult, Commit, OpenTransaction, Outcome
 from protocol.ids import TopicPartition
 
 

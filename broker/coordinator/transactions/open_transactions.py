@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence, Set
 from functools import partial
 from typing import Final
 
-from broker.coordinator.runtime.results import ResultOrFuture, map_result
+from broker.coordinator.runtime.results import ResultOrFuture, map_result, resolve
 from broker.coordinator.runtime.shard import TransactionMarker
 from broker.coordinator.transactions.partition_checks import PartitionChecks, find_open_transaction
 from broker.coordinator.transactions.transaction import EPOCH_MAX
@@ -27,13 +27,7 @@ from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
 from common.backoff import Backoff
 from protocol.coordinator.partitioning import TRANSACTION_STATE_TOPIC
-from protocol.extensions.transaction_calls import (
-    Call,
-    FindOutcomes,
-    OpenTransaction,
-    Outcome,
-    Reply,
-)
+from protocol.extensions.transaction_calls import Call, FindOutcomes, OpenTransaction, Outcome, Reply
 from protocol.ids import TopicPartition
 from storage.producer_entry import RECOVERY_MARKER_VERSION
 
@@ -160,9 +154,7 @@ class OpenTransactions:
         epoch = min(found.producer_epoch + (outcome is Outcome.ABORT_AND_FENCE), EPOCH_MAX)
         coordinator_epoch = max(replica.log.producer_state.producers[found.producer_id].coordinator_epoch, 0)
         marker = TransactionMarker(found.producer_id, epoch, coordinator_epoch, is_commit, RECOVERY_MARKER_VERSION)
-        written = self._markers.write_markers([(marker, replica.topic_partition)])
-        if isinstance(written, asyncio.Future):
-            await written
+        await resolve(self._markers.write_markers([(marker, replica.topic_partition)]))
         if find_open_transaction(replica, found.producer_id) == found:
             self._due[replica] = None
         else:

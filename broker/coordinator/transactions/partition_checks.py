@@ -21,13 +21,7 @@ from broker.replication.replica_manager import ReplicaManager
 from protocol.coordinator.partitioning import TRANSACTION_STATE_TOPIC
 from protocol.errors import ApiError, DecodeError
 from protocol.extensions.tags import Tag, decode_tag, encode_tag
-from protocol.extensions.transaction_calls import (
-    Call,
-    CheckPartitions,
-    CheckResult,
-    OpenTransaction,
-    Reply,
-)
+from protocol.extensions.transaction_calls import Call, CheckPartitions, CheckResult, OpenTransaction, Reply
 from protocol.ids import TopicPartition
 from protocol.messages.write_txn_markers import WriteTxnMarkersRequest
 from protocol.schema import UnsupportedVersionError

@@ -8,10 +8,7 @@ from typing import Final, Protocol
 
 from broker.coordinator.runtime.results import ResultOrFuture
 from broker.metadata.losses import Losses
-from protocol.extensions.transaction_calls import (
-    CheckResult,
-    OpenTransaction,
-)
+from protocol.extensions.transaction_calls import CheckResult, OpenTransaction
 from protocol.ids import TopicPartition
 
 RETRY_S: Final = 0.1

@@ -19,9 +19,7 @@ from typing import Final
 
 import msgspec
 
-from protocol.extensions.transaction_calls import (
-    Commit,
-)
+from protocol.extensions.transaction_calls import Commit
 from protocol.ids import TopicPartition
 
 NO_PRODUCER_ID: Final = -1

@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
 from broker.coordinator.groups.group_coordinator import GroupCoordinator
-from broker.coordinator.runtime.results import ResultOrFuture, map_result
+from broker.coordinator.runtime.results import ResultOrFuture, map_result, resolve
 from broker.coordinator.runtime.shard import TransactionMarker
 from broker.coordinator.transactions.pending_markers import MarkerErrors, PartitionMarker
 from broker.environment.environment import Clock
@@ -75,7 +75,7 @@ class TransactionMarkers:
             if number % APPENDS_PER_SLICE == 0:
                 await asyncio.sleep(0)
         outcome = writing.result()
-        return await outcome if isinstance(outcome, asyncio.Future) else outcome
+        return await resolve(outcome)
 
     def _write_one(self, marker: TransactionMarker, partition: TopicPartition, writing: _MarkerWrites) -> None:
         replica = self._replicas.by_name.get(partition)

@@ -17,9 +17,7 @@ from protocol.coordinator.serde import CoordinatorRecord
 from protocol.coordinator.transaction import TransactionLogKey, TransactionLogValue
 from protocol.errors import DecodeError
 from protocol.extensions.tags import Tag, decode_tag, encode_tag
-from protocol.extensions.transaction_calls import (
-    Commit,
-)
+from protocol.extensions.transaction_calls import Commit
 from protocol.ids import TopicPartition, by_topic
 
 FLEXIBLE_VALUE_TRANSACTION_VERSION: Final = 1

@@ -51,11 +51,7 @@ from broker.metadata.losses import Adjustment
 from protocol.coordinator.serde import TRANSACTION_RECORDS, CoordinatorRecord
 from protocol.coordinator.transaction import TransactionLogKey, TransactionLogValue
 from protocol.errors import ErrorCode
-from protocol.extensions.transaction_calls import (
-    CheckResult,
-    Commit,
-    OpenTransaction,
-)
+from protocol.extensions.transaction_calls import CheckResult, Commit, OpenTransaction
 from protocol.ids import TopicPartition, by_topic
 from protocol.messages.describe_transactions import DescribeTransactionsResponse
 from protocol.messages.list_transactions import ListTransactionsResponse

@@ -14,7 +14,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
-from broker.coordinator.runtime.results import ResultOrFuture
+from broker.coordinator.runtime.results import ResultOrFuture, resolve
 from broker.coordinator.transactions.add_partitions_to_txn import AddPartitionsToTxnManager, Errors
 from broker.coordinator.transactions.transaction_verification import (
     ProducerTransaction,
@@ -121,7 +121,7 @@ class TransactionVerifier:
                     return begun.verified()
                 requested = begun, self._coordinators.ask(transaction, begun.guards.keys(), operation)
             begun, outcome = requested
-            errors = await outcome if isinstance(outcome, asyncio.Future) else outcome
+            errors = await resolve(outcome)
             if (
                 not asks_again
                 or ErrorCode.CONCURRENT_TRANSACTIONS not in errors.values()

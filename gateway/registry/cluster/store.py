@@ -17,10 +17,11 @@ from client.errors import ClientError, RefusedError, UnreachableError
 from client.fetched import Fetched, batches_of, next_offset
 from client.offsets import EARLIEST
 from common.backoff import Backoff
-from gateway.registry.cluster.topic import PRODUCER_ID, SchemasTopic
+from gateway.registry.cluster.topic import SchemasTopic
 from gateway.registry.state.state import State
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import Uuid
+from protocol.internal_topics import SCHEMAS_PRODUCER_ID
 from protocol.records.record import Record, increment_sequence
 
 PAUSE_S: Final = 0.05
@@ -150,7 +151,7 @@ class Store:
         sequence = self.position.sequence
         for batch in batches_of(fetched):
             records += (each for each in batch.records() if each.offset >= fetched.start)
-            if batch.producer_id == PRODUCER_ID:
+            if batch.producer_id == SCHEMAS_PRODUCER_ID:
                 sequence = increment_sequence(batch.last_sequence, 1)
         with self._turn, self.read_lock:
             problems = [

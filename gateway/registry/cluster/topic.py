@@ -31,7 +31,6 @@ from protocol.records.record import Record
 
 T = TypeVar("T")
 
-PRODUCER_ID: Final = SCHEMAS_PRODUCER_ID
 POLL_MS: Final = 2000
 PIECE_BYTES: Final = 1 << 20
 _FETCH_BY_ID: Final = 13
@@ -114,7 +113,7 @@ class SchemasTopic:
         Returns None if the broker has refused the sequence. The sequence also makes a repetition harmless."""
         now_ms = time.time_ns() // 1_000_000
         records = [Record(place, now_ms, key, value) for place, (key, value) in enumerate(changes)]
-        batch = build_batch(records, producer_id=PRODUCER_ID, producer_epoch=0, base_sequence=sequence)
+        batch = build_batch(records, producer_id=SCHEMAS_PRODUCER_ID, producer_epoch=0, base_sequence=sequence)
         data = ProduceRequest.PartitionProduceData(index=0, records=batch)
         topics = [ProduceRequest.TopicProduceData(name=self._options.topic, partition_data=[data])]
         request = ProduceRequest(acks=-1, timeout_ms=self._client.request_timeout_ms, topic_data=topics)

@@ -21,7 +21,7 @@ from broker.coordinator.groups.share import state_changes
 from broker.coordinator.groups.share.heartbeats import HeartbeatResult, heartbeat
 from broker.coordinator.groups.share.share_groups import DescribedGroup
 from broker.coordinator.groups.share.state_changes import Calls
-from broker.coordinator.runtime.results import ResultOrFuture, map_result
+from broker.coordinator.runtime.results import ResultOrFuture, map_result, resolve
 from broker.coordinator.runtime.shard import CoordinatorResult
 from broker.coordinator.share_state.values import Read, ReadSummary, SharePartitionKey, StateResult
 from broker.environment.time_slicing import portions
@@ -187,7 +187,7 @@ class ShareRequests:
         performed: ResultOrFuture[T | ApiError] = self._shards.perform(
             group_id, "share-group-state", operation, ApiError
         )
-        reply: T | ApiError = await performed if isinstance(performed, asyncio.Future) else performed
+        reply: T | ApiError = await resolve(performed)
         if isinstance(reply, ApiError):
             raise reply
         return reply
