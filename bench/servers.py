@@ -22,6 +22,8 @@ from tests.support.node import BarnabasNode
 
 # For a fair comparison: internal topics get the same number of partitions, and all else has its default.
 INTERNAL_TOPICS = {"offsets.topic.num.partitions": "3", "group.initial.rebalance.delay.ms": "0"}
+UNSYNCED_TRANSACTIONS = {"barnabas.transaction.sync.enable": "false"}
+"""Gives a single node the guarantees of Apache Kafka, which does not sync a transaction."""
 LASTING_COMPILERS = "-XX:-UseDynamicNumberOfCompilerThreads"
 """The compiler threads of a JVM must not exit, or their CPU time could not be told from the rest."""
 
@@ -75,7 +77,7 @@ class Barnabas(BarnabasNode):
     replicas = 1
 
     def __init__(self, directory: Path, stores: Stores | None = None, properties: Mapping[str, str] = {}) -> None:
-        super().__init__(directory, {**INTERNAL_TOPICS, **properties})
+        super().__init__(directory, {**INTERNAL_TOPICS, **UNSYNCED_TRANSACTIONS, **properties})
         if stores is not None:
             self.properties |= stores.of_server(self.bootstrap, "127.0.0.1:0")
 

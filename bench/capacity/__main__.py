@@ -2,6 +2,7 @@
 
     python -m bench.capacity                                       all rows, beside Apache Kafka
     python -m bench.capacity --write                               the same, and update the published figures
+    python -m bench.capacity --durable                             some rows, while both brokers sync every write
     python -m bench.capacity --rows lz4 heartbeat --peer ../old    some rows, beside another checkout
     python -m bench.capacity --rows "fetch 1 MB" --peer none --rounds 1 --seconds 30       for a profiler
 
@@ -21,6 +22,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
 
+from bench.capacity import durable
 from bench.capacity.brokers import Broker
 from bench.capacity.floor import compile_floor
 from bench.capacity.measure import Plan, measure
@@ -46,6 +48,7 @@ def _parse_arguments(arguments: Sequence[str] | None) -> argparse.Namespace:
     add("--rows", nargs="+", default=[], metavar="TEXT", help="only rows with this name, or else with this text in it")
     add("--list", action="store_true", help="print the names of the rows, and measure nothing")
     add("--peer", default=KAFKA, help="kafka (the default), none, or the directory of another checkout")
+    add("--durable", action="store_true", help="both brokers sync every write; the rates are compared")
     add("--rounds", type=int, default=7)
     add("--seconds", type=float, default=0.3, help="the length of a round")
     add("--warm-up", type=float, default=25, metavar="SECONDS", help="the JVM's longest warm-up for one row")
@@ -86,7 +89,7 @@ def _say(text: str) -> None:
 
 def main(arguments: Sequence[str] | None = None) -> int:
     options = _parse_arguments(arguments)
-    rows = select_rows(options.rows)
+    rows = select_rows(options.rows or (durable.ROW_NAMES if options.durable else ()))
     if options.list:
         _say("\n".join(row.name for row in rows))
         return 0
@@ -96,15 +99,16 @@ def main(arguments: Sequence[str] | None = None) -> int:
     with ExitStack() as stack:
         temporary = tempfile.TemporaryDirectory(prefix="barnabas-capacity-", dir=options.directory)
         directory = Path(stack.enter_context(temporary))
-        brokers = [Broker(BARNABAS, directory / BARNABAS, ROOT)]
+        checkouts: dict[str, Path | None] = {BARNABAS: ROOT}
         if options.peer == KAFKA:
-            brokers.append(Broker(KAFKA, directory / KAFKA, None))
+            checkouts[KAFKA] = None
         elif options.peer != "none":
-            brokers.append(Broker("peer", directory / "peer", Path(options.peer).resolve()))
+            checkouts["peer"] = Path(options.peer).resolve()
+        brokers = [Broker(name, directory / name, each, is_durable=options.durable) for name, each in checkouts.items()]
         for broker in brokers:
             stack.callback(broker.close)
             broker.launch()
-        floor_program = None if options.no_floor else compile_floor(directory)
+        floor_program = None if options.no_floor or options.durable else compile_floor(directory)
         for broker in brokers:
             broker.wait_until_ready()
             _say(f"{broker.name} has process id {broker.nodes[0].pid}")
@@ -114,9 +118,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
             results[row.name] = RowResult(conditions, round(os.getloadavg()[0], 1), series)
             _say(progress_line(row.name, results[row.name]))
             if options.write:
-                publish(results)
+                (durable.publish if options.durable else publish)(results)
     if len(brokers) > 1:
-        _say(summary_line(results))
+        _say((durable.summary_line if options.durable else summary_line)(results))
     return 0
 
 

@@ -9,7 +9,15 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from bench.servers import LASTING_COMPILERS, answers, compiler_cpu_s, cpu_clock_s, is_compiler, threads_of
+from bench.servers import (
+    LASTING_COMPILERS,
+    UNSYNCED_TRANSACTIONS,
+    answers,
+    compiler_cpu_s,
+    cpu_clock_s,
+    is_compiler,
+    threads_of,
+)
 from tests.support.apache_kafka import LOGS_ERRORS, MEASURED
 from tests.support.certificates import Authority
 from tests.support.kafka_peer import QUICK, kafka_libs, logger_jar
@@ -84,14 +92,15 @@ class _Node(Process):
 class Broker:
     """Node 1 is broker and controller, and serves all requests. Followers are added for the rows that need them."""
 
-    def __init__(self, name: str, directory: Path, checkout: Path | None) -> None:
-        """Runs the Barnabas in `checkout`, or Apache Kafka if there is none."""
+    def __init__(self, name: str, directory: Path, checkout: Path | None, *, is_durable: bool = False) -> None:
+        """Runs the Barnabas in `checkout`, or Apache Kafka if there is none. A durable one syncs every write."""
         self.name = name
         self.is_jvm = checkout is None
         self.nodes: list[Process] = []
         self.port, self.tls_port, self.sasl_port, self._controller_port = free_ports(4)
         self._directory = directory
         self._checkout = checkout
+        self._guarantees = {"log.flush.interval.messages": "1"} if is_durable else UNSYNCED_TRANSACTIONS
         directory.mkdir(parents=True)
         (directory / "key.p12").write_bytes(key_store(Authority().issue()))
 
@@ -113,6 +122,7 @@ class Broker:
         listeners = ",".join(f"{name}://127.0.0.1:{port}" for name, port in ports.items())
         properties = {
             **PROPERTIES,
+            **self._guarantees,
             **properties_of(self._directory, "key.p12", None),
             "process.roles": roles,
             "node.id": str(node_id),

@@ -35,8 +35,16 @@ class RowResult:
     @property
     def ratio(self) -> float:
         """Barnabas over its peer, rounded as it is printed."""
+        return round(self.cpu_us(BARNABAS) / self.cpu_us(self._peer), 2)
+
+    @property
+    def rate_ratio(self) -> float:
+        return median(self.series[BARNABAS].per_second) / median(self.series[self._peer].per_second)
+
+    @property
+    def _peer(self) -> str:
         (peer,) = self.series.keys() - {BARNABAS, FLOOR}
-        return round(self.cpu_us(BARNABAS) / self.cpu_us(peer), 2)
+        return peer
 
 
 Results = Mapping[str, RowResult]
@@ -56,7 +64,7 @@ def progress_line(name: str, result: RowResult) -> str:
     return f"{name}: {'; '.join(parts)}"
 
 
-def _warmed_up(results: Results) -> Results:
+def warmed_up(results: Results) -> Results:
     """A JVM whose warm-up was cut short may still get faster, so its row would flatter Barnabas."""
     return {name: each for name, each in results.items() if all(series.is_stable for series in each.series.values())}
 
@@ -67,7 +75,7 @@ def _mean(results: Iterable[RowResult]) -> str:
 
 
 def summary_line(results: Results) -> str:
-    results = _warmed_up(results)
+    results = warmed_up(results)
     text = f"The geometric mean of the ratios is {_mean(results.values())} for the {len(results)} warmed-up rows"
     basic = [results[row.name] for row in ROWS if row.is_basic and row.name in results]
     if 0 < len(basic) < len(results):
@@ -75,39 +83,43 @@ def summary_line(results: Results) -> str:
     return text + "."
 
 
-def load(root: Path = ROOT) -> dict[str, RowResult]:
-    path = root / DATA
+def load(root: Path = ROOT, data: Path = DATA) -> dict[str, RowResult]:
+    path = root / data
     return msgspec.json.decode(path.read_bytes(), type=dict[str, RowResult]) if path.exists() else {}
 
 
-def publish(measured: Results, root: Path = ROOT) -> None:
-    """Stores the measured rows, keeps the others, and regenerates the pages."""
-    known = {**load(root), **measured}
+def store(measured: Results, root: Path, data: Path) -> Results:
+    """Stores the measured rows, keeps the others, and returns them all."""
+    known = {**load(root, data), **measured}
     results = {row.name: known[row.name] for row in ROWS if row.name in known}
     lines = (f" {msgspec.json.encode({name: result}).decode()[1:-1]}" for name, result in results.items())
-    (root / DATA).write_text("{\n" + ",\n".join(lines) + "\n}\n")
-    for section in sections(results):
+    (root / data).write_text("{\n" + ",\n".join(lines) + "\n}\n")
+    return results
+
+
+def publish(measured: Results, root: Path = ROOT) -> None:
+    for section in sections(store(measured, root, DATA)):
         section.write(root)
 
 
 def sections(results: Results) -> list[Section]:
     return [
         Section(Path("README.md"), "capacity", _readme_line(results)),
-        Section(PERFORMANCE, "capacity", f"{wrap(_headline(results))}\n\n{_group_table(_warmed_up(results))}"),
+        Section(PERFORMANCE, "capacity", f"{wrap(_headline(results))}\n\n{_group_table(warmed_up(results))}"),
         Section(PERFORMANCE, "slower", _slower_table(results)),
         Section(PAGE, "rows", f"{_row_table(results)}\n\n{wrap(summary_line(results))}\n\n{_conditions(results)}"),
     ]
 
 
-def _kafka(results: Results) -> str:
+def kafka_title(results: Results) -> str:
     return "Apache Kafka " + " and ".join(sorted({result.conditions.kafka for result in results.values()}))
 
 
 def _headline(results: Results) -> str:
-    warm = _warmed_up(results)
+    warm = warmed_up(results)
     text = (
         f"On one core, Barnabas takes {_mean(warm.values())} times the CPU time per request of a warmed-up "
-        f"{_kafka(results)} (geometric mean of {len(warm)} kinds of request)."
+        f"{kafka_title(results)} (geometric mean of {len(warm)} kinds of request)."
     )
     if left_out := len(results) - len(warm):
         text += f" The mean and this table leave out {left_out} more, for which Kafka's warm-up was cut short."
@@ -119,10 +131,10 @@ def _slower(results: Results) -> list[tuple[str, RowResult]]:
 
 
 def _readme_line(results: Results) -> str:
-    warm = _warmed_up(results)
+    warm = warmed_up(results)
     return (
         f"On one core, a request takes [{_mean(warm.values())} times the CPU time]"
-        f"(docs/performance.md#capacity-per-core) of {_kafka(results)} "
+        f"(docs/performance.md#capacity-per-core) of {kafka_title(results)} "
         f"(geometric mean of {len(warm)} kinds; {len(_slower(results)) or 'none'} slower)."
     )
 
@@ -148,7 +160,7 @@ def _group_table(results: Results) -> str:
 
 def _row_table(results: Results) -> str:
     lines = [
-        f"| request | Barnabas, µs | {_kafka(results)}, µs | ratio | floor, µs | Barnabas, per second "
+        f"| request | Barnabas, µs | {kafka_title(results)}, µs | ratio | floor, µs | Barnabas, per second "
         "| Kafka, per second | Kafka's warm-up, s | load |",
         "|---|" + "---:|" * 8,
     ]
