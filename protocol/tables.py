@@ -1,8 +1,8 @@
 """Describes messages as tables for the C extension, which encodes and decodes them several times faster than Python.
 
-The C code (`protocol/records/_decode.h` and `_encode.h`) handles only well-formed messages without unknown tagged
-fields. For anything else it returns None, and the generated codecs produce the result or the error. They also do all
-the work if the extension is missing. `tests/unit/protocol/test_tables.py` checks that both agree.
+The C code (`protocol/records/_decode.h` and `_encode.h`) handles only well-formed messages, and decodes no unknown
+tagged fields. For anything else it returns None, and the generated codecs produce the result or the error. They also do
+all the work if the extension is missing. `tests/unit/protocol/test_tables.py` checks that both agree.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ class ValueType(IntEnum):
 class Presence(IntEnum):
     """Where a version has a field. An ABSENT one must have its default value, and an IGNORED one may have any."""
 
-    IN_PLACE, TAGGED, ABSENT, IGNORED = range(4)
+    IN_PLACE, TAGGED, ABSENT, IGNORED, UNKNOWN_TAGS = range(5)
 
 
 class Row(NamedTuple):
@@ -69,7 +69,7 @@ def build_table(cls: type[Message], version: int) -> Table:
 
 def _table(cls: type[Message], version: int, is_flexible: bool, counts_errors: bool, record_type: int = 0) -> Table:
     rows = [_row(resolved, version, is_flexible, counts_errors) for resolved in resolve(cls)]
-    rows.append(Row("unknown_tagged_fields"))
+    rows.append(Row("unknown_tagged_fields", presence=Presence.UNKNOWN_TAGS if is_flexible else Presence.ABSENT))
     assert len(rows) == len(cls.__struct_fields__), "the decoder must fill every slot"
     rows.sort(key=lambda row: (row.presence, row.tag))
     return native.new_table(cls, record_type, is_flexible, tuple(rows))

@@ -1,5 +1,5 @@
-/* Encodes any message by its table. It reports no errors: it gives up on values that do not fit, on unknown tagged
- * fields and on unusual types, and protocol/encoder.py encodes the message again. The functions return 0 to give up.
+/* Encodes any message by its table. It reports no errors: it gives up on values that do not fit, on tags out of
+ * order and on unusual types, and protocol/encoder.py encodes the message again. The functions return 0 to give up.
  */
 
 typedef struct {
@@ -201,10 +201,45 @@ static int put_tagged(Writer *writer, const Field *field, PyObject *value)
     return is_good;
 }
 
+/* The tagged fields of one struct. Their count precedes them, in one byte. */
+typedef struct {
+    size_t count_at;
+    int count;
+    int64_t next_tag; /* the lowest that may follow */
+} Tags;
+
+static int count_tag(Writer *writer, Tags *tags, int64_t tag)
+{
+    if (tags->count == 0)
+        tags->count_at = writer->out.used;
+    if (tag < tags->next_tag || tag > INT32_MAX || tags->count == 0x7f || !(tags->count || put_number(writer, 1, 0)))
+        return 0;
+    tags->next_tag = tag + 1;
+    writer->out.start[tags->count_at] = (uint8_t)++tags->count;
+    return 1;
+}
+
+/* Writes a dictionary of tags and their bytes. Nearly every record of a transaction has a private tag. */
+static int put_unknown_tags(Writer *writer, Tags *tags, PyObject *fields)
+{
+    PyObject *key, *value;
+    Py_ssize_t position = 0;
+    int overflow, is_good = PyDict_CheckExact(fields);
+    while (is_good && PyDict_Next(fields, &position, &key, &value)) {
+        if (!PyLong_CheckExact(key) || !PyBytes_CheckExact(value))
+            return 0;
+        int64_t tag = PyLong_AsLongLongAndOverflow(key, &overflow); /* -1 after an overflow */
+        size_t size = (size_t)PyBytes_Size(value);
+        is_good = count_tag(writer, tags, tag) && put_unsigned(writer, (uint64_t)tag) && put_unsigned(writer, size) &&
+                  put_raw(writer, PyBytes_AsString(value), size);
+    }
+    return is_good;
+}
+
 static int put_struct(Writer *writer, const Table *table, PyObject *message)
 {
-    int is_good = Py_IS_TYPE(message, table->cls), has_tag_count = 0;
-    size_t tag_count_at = 0;
+    int is_good = Py_IS_TYPE(message, table->cls);
+    Tags tags = {0};
     for (const Field *field = table->fields; is_good && field < table->fields + table->count; field++) {
         /* A comparison or a length may run Python code, during which another thread could replace the value. */
         PyObject *value = Py_XNewRef(*slot_of(message, field));
@@ -216,19 +251,17 @@ static int put_struct(Writer *writer, const Table *table, PyObject *message)
             writer->has_errors = 1;
         if (field->presence == IN_PLACE) {
             is_good = put_field(writer, field, value);
+        } else if (field->presence == UNKNOWN_TAGS) {
+            is_good = value == Py_None || put_unknown_tags(writer, &tags, value);
         } else if (field->presence != IGNORED) {
             int is_unset = is_default(field, value);
             is_good = is_unset == 1;
-            if (is_unset == 0 && field->presence == TAGGED) {
-                if (!has_tag_count)
-                    tag_count_at = writer->out.used;
-                is_good = (has_tag_count++ || put_number(writer, 1, 0)) && put_tagged(writer, field, value) &&
-                          ++writer->out.start[tag_count_at] < 0x80;
-            }
+            if (is_unset == 0 && field->presence == TAGGED)
+                is_good = count_tag(writer, &tags, field->tag) && put_tagged(writer, field, value);
         }
         Py_DECREF(value);
     }
-    return is_good && (has_tag_count || !table->is_flexible || put_number(writer, 1, 0));
+    return is_good && (tags.count || !table->is_flexible || put_number(writer, 1, 0));
 }
 
 /* Returns the written bytes, or None, and frees the writer's memory. */

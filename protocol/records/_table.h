@@ -5,7 +5,7 @@
 
 /* The numbers are shared with protocol/tables.py. */
 typedef enum { BOOL, SIGNED, UNSIGNED, FLOAT, UUID, STRING, BYTES, RECORDS, STRUCT } ValueType;
-typedef enum { IN_PLACE, TAGGED, ABSENT, IGNORED } Presence;
+typedef enum { IN_PLACE, TAGGED, ABSENT, IGNORED, UNKNOWN_TAGS } Presence;
 
 typedef struct Table Table;
 

@@ -11,6 +11,7 @@ import pytest
 
 from broker.environment.error_counts import error_counting
 from protocol.compiler import holds_records, resolve
+from protocol.coordinator.transaction import TransactionLogValue
 from protocol.decoder import compile_decoder
 from protocol.errors import DecodeError
 from protocol.messages.fetch import FetchResponse
@@ -77,7 +78,7 @@ def test_every_version():
         structs = list(structs_in(message))
         has_unknown_tags = any(each.unknown_tagged_fields for each in structs)
         assert check_decoding(cls, version, decoder, b"x" + encode(message, version)) is not has_unknown_tags
-        assert (check_encoding(message, version) is None) is has_unknown_tags
+        assert check_encoding(message, version) is not None or has_unknown_tags
         for each in structs:
             each.unknown_tagged_fields = None
         data = b"x" + check_encoding(message, version)
@@ -97,6 +98,20 @@ def test_every_version():
                 setattr(each, name, random.choice(ODD_VALUES))
                 check_encoding(message, version)
                 setattr(each, name, before)
+
+
+@pytest.mark.parametrize("previous_producer_id", [-1, 5])
+def test_unknown_tags_are_encoded_if_they_are_in_order(previous_producer_id):
+    def is_encoded(tags, version=1):
+        known = {"previous_producer_id": previous_producer_id} if version else {}
+        return check_encoding(TransactionLogValue(unknown_tagged_fields=tags, **known), version) is not None
+
+    assert all(map(is_encoded, ({}, {10_007: b"commit"}, {50: b"", 2**31 - 1: bytes(300)})))
+    assert is_encoded({0: b""}) == (previous_producer_id == -1)
+    assert not is_encoded({50: b""}, version=0)
+    too_many = dict.fromkeys(range(50, 178), b"")
+    unusual = {51: b"", 50: b""}, {-1: b""}, {2**31: b""}, {2**70: b""}, {"50": b""}, {50: "text"}, [50], too_many
+    assert not any(map(is_encoded, unusual))
 
 
 def test_large_records_and_file_ranges_are_not_copied():
