@@ -19,11 +19,9 @@ from collections.abc import Collection, Mapping
 from enum import Enum
 from typing import Final, NamedTuple
 
-from protocol.extensions.log_recovery import UNKNOWN, LogReport, Loss
+from protocol.extensions.log_recovery import LOSSES_MAX, REPORTED_EPOCHS_MAX, UNKNOWN, LogReport, Loss
 
 SHORT_WAIT_S: Final = 3.0
-LOSSES_MAX: Final = 8
-"""The coordinators have applied older ones long ago."""
 
 
 class Completeness(Enum):
@@ -75,12 +73,29 @@ def choose_leader(
     if not is_forced and len(reports) < len(state.replicas) and state.waited_s < wait_s:
         return None
     ends = {each: _log_end(reports[each], reports.values()) for each in state.replicas if each in reports}
-    if completeness is Completeness.COMPLETE:
+    if present:
         # Any other replica may end in a later epoch with records that were never committed, and lack committed ones.
-        last_epoch, _ = max(ends[each] for each in present)
-        ends = {each: end for each, end in ends.items() if end[0] == last_epoch}
+        # Its later epoch counts only if the members may have lost it, and it replaces none of their records.
+        last_epoch, end_offset = max(ends[each] for each in present)
+        is_complete = completeness is Completeness.COMPLETE
+        ends = {
+            each: end
+            for each, end in ends.items()
+            if end[0] == last_epoch or (not is_complete and _extends(reports[each], last_epoch, end_offset))
+        }
     leader = max(ends, key=lambda each: (ends[each], each in state.intact, each == state.fallback, each in present))
     return leader, completeness
+
+
+def _extends(report: LogReport, last_epoch: int, end_offset: int) -> bool:
+    """Whether the reported log continues the one with this end."""
+    if report.end_offset < end_offset:
+        return False
+    if last_epoch == UNKNOWN:
+        return True
+    earlier = [epoch for epoch, start_offset in report.epochs if start_offset < end_offset]
+    # If all its epochs begin later, retention has removed the records in question.
+    return earlier[-1] == last_epoch if earlier else len(report.epochs) < REPORTED_EPOCHS_MAX
 
 
 def _log_end(report: LogReport, reports: Collection[LogReport]) -> tuple[int, int]:

@@ -16,7 +16,7 @@ from broker.metadata.partitions import PartitionRegistration
 from broker.metadata.publishers import LoaderManifest
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
-from protocol.extensions.log_recovery import UNKNOWN, LogReport, LogReports, RecoveryStatus
+from protocol.extensions.log_recovery import REPORTED_EPOCHS_MAX, UNKNOWN, LogReport, LogReports, RecoveryStatus
 from protocol.ids import Uuid
 from protocol.internal_topics import COORDINATOR_TOPICS
 
@@ -86,4 +86,5 @@ def _report(replica: Replica, partition: PartitionRegistration) -> LogReport:
         epoch, end_offset = partition.leader_epoch, log.log_end_offset
     last_epoch = log.leader_epochs.epoch_for_offset(end_offset - 1)
     index = replica.topic_partition.partition
-    return LogReport(replica.topic_id, index, epoch, UNKNOWN if last_epoch is None else last_epoch, end_offset)
+    epochs = tuple(log.leader_epochs.entries[-REPORTED_EPOCHS_MAX:])
+    return LogReport(replica.topic_id, index, epoch, UNKNOWN if last_epoch is None else last_epoch, end_offset, epochs)

@@ -17,6 +17,9 @@ finalized."""
 RECOVERY_STATUS_KEY: Final = "barnabas.recovery.status"
 """A `RecoveryStatus` in JSON. The entry exists only while there is something to report."""
 UNKNOWN: Final = -1
+REPORTED_EPOCHS_MAX: Final = 8
+LOSSES_MAX: Final = 8
+"""For each partition. The coordinators have applied older ones long ago."""
 
 
 class IntactLogs(msgspec.Struct, frozen=True, array_like=True):
@@ -34,6 +37,8 @@ class LogReport(msgspec.Struct, frozen=True, array_like=True, gc=False):
     leader_epoch: int
     last_epoch: int
     end_offset: int
+    epochs: tuple[tuple[int, int], ...] = ()
+    """Its last leader epochs with their start offsets, oldest first."""
 
 
 class LogReports(msgspec.Struct, frozen=True, array_like=True):

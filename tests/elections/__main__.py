@@ -7,11 +7,15 @@ import gc
 import logging
 import sys
 import time
+from functools import partial
 
+from tests.elections.longest_log import explore_logs
 from tests.elections.search import explore
 
 LARGE = ((1, 2, 30), (2, 1, 8), (2, 2, 6), (3, 1, 4), (3, 2, 4), (4, 2, 3))
 """Brokers, log directories of each, and depth."""
+LARGE_WITH_REPORTS = ((2, 60), (3, 9))
+"""Brokers and depth."""
 
 
 def main() -> int:
@@ -23,11 +27,14 @@ def main() -> int:
     logging.disable()
     gc.disable()  # The search keeps millions of tuples, and makes no cycles.
     runs = LARGE if options.brokers is None else ((options.brokers, options.directories, options.depth),)
-    for brokers, directories, depth in runs:
+    searches = {"brokers {}, directories {}, depth {}".format(*each): partial(explore, *each) for each in runs}
+    for brokers, depth in LARGE_WITH_REPORTS if options.brokers is None else ():
+        searches[f"longest log, brokers {brokers}, depth {depth}"] = partial(explore_logs, brokers, depth)
+    for title, search in searches.items():
         started_s = time.process_time()
-        result = explore(brokers, directories, depth)
+        result = search()
         sys.stdout.write(
-            f"brokers {brokers}, directories {directories}, depth {depth}: {result.states} states"
+            f"{title}: {result.states} states"
             f"{' (all that exist)' if result.is_complete else ''}, {result.transitions} transitions, "
             f"{time.process_time() - started_s:.0f} s: {result.violation or 'no violation'}\n"
         )

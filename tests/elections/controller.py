@@ -189,7 +189,11 @@ def _ids(directories: Sequence[Directory], broker: int) -> list[Uuid]:
 def register(
     view: ControllerView, broker: int, is_clean: bool, directories: tuple[Directory, ...]
 ) -> Sequence[VersionedRecord]:
-    request = BrokerRegistrationRequest(
+    return submit_registration(view, registration(broker, is_clean, directories))
+
+
+def registration(broker: int, is_clean: bool, directories: tuple[Directory, ...]) -> BrokerRegistrationRequest:
+    return BrokerRegistrationRequest(
         broker_id=broker,
         cluster_id=CLUSTER_ID,
         incarnation_id=uuid(2),
@@ -197,6 +201,9 @@ def register(
         log_dirs=_ids(directories, broker),
         previous_broker_epoch=BROKER_EPOCH if is_clean else -1,
     )
+
+
+def submit_registration(view: ControllerView, request: BrokerRegistrationRequest) -> Sequence[VersionedRecord]:
     return run_to_completion(
         brokers.register_broker(view, request, brokers.RegistrationContext(4, BROKER_EPOCH, 1, False))
     ).records
@@ -222,7 +229,8 @@ def report_directory(view: ControllerView, broker: int) -> Sequence[VersionedRec
 
 
 def alter_isr(view: ControllerView, leader: int, isr: tuple[int, ...]) -> Sequence[VersionedRecord]:
-    partition = AlterPartitionRequest.PartitionData(partition_index=0, new_isr=list(isr))
+    leader_epoch = view.image.topics.by_id[TOPIC_ID].partitions[0].leader_epoch
+    partition = AlterPartitionRequest.PartitionData(partition_index=0, leader_epoch=leader_epoch, new_isr=list(isr))
     topic = AlterPartitionRequest.TopicData(topic_id=TOPIC_ID, partitions=[partition])
     request = AlterPartitionRequest(broker_id=leader, broker_epoch=BROKER_EPOCH, topics=[topic])
     return run_to_completion(alter_partition(view, request)).records

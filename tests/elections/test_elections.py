@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from broker.controller import brokers, configs, eligibility, leadership
+from broker.controller import brokers, configs, eligibility, leadership, longest_log
+from broker.controller.candidates import Restart
 from broker.controller.partition_change import PartitionChange
 from protocol.metadata.topics import ClearElrRecord, PartitionChangeRecord
 from tests.elections import invariants
+from tests.elections.longest_log import explore_logs
 from tests.elections.search import explore
 
 pytestmark = pytest.mark.extended
@@ -25,6 +27,30 @@ def test_no_sequence_of_events_breaks_a_rule(brokers, directories, depth):
 def test_no_sequence_of_any_length_breaks_a_rule_on_one_broker():
     result = explore(1, 2, depth=30)
     assert result.violation is None and result.is_complete
+
+
+@pytest.mark.parametrize(
+    ("brokers", "depth"),
+    [(1, 30), (2, 7), *(pytest.param(*each, marks=pytest.mark.long) for each in ((2, 60), (3, 7)))],
+)
+def test_no_sequence_of_events_breaks_an_election_by_the_longest_log(brokers, depth):
+    result = explore_logs(brokers, depth)
+    assert result.violation is None
+    assert result.is_complete or result.states > 2000
+
+
+@pytest.mark.parametrize(
+    ("owner", "name", "result", "expected"),
+    [
+        (Restart, "has_kept", True, "without a stored loss"),
+        (Restart, "has_kept", False, "only processes have died"),
+        (longest_log, "_log_end", (0, 0), "erases acknowledged records"),
+        *(pytest.param(longest_log, "_extends", each, "erases", marks=pytest.mark.long) for each in (True, False)),
+    ],
+)
+def test_finds_bugs_planted_in_the_election_by_the_longest_log(monkeypatch, owner, name, result, expected):
+    monkeypatch.setattr(owner, name, lambda *_: result)
+    assert expected in str(explore_logs(2, depth=16).violation)
 
 
 def test_finds_the_election_of_a_replica_that_was_removed_and_added_again(monkeypatch):

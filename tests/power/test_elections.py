@@ -9,7 +9,7 @@ import pytest
 from protocol.messages.elect_leaders import ElectLeadersRequest, ElectLeadersResponse
 from tests.simulation.clients import TOPIC
 from tests.simulation.power_cluster import DURABLE, PowerCluster
-from tests.support.requests_in_memory import TOPIC_RESOURCE
+from tests.support.requests_in_memory import TOPIC_RESOURCE, delete
 
 
 async def write_unevenly(cluster, longest):
@@ -102,6 +102,31 @@ def test_without_the_last_leader_the_operator_decides_and_no_later_restart_is_a_
         await elect_uncleanly(cluster)
         await cluster.until_healthy()
         assert await cluster.read() == [b"old", b"new"]
+
+    cluster.run(test)
+
+
+@pytest.mark.parametrize("has_diverged", [True, False])
+def test_a_replica_out_of_sync_leads_only_if_its_later_epoch_continues_the_log(has_diverged):
+    cluster = PowerCluster(3, {"min.insync.replicas": "1", "unclean.leader.election.enable": "true"})
+
+    async def test():
+        await delete(await cluster.connect(cluster.nodes[1]), TOPIC)
+        await cluster.create(TOPIC, [1, 3])
+        await cluster.write([b"old"])
+        await cluster.stop(cluster.nodes[3])
+        if has_diverged:
+            await cluster.write([b"of 1"])
+        await cluster.stop(cluster.nodes[1])
+        await cluster.boot(3)
+        await cluster.write([b"of 3"] * 2)
+        await cluster.stop(cluster.nodes[3])
+        await cluster.boot(1)
+        await cluster.until(lambda: cluster.partition(TOPIC).leader == 1)
+        await cluster.crash(1, 2)
+        await cluster.boot()
+        await cluster.until(lambda: len(cluster.partition(TOPIC).isr) == 2)
+        assert await cluster.read() == ([b"old", b"of 1"] if has_diverged else [b"old", b"of 3", b"of 3"])
 
     cluster.run(test)
 
