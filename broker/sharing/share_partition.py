@@ -141,7 +141,9 @@ class SharePartition:
     def load(self) -> None:
         self.replica.listeners[self._on_log_changed] = None
         self._jobs += 1
-        steps = recover_state(self.key.group_id, self.replica.log, self._leader_epoch)
+        topic = self._context.image().topics.by_id.get(self.key.topic_id)
+        losses = () if topic is None else topic.partitions[self.key.partition].losses
+        steps = recover_state(self.key.group_id, self.replica.log, self._leader_epoch, losses)
         self._call_for_load(steps, next(steps))
 
     def _call_for_load(self, steps: Generator[Call, StateResult, StateResult], call: Call) -> None:

@@ -4,7 +4,8 @@ The state and the records are in different logs. A power failure or an unclean e
 leave the state. New records then get offsets that count as done, and Kafka never delivers them.
 
 The log end does not show this once it has grown again, but leader epochs do. The state has the epoch of the last leader
-that used it, and that leader cannot have delivered a record of a later epoch.
+that used it, and that leader cannot have delivered a record of a later epoch. Where the epochs are ambiguous, the
+losses that the controller has stored decide.
 """
 
 from __future__ import annotations
@@ -22,13 +23,16 @@ from broker.coordinator.share_state.values import (
     Write,
     complete_count_from,
 )
+from protocol.extensions.log_recovery import LOSSES_MAX, UNKNOWN, Loss
 from storage.checkpoints import EpochEntry
 from storage.log import Log
 
 logger = logging.getLogger(__name__)
 
 
-def recover_state(group_id: str, log: Log, leader_epoch: int) -> Generator[Call, StateResult, StateResult]:
+def recover_state(
+    group_id: str, log: Log, leader_epoch: int, losses: Sequence[Loss]
+) -> Generator[Call, StateResult, StateResult]:
     """Yields the calls to the share coordinator, and takes their results. Returns the state, or the first error.
 
     The `leader_epoch` of the returned state is the one that it had before."""
@@ -40,7 +44,8 @@ def recover_state(group_id: str, log: Log, leader_epoch: int) -> Generator[Call,
     stored = yield Read(stored_epoch)
     if stored.error:
         return stored
-    end_offset = find_truncation(stored, stored_epoch, leader_epoch, log.leader_epochs.entries, log.log_end_offset)
+    epochs = log.leader_epochs.entries
+    end_offset = find_truncation(stored, stored_epoch, leader_epoch, epochs, log.log_end_offset, losses)
     if end_offset is not None:
         logger.warning(
             "share group %r has a position up to offset %d in %s, but the log has lost or never had its records from "
@@ -56,7 +61,12 @@ def recover_state(group_id: str, log: Log, leader_epoch: int) -> Generator[Call,
 
 
 def find_truncation(
-    stored: StateResult, stored_epoch: int, leader_epoch: int, epochs: Sequence[EpochEntry], log_end_offset: int
+    stored: StateResult,
+    stored_epoch: int,
+    leader_epoch: int,
+    epochs: Sequence[EpochEntry],
+    log_end_offset: int,
+    losses: Sequence[Loss],
 ) -> int | None:
     """Returns the offset from which the state describes other records than the log has, or None."""
     end_offset = _end_of(stored)
@@ -70,7 +80,12 @@ def find_truncation(
     # batches, and when a leader stays through a reassignment, which begins the very next epoch. Neither explains a
     # position in the current epoch.
     is_certain = end_offset > (last_start if last_epoch == leader_epoch else log_end_offset)
-    return next_start if is_certain or (stored.batches and next_epoch > stored_epoch + 1) else None
+    if is_certain or (stored.batches and next_epoch > stored_epoch + 1):
+        return next_start
+    surviving_ends = [each.end_offset for each in losses if each.leader_epoch > stored_epoch]
+    if UNKNOWN in surviving_ends or len(surviving_ends) >= LOSSES_MAX:
+        return next_start  # The lowest end may not be among them.
+    return min((each for each in surviving_ends if each < end_offset), default=None)
 
 
 def _end_of(stored: StateResult) -> int:

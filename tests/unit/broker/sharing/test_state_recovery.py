@@ -12,6 +12,7 @@ from broker.sharing import share_partition
 from broker.sharing.in_flight import ACCEPT
 from broker.sharing.state_recovery import find_truncation
 from protocol.errors import ErrorCode
+from protocol.extensions.log_recovery import LOSSES_MAX, UNKNOWN, Loss
 from protocol.metadata.topics import PartitionChangeRecord
 from storage.checkpoints import EpochEntry
 from tests.support.waiting import until
@@ -53,7 +54,25 @@ async def begin_epoch(node: MiniNode) -> None:
 )
 def test_where_the_state_stops_matching_the_log(start, end, epochs, truncation) -> None:
     stored = StateResult(start_offset=start, batches=[StateBatch(start, end - 1, 2, 1)] * (end > start))
-    assert find_truncation(stored, 2, 9, [EpochEntry(*each) for each in epochs], 20) == truncation
+    assert find_truncation(stored, 2, 9, [EpochEntry(*each) for each in epochs], 20, ()) == truncation
+
+
+@pytest.mark.parametrize(
+    ("losses", "truncation"),
+    [
+        ([(3, 4)], 4),
+        ([(2, 0)], None),  # The state is from after the loss.
+        ([(5, 10)], None),
+        ([(2, 0), (5, 7), (6, 8)], 7),
+        ([(3, UNKNOWN)], 4),
+        ([(5 + each, 10 + each) for each in range(LOSSES_MAX - 1)], None),
+        ([(5 + each, 10 + each) for each in range(LOSSES_MAX)], 4),
+    ],
+)
+def test_stored_losses_decide_where_the_epochs_do_not(losses, truncation) -> None:
+    epochs = [EpochEntry(2, 0), EpochEntry(3, 4), EpochEntry(30, 19)]
+    stored_losses = [Loss(*each, time_ms=0) for each in losses]
+    assert find_truncation(StateResult(start_offset=10), 2, 30, epochs, 20, stored_losses) == truncation
 
 
 @pytest.mark.parametrize("new_count", [0, 3, 30])
