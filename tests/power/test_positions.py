@@ -5,10 +5,14 @@ from unittest.mock import patch
 
 import pytest
 
+from broker.coordinator.groups import lost_offsets
+from broker.coordinator.share_state.values import Initialize, SharePartitionKey
 from broker.coordinator.transactions.marker_sender import MarkerSender
+from protocol.coordinator.partitioning import SHARE_STATE_TOPIC
 from protocol.errors import ErrorCode
 from protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
+from protocol.messages.share_fetch import ShareFetchRequest, ShareFetchResponse
 from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 from tests.simulation.clients import TOPIC
 from tests.simulation.loop import WALL_START_MS
@@ -156,6 +160,71 @@ def test_a_producer_may_skip_sequences_once_after_a_loss(size, loses_power):
         assert await write(9) is None
         await cluster.restart(loses_power=False)
         assert await write(9) is None
+
+    cluster.run(test)
+
+
+def test_a_queue_moves_back_although_the_leader_changes_again_before_a_worker_fetches():
+    cluster = PowerCluster(3, {"min.insync.replicas": "1", "unclean.leader.election.enable": "true"})
+
+    async def test():
+        await delete(await cluster.connect(cluster.nodes[1]), TOPIC)
+        await cluster.create(TOPIC, [1, 3])
+        await cluster.create(SHARE_STATE_TOPIC, [2])
+        await cluster.write([b"old"] * 10)
+        await cluster.stop(cluster.nodes[3])
+        await cluster.write([b"lost"] * 50)
+        node = cluster.nodes[2].node
+        key = SharePartitionKey("jobs", node.quorum.cache.image.topics.by_name[TOPIC].id, 0)
+        assert not (await node.broker.services.share_persister.call(key, Initialize(1, 60))).error
+        await cluster.stop(cluster.nodes[1])
+        await cluster.boot(3)
+        await cluster.write([b"new"] * 100)
+        await cluster.boot(1)
+        await cluster.until(lambda: len(cluster.partition(TOPIC).isr) == 2)
+        await cluster.stop(cluster.nodes[3])
+        await cluster.write([b"newer"])
+        topic = ShareFetchRequest.FetchTopic(topic_id=key.topic_id, partitions=[ShareFetchRequest.FetchPartition()])
+        limits = {"max_wait_ms": 2000, "min_bytes": 1, "max_records": 500, "batch_size": 500}
+        request = ShareFetchRequest(group_id="jobs", member_id="worker", topics=[topic], **limits)
+        response = await cluster.client().ask(cluster.nodes[1].host, request, ShareFetchResponse)
+        (acquired,) = response.responses[0].partitions[0].acquired_records
+        assert (acquired.first_offset, acquired.last_offset) == (10, 110)
+
+    cluster.run(test)
+
+
+def test_what_is_kept_about_old_positions_is_limited_and_expires(monkeypatch):
+    monkeypatch.setattr(lost_offsets, "RECENT_MS", 30_000)
+    monkeypatch.setattr(lost_offsets, "OLD_POSITIONS_MAX", 2)
+    cluster = PowerCluster(1)
+
+    async def test():
+        await lose_50_of_60(cluster, **await join(cluster))
+        assert await committed(cluster) == 10
+        for group in map(cluster.group, "abca"):
+            assert await try_commit(group, 5) and await try_commit(group, 60, 0)
+            assert (await group.awaited_offsets([0]))[0] == 10
+        lost = cluster.running[0].broker.groups.runtime.active_shard(0)._lost_offsets
+        assert (len(lost._old_positions), len(lost._old_generations), lost.corrects_reads) == (2, 1, True)
+        await asyncio.sleep(31)
+        assert not (lost._old_positions or lost._old_generations)
+        with patch.object(lost, "correct") as correct:
+            assert await committed(cluster) == 10
+        correct.assert_not_called()
+
+    cluster.run(test)
+
+
+def test_an_offset_moves_back_if_its_coordinator_loads_long_after_the_loss(monkeypatch):
+    monkeypatch.setattr(lost_offsets, "RECENT_MS", 0)
+    cluster = PowerCluster(1)
+
+    async def test():
+        await lose_50_of_60(cluster)
+        for _ in range(2):
+            assert await committed(cluster) == 10
+            await asyncio.sleep(5)
 
     cluster.run(test)
 

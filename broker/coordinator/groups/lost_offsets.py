@@ -5,11 +5,12 @@ is corrected whenever it is read, until a sweep has stored the correction.
 
 A consumer that survives the loss may commit an old position later. Its leader epoch shows that. Many clients send none,
 so a classic group also has to rebalance, which makes them read their offsets again, and the commits of its previous
-generation count as old.
+generation count as old. All this ends a day after the loss.
 """
 
 from __future__ import annotations
 
+from collections import OrderedDict
 from collections.abc import Iterable, Iterator, Sequence, Set
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -35,7 +36,10 @@ if TYPE_CHECKING:
     from broker.coordinator.groups.classic.classic_groups import ClassicGroups
 
 SWEEP_KEY: Final = ("move-offsets-back",)
+EXPIRY_KEY: Final = ("forget-losses",)
 RETRY_MS: Final = 1000
+OLD_POSITIONS_MAX: Final = 10_000
+"""Beyond this the oldest is forgotten. Its next commit may then move back too, which skips no record."""
 NO_EPOCH: Final = -1
 
 
@@ -49,6 +53,8 @@ class LostOffsets:
         timers: ShardTimers,
     ) -> None:
         self.losses = losses
+        self.corrects_reads = False
+        """Whether a loss is recent, or its corrections are not all stored."""
         self._store = store
         self._classic = classic
         self._topics = topics
@@ -56,8 +62,9 @@ class LostOffsets:
         self._known_from: dict[TopicPartition, tuple[int, int]] = {}
         """The time of the last loss, and the end of this shard's log when it learned of it."""
         self._old_generations: dict[str, tuple[ClassicGroup, int, int]] = {}
-        """The last generation that began before the losses from a certain time on."""
-        self._old_positions: dict[OffsetKey, int] = {}
+        """The last generation that began before the losses from a certain time on. It has only groups that existed
+        at the last loss."""
+        self._old_positions: OrderedDict[OffsetKey, int] = OrderedDict()
         """The first offset beyond a loss that was committed with leader epoch 0."""
         self._is_sweeping = False
         self._is_sweep_due = False
@@ -79,6 +86,8 @@ class LostOffsets:
         self._known_from = {key: each for key, each in self._known_from.items() if self.losses.of(*key)}
         self._known_from |= {key: (loss.time_ms, end_offset) for key, loss in new.items()}
         self._old_positions.clear()
+        groups = self._classic.groups
+        self._old_generations = {key: each for key, each in self._old_generations.items() if groups.get(key) is each[0]}
         topics, since_ms = {each.topic for each in new}, min((each.time_ms for each in new.values()), default=0)
         for group in self._classic.groups.values():
             self._end_generation(group, topics, since_ms)
@@ -97,6 +106,15 @@ class LostOffsets:
         if group.state not in (GroupState.STABLE, GroupState.COMPLETING_REBALANCE):
             return NOTHING
         return self._classic.rebalances.prepare_rebalance(group, "a subscribed topic may have lost records", now_ms)
+
+    def _expire(self, now_ms: int) -> CoordinatorResult[None]:
+        if (left_ms := self.losses.latest_ms + RECENT_MS - now_ms) > 0:
+            self._timers.schedule(EXPIRY_KEY, left_ms, self._expire)
+        elif not (self._is_sweeping or self._is_sweep_due):
+            self.corrects_reads = False
+            self._old_generations.clear()
+            self._old_positions.clear()
+        return NOTHING
 
     # ---- stored offsets
 
@@ -124,7 +142,7 @@ class LostOffsets:
         )
 
     def _schedule_sweep(self, delay_ms: int) -> None:
-        self._is_sweep_due = True
+        self._is_sweep_due = self.corrects_reads = True
         if not self._is_sweeping:
             self._timers.schedule(SWEEP_KEY, delay_ms, self._sweep)
 
@@ -156,6 +174,8 @@ class LostOffsets:
                     self.losses.report(Adjustment.OFFSET, text)
             if error or self._is_sweep_due:
                 self._schedule_sweep(RETRY_MS)
+            else:
+                self._timers.schedule(EXPIRY_KEY, 0, self._expire)
 
         return Sweep(self._timers, SWEEP_KEY, candidates(), rewrite, on_end).run_slice(now_ms)
 
@@ -169,6 +189,8 @@ class LostOffsets:
             for each in topic.partitions if topic.name in self.losses.by_topic else ():
                 key = OffsetKey(request.group_id, topic.name, each.partition_index)
                 for loss in self.losses.of(key.topic, key.partition):
+                    if now_ms >= loss.time_ms + RECENT_MS:
+                        continue
                     if self._is_old(request, key, each.committed_offset, each.committed_leader_epoch, loss):
                         self._report_commit(key, each.committed_offset, loss)
                         each.committed_offset = loss.end_offset
@@ -205,7 +227,10 @@ class LostOffsets:
             return True
         if epoch == 0 and (generation >= 0 or (stored is not None and not is_transactional)):
             # Some clients always send 0, and must not be held back for good.
-            return self._old_positions.setdefault(key, offset) == offset
+            first = self._old_positions.setdefault(key, offset)
+            if len(self._old_positions) > OLD_POSITIONS_MAX:
+                self._old_positions.popitem(last=False)
+            return first == offset
         return 0 < epoch < loss.leader_epoch
 
 
