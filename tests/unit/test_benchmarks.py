@@ -7,8 +7,8 @@ from statistics import median
 
 import pytest
 
-from bench import headline, processes
-from bench.capacity import produce, results
+from bench import headline, processes, transaction_syncs
+from bench.capacity import durable, produce, results
 from bench.capacity.__main__ import select_rows
 from bench.capacity.brokers import Broker
 from bench.capacity.floor import compile_floor
@@ -105,5 +105,7 @@ def test_publishing_averages_warmed_up_rows_and_names_those_where_kafka_is_faste
 def test_the_pages_show_the_stored_results():
     measured = [*headline.sections(Results()), processes.section(Results(processes.DATA))]
     assert [section.name for section in measured] == ["streams", "clients", "start", "processes"]
+    measured.append(durable.section(results.load(data=durable.DATA)))
+    measured.append(transaction_syncs.section(Results(transaction_syncs.DATA)))
     for section in *results.sections(results.load()), *measured:
         assert section.applied() == (ROOT / section.page).read_text(), (section.page, section.name)
