@@ -1,16 +1,21 @@
 """The events. A scenario gets a new deployment, and yields the name of each event once it has happened."""
 
+from contextlib import ExitStack, contextmanager
+
 from client.elections import elect_leaders
+from client.groups import committed
 from client.reassignments import reassign
 from client.topics import NewTopic, add_partitions, create_topics, delete_topics
 from protocol.ids import TopicPartition
 from tests.client_events.deployment import REPLICAS
 from tests.client_events.logs import DEADLINE_S
+from tests.support.disk_images import mounted_image
 from tests.support.needs import needs_tool
 from tests.support.small_disks import can_mount, filled, small_disk
-from tests.support.waiting import wait_until
+from tests.support.waiting import poll, wait_until
 
 SCENARIOS = {}
+LOST_RECORDS = 200
 
 
 def scenario(function):
@@ -55,11 +60,28 @@ def kill_one(deployment):
 def kill_all(deployment):
     with deployment.running():
         deployment.cluster.kill()
-        deployment.cluster.spawn()
-        for node in deployment.nodes.values():
-            node.await_ready()
-        deployment.await_in_sync()
+        _start_all(deployment)
         yield "kill -9 of all nodes"
+
+
+@scenario
+def cut_power(deployment):
+    """The clients survive, and return to logs that end before their positions."""
+    with _without_power(deployment) as lost:
+        _start_all(deployment)
+        _check_lost(deployment, lost)
+        yield "power failure of all nodes"
+
+
+@scenario
+def cut_power_and_refill(deployment):
+    """The consumers' old positions are valid offsets again when they return."""
+    with _without_power(deployment) as lost:
+        with deployment.paused():
+            _start_all(deployment)
+            _check_lost(deployment, lost)
+            deployment.logs.append(deployment.partitions, 2 * LOST_RECORDS)
+        yield "power failure, and the logs grow again"
 
 
 @scenario
@@ -127,6 +149,56 @@ def fill_disk(deployment):
             node.start()
         deployment.await_in_sync()
         yield "the full disk has space again"
+
+
+def _start_all(deployment):
+    deployment.cluster.spawn()
+    for node in deployment.nodes.values():
+        node.await_ready()
+    deployment.await_in_sync()
+
+
+@contextmanager
+def _without_power(deployment):
+    """Cuts the power of real ext4 when the groups' offsets are on disk, but the last records that they cover are not.
+    Yields those records' values."""
+    with ExitStack() as stack:
+        disks = [stack.enter_context(mounted_image(node.data)) for node in deployment.nodes.values()]
+        stack.enter_context(deployment.running())
+        synced = _stored_values(deployment)
+        for disk in disks:
+            disk.write_back_all()
+        ends = deployment.logs.append(deployment.partitions, LOST_RECORDS)
+        lost = {values[ends[partition] - 1] for partition, values in deployment.logs.read(ends).items()}
+        _await_commits(deployment, ends)
+        for disk in disks:
+            for file in disk.path.glob("__consumer_offsets-*/*.log"):
+                disk.write_back(file)
+        for node in deployment.nodes.values():
+            node.process.kill()
+        deployment.cluster.kill()
+        sent = {value for each in deployment.applications for values in each.sent.values() for value in values}
+        deployment.removed |= sent - synced
+        for disk in disks:
+            disk.cut_power()
+        yield lost
+
+
+def _await_commits(deployment, ends):
+    def find_behind():
+        found = {key: at.offset for each in deployment.applications for key, at in committed(client, each.name).items()}
+        return [partition for partition, end in ends.items() if found.get(partition, 0) < end]
+
+    with deployment.connect() as client:
+        poll(find_behind, lambda behind: not behind, "all groups have committed", DEADLINE_S, pause_s=0.5)
+
+
+def _stored_values(deployment):
+    return {value for values in deployment.logs.read(deployment.partitions).values() for value in values.values()}
+
+
+def _check_lost(deployment, lost):
+    assert lost - _stored_values(deployment), "the kernel has written everything back, so nothing is tested"
 
 
 def _expect(deployment, partitions):

@@ -9,7 +9,7 @@ import pytest
 from tests.client_events.deployment import Deployment
 from tests.client_events.outcomes import CONTINUES, is_worse
 from tests.client_events.scenarios import SCENARIOS
-from tests.client_events.table import read_table
+from tests.client_events.table import NAMES, read_table
 from tests.support.launcher import ROOT
 
 pytestmark = [pytest.mark.extended, pytest.mark.timeout(1200)]
@@ -17,8 +17,13 @@ pytestmark = [pytest.mark.extended, pytest.mark.timeout(1200)]
 STALL_S = 120
 """Twice the time that Apache Kafka had, and less than the five minutes after which most libraries refresh metadata."""
 SHORT = {("delete_topic", "off"), ("replace_topic", "on"), ("restart_in_turn", "on"), ("kill_one", "off")}
-BETTER_THAN_KAFKA = {"a topic is replaced by a longer one": [("consumer, new", "kafka-go")]}
-"""Cells that must continue: Barnabas keeps the old position off the new topic."""
+ALL_CELLS = [(role, name) for role in ("producer", "consumer") for name in NAMES]
+BETTER_THAN_KAFKA = {
+    "a topic is replaced by a longer one": [("consumer, new", "kafka-go")],
+    "power failure of all nodes": ALL_CELLS,
+    "power failure, and the logs grow again": ALL_CELLS,
+}
+"""Cells that must continue: Barnabas keeps old positions off new records."""
 CASES = [
     pytest.param(name, auto_creation, marks=() if (name, auto_creation) in SHORT else pytest.mark.long)
     for name in SCENARIOS

@@ -29,6 +29,9 @@ class DiskImage:
         with suppress(FileNotFoundError), file.open("rb") as opened:
             os.fsync(opened.fileno())
 
+    def write_back_all(self):
+        _run("sync", "--file-system", self.path)
+
     def cut_power(self):
         """The image has only what has reached the disk, so a copy of it is the disk after a power failure. Kill its
         users first."""
