@@ -34,7 +34,7 @@ from fsck.repairs.directory import ClusterInfo
 from fsck.repairs.steps import LostRecords, Step, UnrepairedDamage
 from protocol.errors import DecodeError
 from protocol.ids import METADATA_TOPIC_ID, OffsetAndEpoch, TopicPartition, Uuid
-from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
+from protocol.internal_topics import INTERNAL_TOPICS, REMOTE_LOG_METADATA_TOPIC
 from protocol.metadata.configs import ConfigRecord, FeatureLevelRecord
 from protocol.metadata.producer_ids import ProducerIdsRecord
 from protocol.metadata.topics import PartitionRecord, TopicRecord
@@ -56,11 +56,11 @@ from storage.log_setup import remote_end_offset
 _LOG: Final = TopicPartition(DIRECTORY_NAME.rpartition("-")[0], 0)
 _PRODUCER_IDS_SKIPPED: Final = 1_000_000
 """More than the lost part of the log can have allocated."""
-_SETTINGS: Final[Mapping[str, Mapping[str, str]]] = {
-    "__consumer_offsets": {"cleanup.policy": "compact"},
-    "__transaction_state": {"cleanup.policy": "compact"},
-}
 _KEEP_ALL: Final = {"retention.ms": "-1", "retention.bytes": "-1"}
+_SETTINGS: Final[Mapping[str, Mapping[str, str]]] = {
+    name: {"cleanup.policy": "compact"} if topic.is_compacted else {**_KEEP_ALL, "cleanup.policy": "delete"}
+    for name, topic in INTERNAL_TOPICS.items()
+}
 _TIERED: Final = {**_KEEP_ALL, ENABLE: "true"}
 _PAUSED: Final = "barnabas.retention.paused"
 _RECORDS_AT_A_TIME: Final = 256

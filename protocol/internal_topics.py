@@ -21,6 +21,7 @@ class InternalTopic(NamedTuple):
     replication_key: str
     loss: str
     """What happens without its records."""
+    is_compacted: bool = True
 
 
 INTERNAL_TOPICS: Final = {
@@ -38,11 +39,13 @@ INTERNAL_TOPICS: Final = {
         "share groups",
         "share.coordinator.state.topic.replication.factor",
         "Every queue would forget which records are done.",
+        is_compacted=False,
     ),
     REMOTE_LOG_METADATA_TOPIC: InternalTopic(
         "tiered topics",
         "rlmm.config.remote.log.metadata.topic.replication.factor",
         "No record in tiered storage could be read again, and its objects would never be deleted.",
+        is_compacted=False,
     ),
     SCHEMAS_TOPIC: InternalTopic(
         "schema registries", "kafkastore.topic.replication.factor", "No record with a schema could be decoded."
