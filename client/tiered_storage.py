@@ -4,25 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from typing import TypeVar
 
-import msgspec
-
+from client.broker_status import ask_status
 from client.client import Client
-from client.configs import BROKER
-from client.errors import ClientError, RefusedError, check
+from client.errors import ClientError, RefusedError
 from client.offsets import leaders
 from protocol.errors import ErrorCode
 from protocol.extensions.tiering_status import PARTITIONS_KEY, VERIFY_KEY, TieredPartition, VerifiedPart
 from protocol.ids import TopicPartition
-from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
-
-T = TypeVar("T")
 
 
 def tiered_partitions_of(client: Client, broker: int) -> list[TieredPartition]:
     """Returns the tiered partitions that a broker leads. Nothing is retried."""
-    return _ask(client, broker, PARTITIONS_KEY, TieredPartition)
+    return ask_status(client, broker, PARTITIONS_KEY, TieredPartition)
 
 
 def verify_remote_segments(client: Client, partition: TopicPartition) -> Iterator[VerifiedPart]:
@@ -34,7 +28,7 @@ def verify_remote_segments(client: Client, partition: TopicPartition) -> Iterato
         if leader is None:
             raise RefusedError(ErrorCode.LEADER_NOT_AVAILABLE, f"{partition} has no leader")
         key = f"{VERIFY_KEY}{partition.topic}:{partition.partition}:{offset}"
-        for part in _ask(client, leader, key, VerifiedPart):
+        for part in ask_status(client, leader, key, VerifiedPart):
             return part
         raise ClientError(f"broker {leader} cannot check remote segments: it has no store, or is another release")
 
@@ -42,22 +36,6 @@ def verify_remote_segments(client: Client, partition: TopicPartition) -> Iterato
         part = client.retry(attempt)
         yield part
         offset = part.next_offset
-
-
-def _ask(client: Client, broker: int, key: str, kind: type[T]) -> list[T]:
-    resource = DescribeConfigsRequest.DescribeConfigsResource(
-        resource_type=BROKER, resource_name=str(broker), configuration_keys=[key]
-    )
-    found = []
-    for result in client.ask(DescribeConfigsRequest(resources=[resource]), DescribeConfigsResponse, broker).results:
-        check(result.error_code, result.error_message, "describe-configs")
-        try:
-            found += [
-                msgspec.json.decode(each.value or "", type=kind) for each in result.configs if each.name.startswith(key)
-            ]
-        except msgspec.DecodeError as error:
-            raise ClientError(f"broker {broker} reports an invalid state of tiered storage: {error}") from None
-    return found
 
 
 def tiered_partitions(client: Client, brokers: Iterable[int | None]) -> dict[TopicPartition, TieredPartition]:

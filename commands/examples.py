@@ -91,6 +91,7 @@ cluster health
 cluster can-stop 2 --wait --timeout 10m
 cluster dirs
 cluster elect
+cluster scrub --throttle 50MB
 cluster upgrade --dry-run
 cluster rebalance --dry-run
 cluster decommission 4 --throttle 100MB

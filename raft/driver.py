@@ -82,6 +82,7 @@ from raft.snapshots import (
     LoadedSnapshot,
     MembershipAt,
     MetadataSnapshotWriter,
+    SnapshotError,
     SnapshotWriter,
     read_all,
     read_control_records,
@@ -95,6 +96,7 @@ CLEAN_INTERVAL_MS = 60_000
 SHUTDOWN_TIMEOUT_MS = 5_000
 SHUTDOWN_TIMEOUT_OF_OTHERS_MS = 1_000  # of a node that has no leadership to hand over
 NO_SPACE_RETRY_S = 0.5
+SENT_OFFSETS_KEPT = 32
 
 
 class Clock(Protocol):
@@ -190,6 +192,9 @@ class RaftDriver:
         self._tasks: set[asyncio.Task[None]] = set()
         self._shutdown: asyncio.Future[bool] | None = None
         self._is_closed = False
+        self.suspects_damage = asyncio.Event()
+        """Set when this node's files may be what keeps another member from catching up."""
+        self._sent_offsets: deque[int] = deque(maxlen=SENT_OFFSETS_KEPT)
 
     # ---- lifecycle
 
@@ -355,6 +360,10 @@ class RaftDriver:
         return self._started.membership.voters
 
     @property
+    def lacks_own_records(self) -> bool:
+        return self._started.lost_end is not None
+
+    @property
     def kraft_version(self) -> int:
         return self._started.membership.kraft_version
 
@@ -394,6 +403,10 @@ class RaftDriver:
         if self._fault is not None:
             raise NotLeaderError(f"the log of node {self.node_id} failed") from self._fault
         return last_offset
+
+    def delete_before(self, snapshot_id: OffsetAndEpoch) -> None:
+        if snapshot_id in self._started.outline.snapshots:
+            self._step(LogCleaned(snapshot_id))
 
     def resign(self, epoch: int) -> None:
         """Resigns as leader of the epoch, if this node still is."""
@@ -518,8 +531,8 @@ class RaftDriver:
             return
         now_ms = self._clock.wall_ms()
         snapshot_id = self._log.snapshot_to_keep(now_ms)
-        if snapshot_id is not None and snapshot_id in self._started.outline.snapshots:
-            self._step(LogCleaned(snapshot_id))
+        if snapshot_id is not None:
+            self.delete_before(snapshot_id)
         deletions = self._log.take_deletions(now_ms)
         if deletions is not None:
             self._executor.run(deletions).add_done_callback(_note_failure)
@@ -681,6 +694,11 @@ class RaftDriver:
         self._step(ResponseArrived(effect.correlation_id, effect.node, response, error, is_refused))
 
     def _send_records(self, effect: SendRecords) -> None:
+        if effect.start_offset < self._committed_offset:
+            # A member that rejects a damaged batch asks for the same offset again and again.
+            self._sent_offsets.append(effect.start_offset)
+            if self._sent_offsets.count(effect.start_offset) > SENT_OFFSETS_KEPT // 2:
+                self.suspects_damage.set()
         found = self._log.read(effect.start_offset, effect.max_bytes, effect.end_offset)
         records = found.read_nowait()
         if records is not None:
@@ -710,6 +728,13 @@ class RaftDriver:
         assert isinstance(response, FetchSnapshotResponse)
         partition = response.topics[0].partitions[0]
         raw = self._log.open_snapshot(effect.snapshot_id)
+        if raw is not None and effect.position == 0:
+            try:
+                content = await self._executor.run(read_all, raw)
+                await self._executor.run(read_control_records, effect.snapshot_id, content)
+            except SnapshotError:
+                raw = None  # The other member would replace its own log by it.
+                self.suspects_damage.set()
         if raw is None:
             partition.error_code = ErrorCode.SNAPSHOT_NOT_FOUND
         elif effect.position >= raw.size:

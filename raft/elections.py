@@ -96,7 +96,8 @@ def _vote(quorum: Quorum, partition: VoteRequest.PartitionData) -> bool:
         return False  # another process has our id; this node votes for itself without a request
     disagreements.on_candidate(quorum, candidate)
     theirs = OffsetAndEpoch(partition.last_offset, partition.last_offset_epoch)
-    granted = can_grant_vote(quorum, candidate, is_up_to_date(theirs, quorum.outline.end), partition.pre_vote)
+    up_to_date = is_up_to_date(theirs, quorum.outline.end) and is_up_to_date(theirs, quorum.lost_end or theirs)
+    granted = can_grant_vote(quorum, candidate, up_to_date, partition.pre_vote)
     if granted and not partition.pre_vote and quorum.state.voted_key is None:
         quorum.add_vote(candidate)
     kind, outcome = "pre-vote" if partition.pre_vote else "vote", "granted" if granted else "denied"

@@ -19,6 +19,7 @@ from raft.log import Buffer
 from raft.quorum_state import ElectionState
 from raft.voters import NO_ENDPOINTS, NO_VOTERS, Address, Endpoints, Node, ReplicaKey, VoterNode, VoterSet
 
+UNKNOWN_END = OffsetAndEpoch(2**63 - 1, 2**31 - 1)
 METADATA_TOPIC_PARTITION = TopicPartition("__cluster_metadata", 0)
 
 # Kafka's bound on a batch of metadata records.
@@ -55,6 +56,8 @@ class QuorumConfig(msgspec.Struct, frozen=True):
     request_timeout_ms: int = 2000
     retry_backoff_ms: int = 20
     auto_join: bool = False
+    lost_end: OffsetAndEpoch | None = None
+    """Where the log ended before it lost records to damage, or UNKNOWN_END."""
     may_create_cluster: bool = True  # if not, an empty log starts no election before `NewClusterAllowed`
 
     @property

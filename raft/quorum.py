@@ -116,6 +116,7 @@ class Quorum:
         self.committed_offset = outline.start_offset  # the highest high watermark ever known here
         self.synced_offset = outline.start_offset  # the log is durable below this
         self.truncations = 0
+        self.lost_end = config.lost_end  # until the log is as long again, and synced
         self.conditions: Conditions = ()  # set by the driver, and only reported
         self.installing = False  # a snapshot is being frozen; no fetch or election until then
         self.leader_heard_ms = -INFINITY  # when a leader last served a fetch, or we last had a majority
@@ -184,7 +185,7 @@ class Quorum:
         """Whether this node may start an election. A voter may, and so may a node whose removal is not known to be
         committed: if only it has the record of its removal, no other log is complete enough to win. Kafka does not
         allow this, and such a quorum never elects a leader again."""
-        if not self._may_create_cluster and self.outline.end_offset == 0:
+        if self.lost_end is not None or (not self._may_create_cluster and self.outline.end_offset == 0):
             return False
         return self.membership.was_voter_since(self.committed_offset, self.config.replica_key)
 
@@ -282,6 +283,9 @@ class Quorum:
     def _finish(self) -> list[Effect]:
         """Polls the current state until it stops changing, and returns the effects."""
         replication.expire_pending_fetches(self)
+        is_synced = self.synced_offset == self.outline.end_offset
+        if is_synced and self.lost_end is not None and elections.is_up_to_date(self.outline.end, self.lost_end):
+            self.lost_end = None
         for _ in range(len(TRANSITIONS) + 2):
             state = self.state
             deadline_ms = INFINITY if self._complete_shutdown() else self._poll()

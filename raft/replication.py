@@ -23,6 +23,7 @@ from protocol.schema import Message
 from raft import checks, disagreements, membership, rpc
 from raft.connections import INFINITY
 from raft.events import (
+    UNKNOWN_END,
     AbandonSnapshot,
     AppendAsFollower,
     AppendSnapshot,
@@ -365,6 +366,8 @@ def _append(quorum: Quorum, partition: FetchResponse.PartitionData, *, is_fresh:
 
 
 def _follow_high_watermark(quorum: Quorum, follower: Follower, high_watermark: int) -> None:
+    if quorum.lost_end == UNKNOWN_END and high_watermark >= 0:
+        quorum.lost_end = OffsetAndEpoch(high_watermark, quorum.epoch)
     reached = min(high_watermark, quorum.outline.end_offset)
     if reached >= 0 and (follower.high_watermark is None or reached > follower.high_watermark):
         follower.high_watermark = reached

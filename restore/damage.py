@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import NamedTuple, cast
+from typing import NamedTuple
 
 import msgspec
 
@@ -15,9 +15,9 @@ from restore.errors import DamagedLogError
 from storage.backup.data_objects import check_range
 from storage.backup.encoding import BackupFormatError
 from storage.backup.points import Range
-from storage.batch_chain import BatchChain, DamagedRange
-from storage.files import File
-from storage.remote.jobs import BytesReader, PositionalReader
+from storage.batch_chain import BatchChain
+from storage.files import BytesReader, PositionalReader
+from storage.holes import Defect
 
 
 class Damage(NamedTuple):
@@ -98,18 +98,13 @@ def checked_range(expected: Range, data: memoryview) -> RangeContent:
 
 
 def _check_batches(expected: Range, data: memoryview) -> None:
-    next_offset, epoch = 0, -1
-    where = f"{expected.key} has a damaged batch in the range at byte {expected.position}"
-    try:
-        for batch in iter_batches(data):
-            if not batch.is_valid_crc():
-                raise BackupFormatError(f"{where}: wrong checksum at offset {batch.base_offset}")
-            is_within = expected.start_offset <= batch.last_offset < expected.end_offset
-            if not is_within or batch.base_offset < next_offset or 0 <= batch.partition_leader_epoch < epoch:
-                raise BackupFormatError(f"{where}: offset {batch.base_offset} is out of order")
-            next_offset, epoch = batch.next_offset, batch.partition_leader_epoch
-    except DecodeError as error:
-        raise BackupFormatError(f"{where}: {error}") from None
+    # The first batch may begin before the range, where the log was trimmed.
+    for found in BatchChain(BytesReader(data), len(data), 0, expected.end_offset).with_holes():
+        if isinstance(found, Defect) or found.last_offset < expected.start_offset:
+            problem = str(found) if isinstance(found, Defect) else f"offset {found.base_offset} is out of order"
+            raise BackupFormatError(
+                f"{expected.key} has a damaged batch in the range at byte {expected.position}: {problem}"
+            )
 
 
 def _salvage(expected: Range, data: bytes, reason: str) -> RangeContent:
@@ -158,30 +153,5 @@ def intact_batches(
 ) -> Iterator[RecordBatch | Damage]:
     """Yields in order the batches that can be trusted, and the offsets between them that are lost. `last_epoch` is the
     leader epoch of the last offset, or -1."""
-    start_offset, end_offset = offsets.start, offsets.stop
-    next_offset, epoch, problem = start_offset, -1, ""
-    chain = iter(BatchChain(cast(File, reader), size, start_offset, end_offset))
-    found = next(chain, None)
-    while found is not None:
-        following = next(chain, None)
-        if isinstance(found, DamagedRange):
-            problem = problem or found.problem
-        elif found.last_offset >= end_offset or not _is_epoch_in_order(epoch, found, following, last_epoch):
-            problem = problem or f"offset {found.base_offset} is out of order"
-        else:
-            if problem:
-                yield Damage(next_offset, found.base_offset, problem)
-            yield found
-            next_offset, epoch, problem = found.next_offset, max(epoch, found.partition_leader_epoch), ""
-        found = following
-    if problem:
-        yield Damage(next_offset, end_offset, problem)
-
-
-def _is_epoch_in_order(
-    before: int, batch: RecordBatch, following: RecordBatch | DamagedRange | None, last: int
-) -> bool:
-    """An epoch that is too high must not discredit all later batches."""
-    epoch = batch.partition_leader_epoch
-    after = following.partition_leader_epoch if isinstance(following, RecordBatch) else -1
-    return not (0 <= epoch < before or 0 <= before <= after < epoch or 0 <= last < epoch)
+    for found in BatchChain(reader, size, offsets.start, offsets.stop).with_holes(last_epoch):
+        yield Damage(found.start_offset, found.end_offset, found.problem) if isinstance(found, Defect) else found

@@ -4,13 +4,15 @@ A normal reader stops at a damaged batch. A check continues, to find further pro
 from a torn write. It finds the next valid batch by the damaged one's length or, if that is damaged too, by searching
 for a batch with a matching CRC.
 
-The CRC does not cover the base offset. An offset that was corrupted upwards looks like a compaction gap, and only the
-next batch distinguishes the two.
+The CRC covers neither the base offset nor the leader epoch. One that was corrupted upwards looks like a compaction gap
+or an election, and only the next batch tells the difference.
+
+This is the only scanner: the scrubber, the cleaner, tiering, the backup, a restore and `fsck` all judge by it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from struct import Struct
 from typing import Final, NamedTuple
 from zlib import crc32
@@ -27,10 +29,12 @@ from protocol.records.batch import (
     read_batch,
 )
 from protocol.records.crc import crc32c
-from storage.files import File
+from storage.files import PositionalReader
+from storage.holes import Defect, Evidence
 from storage.offset_index import RELATIVE_OFFSET_MAX
 
 CHUNK_BYTES: Final = 1 << 20
+TORN_BATCH: Final = "a torn batch"
 _MAGIC_POSITION: Final = 16
 _PREFIX: Final = Struct(">qiIbI")
 """Base offset, length, the CRC of an old message, magic, the CRC of a batch."""
@@ -51,55 +55,101 @@ class DamagedRange(NamedTuple):
 class BatchChain:
     """A single pass over the batches of one segment."""
 
-    def __init__(self, file: File, size: int, base_offset: int, end_offset: int | None) -> None:
+    def __init__(self, file: PositionalReader, size: int, base_offset: int, end_offset: int | None) -> None:
         """`end_offset` is the next segment's base offset or the log end offset, if known."""
         self.next_offset = base_offset
         """The offset after the last valid batch so far."""
+        self.position = 0
+        """Where the scan continues. A caller that has checked some of `buffered` itself advances both."""
         self._file = file
         self._size = size
         self._end_offset = end_offset
         self._chunk = memoryview(b"")
         self._chunk_position = 0
+        self._peeked: RecordBatch | None = None
+
+    @property
+    def buffered(self) -> memoryview:
+        start = self.position - self._chunk_position
+        return self._chunk[start if start >= 0 else len(self._chunk) :]
 
     def __iter__(self) -> Iterator[RecordBatch | DamagedRange]:
-        position, size = 0, self._size
-        ahead: RecordBatch | None = None
-        """A batch with a gap before it, which the next one has not confirmed yet."""
-        while position < size:
+        while (position := self.position) < self._size:
             found = self._read(position)
-            if ahead is not None:
-                yield self._judge(ahead, None if isinstance(found, str) else found.base_offset)
-                ahead = None
+            self.position = self._resume(position) if isinstance(found, str) else position + found.size
+            if not isinstance(found, str) and found.base_offset != self.next_offset:
+                found = self._check_offset(found)
             if isinstance(found, str):
-                end = self._resume(position)
-                yield DamagedRange(position, end, self.next_offset, found)
-                position = end
-                continue
-            position += found.size
-            if found.base_offset == self.next_offset:
+                yield DamagedRange(position, self.position, self.next_offset, found)
+            else:
                 self.next_offset = found.next_offset
                 yield found
-            elif found.base_offset > self.next_offset:
-                ahead = found
-            else:
-                problem = f"a batch with the offsets {found.base_offset} to {found.last_offset}"
-                yield DamagedRange(found.position, position, self.next_offset, f"{problem} is behind later ones")
-        if ahead is not None:
-            yield self._judge(ahead, self._end_offset)
 
-    def _judge(self, batch: RecordBatch, following_offset: int | None) -> RecordBatch | DamagedRange:
-        """Decides by the following offset whether a batch after a gap is valid."""
+    def with_holes(
+        self, last_epoch: int = -1, epoch_at: Callable[[int], int | None] = lambda offset: None
+    ) -> Iterator[RecordBatch | Defect]:
+        """Yields the batches that can be trusted as they are, and the holes between them. No batch has an epoch above
+        `last_epoch`, if that is known. `epoch_at` decides between two batches whose epochs contradict each other."""
+        first: DamagedRange | None = None
+        epoch, next_offset = -1, self.next_offset
+        for found in self:
+            if not isinstance(found, DamagedRange):
+                is_within = self._end_offset is None or found.next_offset <= self._end_offset
+                if not (is_within and self._is_epoch_in_order(found, epoch, last_epoch, epoch_at)):
+                    problem = f"offset {found.base_offset} is out of order"
+                    found = DamagedRange(found.position, self.position, next_offset, problem)
+                    self.next_offset = next_offset
+            if isinstance(found, DamagedRange):
+                first = first or found
+                continue
+            if first is not None:
+                yield _hole(first, found.base_offset, found.position)
+            yield found
+            first, epoch, next_offset = None, max(epoch, found.partition_leader_epoch), self.next_offset
+        if first is not None:
+            yield _hole(first, max(self._end_offset or 0, next_offset), self._size)
+
+    def _check_offset(self, batch: RecordBatch) -> RecordBatch | str:
+        if batch.base_offset < self.next_offset:
+            return f"a batch with the offsets {batch.base_offset} to {batch.last_offset} is behind later ones"
+        following = self._peek(self.position)
+        following_offset = self._end_offset if following is None else following.base_offset
         if following_offset is not None and self.next_offset <= following_offset < batch.next_offset:
-            problem = f"the offset {batch.base_offset} of a batch does not fit between those around it"
-            return DamagedRange(batch.position, batch.position + batch.size, self.next_offset, problem)
-        self.next_offset = batch.next_offset
+            return f"the offset {batch.base_offset} of a batch does not fit between those around it"
         return batch
+
+    def _is_epoch_in_order(
+        self, batch: RecordBatch, before: int, last: int, epoch_at: Callable[[int], int | None]
+    ) -> bool:
+        """An epoch that is too high must not discredit all later batches."""
+        epoch = batch.partition_leader_epoch
+        if epoch in (before, -1) or epoch == epoch_at(batch.base_offset):
+            return True
+        if epoch < before or 0 <= last < epoch:
+            return False
+        following = self._peek(self.position)
+        if following is None or not max(before, 0) <= following.partition_leader_epoch < epoch:
+            return True
+        third = self._peek(following.position + following.size)
+        return epoch == (last if third is None else third.partition_leader_epoch)
+
+    def _peek(self, position: int) -> RecordBatch | None:
+        """Returns the next batch that matches its checksum."""
+        while position < self._size:
+            found = self._read(position)
+            if not isinstance(found, str):
+                self._peeked = found
+                return found
+            position = self._resume(position)
+        return None
 
     def _read(self, position: int) -> RecordBatch | str:
         """Returns the batch at a position, or its problem."""
+        if self._peeked is not None and self._peeked.position == position:
+            return self._peeked
         try:
             start = position - self._chunk_position
-            batch = read_batch(self._chunk, start, len(self._chunk)) if start < len(self._chunk) else None
+            batch = read_batch(self._chunk, start, len(self._chunk)) if 0 <= start < len(self._chunk) else None
             if batch is None:
                 self._load(position, CHUNK_BYTES)
                 batch = read_batch(self._chunk, 0, len(self._chunk))
@@ -125,10 +175,10 @@ class BatchChain:
         """Reads a batch that is torn or larger than a chunk. It is loaded into memory only if its CRC matches."""
         remaining = self._size - position
         if len(self._chunk) < _PREFIX.size:
-            return f"a torn batch: the file ends {remaining} bytes after its beginning"
+            return f"{TORN_BATCH}: the file ends {remaining} bytes after its beginning"
         size = _PREFIX.unpack_from(self._chunk)[1] + LOG_OVERHEAD_BYTES
         if size > remaining:
-            return f"a torn batch: {remaining} of {size} bytes are there"
+            return f"{TORN_BATCH}: {remaining} of {size} bytes are there"
         if not self._matches_checksum(position):
             return "a batch does not match its checksum"
         self._load(position, size)
@@ -180,3 +230,7 @@ class BatchChain:
             and 0 <= count <= delta + 1
         )
         return is_one
+
+
+def _hole(first: DamagedRange, end_offset: int, end_position: int) -> Defect:
+    return Defect(Evidence.DAMAGED_BYTES, first.next_offset, end_offset, first.position, end_position, first.problem)

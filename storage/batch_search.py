@@ -49,7 +49,7 @@ def find_batch(file: File, position: int, end: int, offset: int, wait: bool, nam
         if len(data) < _BATCH_PREFIX.size:
             # Only the smallest message of format 0 is that short: it lacks one byte, and gets a zero.
             if len(data) < _BATCH_PREFIX.size - 1:
-                return None
+                raise _corrupt(name, position, "it ends within a batch")
             data = bytes(data) + b"\0"
         start, limit = 0, len(data) - _BATCH_PREFIX.size
         while start <= limit:
@@ -57,12 +57,12 @@ def find_batch(file: File, position: int, end: int, offset: int, wait: bool, nam
             if length < MESSAGE_BYTES_MIN or magic > CURRENT_MAGIC:
                 raise _corrupt(name, position + start, f"length {length}, magic {magic}")
             last_offset = base_offset + delta if magic == CURRENT_MAGIC else base_offset
+            if position + start + length + LOG_OVERHEAD_BYTES > end:
+                raise _corrupt(name, position + start, "the last batch exceeds the segment")
             if last_offset >= offset:
                 return BatchLocation(position + start, length + LOG_OVERHEAD_BYTES, base_offset, last_offset)
             start += length + LOG_OVERHEAD_BYTES
         position += start
-    if position > end:
-        raise _corrupt(name, position - start, "the last batch exceeds the segment")
     return None
 
 

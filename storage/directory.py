@@ -3,7 +3,7 @@
     .reserve                                              space for a full disk; see disk_space.py
     meta.properties, .lock, .kafka_cleanshutdown          identity, lock, clean shutdown marker
     recovery-point-offset-checkpoint, log-start-offset-checkpoint, replication-offset-checkpoint,
-    cleaner-offset-checkpoint
+    cleaner-offset-checkpoint, barnabas-segments          the last in manifest.py
     <topic>-<partition>/                                  the logs; other names in directory_names.py
 
 A folder is a log only if it has the files of one; see log_folders.py.
@@ -60,6 +60,7 @@ from storage.log import Deletion, Log
 from storage.log_config import LogConfig
 from storage.log_folders import describe_foreign, has_log_files, remove_log_folder, return_foreign_files
 from storage.log_setup import topic_id_path
+from storage.manifest import NO_EPOCH, read_manifest, write_manifest
 from storage.open_segments import OpenSegments
 from storage.readable_log import floor_of
 from storage.segment import revoke_files
@@ -114,6 +115,10 @@ class LogDirectories:
         """Whether stray logs get names that Kafka releases before 3.7 tolerate."""
         self.corrupt: dict[TopicPartition, CorruptLogError] = {}
         """Partitions whose log was refused. Their directories are fine."""
+        self.damaged: list[TopicPartition] = []
+        """The logs that were loaded with holes, until their repair begins."""
+        self.on_suspicion: Callable[[TopicPartition, int], None] | None = None
+        """Gets the base offset of a segment that may be damaged, on any thread."""
         self._to_remove: list[Deletion] = []
         """The directories of deleted logs."""
 
@@ -273,6 +278,7 @@ class LogDirectories:
         if files.is_dir(high_watermarks := directory.file(checkpoints.REPLICATION_OFFSET_CHECKPOINT)):
             # The file is read much later, and the error would then end a node that serves already.
             raise IsADirectoryError(errno.EISDIR, os.strerror(errno.EISDIR), high_watermarks)
+        self._load_manifest(directory)
         jobs = []
         for entry in files.list_dir(directory.path):
             path = directory.file(entry)
@@ -301,6 +307,22 @@ class LogDirectories:
                 directory.missing_after_crash[topic_partition] = end_offset
             directory.log_is_gone(topic_partition)
         return jobs
+
+    def _load_manifest(self, directory: LogDirectory) -> None:
+        """Loading a log removes the files that explain why a segment is gone, so the manifest is updated first."""
+        epoch, stored = read_manifest(self._files, directory.path)
+        for name, manifest in stored.items() if epoch == directory.broker_epoch != NO_EPOCH else ():
+            with suppress(FileNotFoundError, NotADirectoryError):
+                names = set(self._files.list_dir(directory.file(log_name(name))))
+                directory.manifests[name] = manifest.without_deleted(names)
+        if directory.manifests != stored:
+            write_manifest(self._files, directory.path, epoch, directory.manifests)
+
+    def set_broker_epoch(self, broker_epoch: int) -> None:
+        """Before the load, this is the epoch of the last run. Only a manifest of that epoch is believed."""
+        for directory in self.directories.values():
+            directory.changes += directory.broker_epoch != broker_epoch and bool(directory.manifests)
+            directory.broker_epoch = broker_epoch
 
     def _is_log(self, directory: LogDirectory, name: DirectoryName, path: str) -> bool:
         is_listed = name.kind is DirectoryKind.FUTURE or name.topic_partition in directory.recovery_points
@@ -369,6 +391,9 @@ class LogDirectories:
                 "preferably the one in a directory that failed recently"
             )
         directory.note(job.log)
+        job.log.on_suspicion = self.on_suspicion
+        if job.log.needs_repair:
+            self.damaged.append(topic_partition)
         self.foreign_folders.pop(job.log.directory, None)
         return job.log
 
@@ -587,6 +612,8 @@ class LogDirectories:
             self._to_remove.append(Deletion([current.directory], due_ms, open_files))
             changed[self.of(current)] = None
         self.note(future)
+        if future.needs_repair:
+            self.damaged.append(topic_partition)
         return [self._checkpoint(directory) for directory in changed]
 
     def _sync_names(self, log_dir: str) -> None:
@@ -615,7 +642,7 @@ class LogDirectories:
         jobs: list[Callable[[], None]] = [TreeRemoval(self._files, path) for each in due for path in each.paths]
         for log in list(self.logs.values()):  # A future log belongs to its move.
             if log.next_deletion_ms is not None and (paths := log.take_deletions(now_ms)):
-                jobs.append(FilesRemoval(self._files, log.log_dir, paths))
+                jobs.append(FilesRemoval(self._files, log, paths))
             yield
         return jobs
 
@@ -681,6 +708,7 @@ class LogDirectories:
         releases the locks."""
         failed = {job.log.log_dir for job in jobs if job.failure is not None}
         self.note_all()
+        self.set_broker_epoch(broker_epoch)
         for directory in self.online:
             if directory.path in failed or not directory.is_loaded:
                 continue

@@ -6,10 +6,11 @@ directory.py for ordering rules.
 
 from __future__ import annotations
 
+import logging
 import posixpath
 from collections.abc import Callable
 from contextlib import suppress
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from protocol.errors import ApiError, StorageError
 from protocol.ids import TopicPartition, Uuid
@@ -22,8 +23,14 @@ from storage.files import Files, Lock
 from storage.log import Log, remove_files
 from storage.log_config import LogConfig
 from storage.log_folders import describe_foreign, foreign_names, remove_log_folder
+from storage.log_setup import ensure_topic_id, topic_id_path
+from storage.manifest import NO_EPOCH, LogManifest, write_manifest
 from storage.open_segments import OpenSegments
 from storage.segment import LOG
+
+T = TypeVar("T")
+
+logger = logging.getLogger(__name__)
 
 
 class LogSettings(NamedTuple):
@@ -51,14 +58,17 @@ class LogDirectory:
         """The contents of the next checkpoint. Only the owner's thread changes this; a job copies it when it runs."""
         self.log_start_offsets: dict[TopicPartition, int] = {}
         self.first_dirty_offsets: dict[TopicPartition, int] = {}
+        self.manifests: dict[TopicPartition, LogManifest] = {}
+        self.broker_epoch = NO_EPOCH
         self.changes = 0
-        """How often one of the three above has changed."""
+        """How often one of the five above has changed."""
         self.requested_changes = 0
         """How many of the changes the jobs made so far will write."""
         self.written_changes = -1
         """How many of them are on disk."""
         self.written_first_dirty_offsets: dict[TopicPartition, int] = {}
         """The contents of the cleaner checkpoint on disk. It rarely changes, so most writes can be skipped."""
+        self.written_manifest: tuple[int, dict[TopicPartition, LogManifest]] | None = None
         self.is_checkpoint_due = False
         """Whether a checkpoint failed on a full disk, so that the files are older than the three mappings above."""
         self.gone: dict[TopicPartition, int] = {}
@@ -91,8 +101,11 @@ class LogDirectory:
         is_implied = start_offset == log.segments[0].base_offset and not (log.config.is_tiered and start_offset)
         self._note(self.log_start_offsets, name, None if is_implied else start_offset)
         self._note(self.first_dirty_offsets, name, log.first_dirty_offset)
+        # The move of a future log removes its old files without a checkpoint.
+        is_listed = bool(log.recovery_point or start_offset) and log.directory == self.file(log_name(name))
+        self._note(self.manifests, name, _manifest_of(log, 0 if is_implied else start_offset) if is_listed else None)
 
-    def _note(self, offsets: dict[TopicPartition, int], name: TopicPartition, offset: int | None) -> None:
+    def _note(self, offsets: dict[TopicPartition, T], name: TopicPartition, offset: T | None) -> None:
         if offsets.get(name) != offset:
             self.changes += 1
             if offset is None:
@@ -101,7 +114,7 @@ class LogDirectory:
                 offsets[name] = offset
 
     def log_is_gone(self, topic_partition: TopicPartition) -> None:
-        for offsets in (self.recovery_points, self.log_start_offsets, self.first_dirty_offsets):
+        for offsets in (self.recovery_points, self.log_start_offsets, self.first_dirty_offsets, self.manifests):
             offsets.pop(topic_partition, None)
         self.changes += 1
         self.gone_number += 1
@@ -125,6 +138,22 @@ class LogDirectory:
                 del self.gone[name]
 
 
+def _manifest_of(log: Log, start_offset: int) -> LogManifest:
+    segments = log.segments
+    synced = [each for each in segments if each.base_offset < log.recovery_point and (each.size or each.holes)]
+    damaged = [each for each in segments if each.holes]
+    return LogManifest(
+        log.topic_id,
+        start_offset,
+        tuple(each.base_offset for each in synced),
+        tuple(each.base_offset for each in synced if each.aborted),
+        tuple(each.base_offset for each in damaged),
+        tuple(each.base_offset for each in damaged if each.holes[-1].end_position == each.size),
+        log.replay_offset,
+        log.is_being_recopied,
+    )
+
+
 class CheckpointJob:
     """Writes one directory's recovery points, log start offsets and cleaner offsets, as of the time it runs. It does
     nothing if they are unchanged."""
@@ -145,6 +174,7 @@ class CheckpointJob:
             first_dirty_offsets = dict(directory.first_dirty_offsets)
             if first_dirty_offsets != directory.written_first_dirty_offsets:
                 contents[checkpoints.CLEANER_OFFSET_CHECKPOINT] = first_dirty_offsets
+            self._write_manifest()
             for name, offsets in contents.items():
                 try:
                     _write_offsets(self._files, directory, name, offsets)
@@ -155,6 +185,16 @@ class CheckpointJob:
             directory.written_first_dirty_offsets = first_dirty_offsets
             directory.written_changes = changes
         directory.forget_gone(gone_number)
+
+    def _write_manifest(self) -> None:
+        directory = self.directory
+        manifest = directory.broker_epoch, dict(directory.manifests)
+        if manifest != directory.written_manifest:
+            try:
+                write_manifest(self._files, directory.path, *manifest)
+            except OSError as e:
+                raise StorageError(directory.path, f"removing its outdated manifest: {e}") from e
+            directory.written_manifest = manifest
 
 
 class HighWatermarksJob:
@@ -209,6 +249,7 @@ class LoadJob:
         self._is_old = is_old
         self._recovery_point = directory.recovery_points.get(name.topic_partition, 0)
         self._log_start_offset = directory.log_start_offsets.get(name.topic_partition, 0)
+        self._manifest = directory.manifests.get(name.topic_partition) if is_old else None
         is_log = name.kind is DirectoryKind.LOG
         self._first_dirty_offset = directory.first_dirty_offsets.get(name.topic_partition) if is_log else None
 
@@ -244,6 +285,7 @@ class LoadJob:
         if not self._is_old:
             check_name_is_free(self._files, self.directory, self.name.topic_partition)
         self._remove_half_made()
+        manifest = self._manifest if self._manifest and self._confirm_topic(self._manifest) else None
         return Log.open(
             self._files,
             self._path,
@@ -251,7 +293,7 @@ class LoadJob:
             self._config,
             now_ms=self._now_ms,
             recovery_point=self._recovery_point,
-            log_start_offset=self._log_start_offset,
+            log_start_offset=self._log_start_offset if manifest is None else manifest.start_offset,
             clean_shutdown=self.directory.had_clean_shutdown,
             is_parent_synced=self._is_old,
             topic_id=self._topic_id,
@@ -259,7 +301,21 @@ class LoadJob:
             space=self.directory.space,
             randrange=settings.randrange,
             max_transaction_timeout_ms=settings.max_transaction_timeout_ms,
+            manifest=manifest or LogManifest(),
         )
+
+    def _confirm_topic(self, manifest: LogManifest) -> bool:
+        """Returns whether the folder still has the manifest's topic. Restores an id that is missing or damaged."""
+        found, expected = None, manifest.topic_id
+        with suppress(CorruptLogError):
+            found = ensure_topic_id(self._files, self._path, None)
+        if expected is None or self.name.kind is not DirectoryKind.LOG:
+            return False
+        if found is None and manifest.segments:
+            logger.warning("%s: restoring the topic id, which is missing or damaged", self._path)
+            self._files.write_atomically(topic_id_path(self._path), checkpoints.encode_partition_metadata(expected))
+            return True
+        return found == expected
 
     def _remove_half_made(self) -> None:
         """Removes the remains of an earlier attempt to create this log, for example on a full disk, possibly for a
@@ -313,13 +369,13 @@ class TreeRemoval:
 
 
 class FilesRemoval:
-    def __init__(self, files: Files, log_dir: str, paths: list[str]) -> None:
+    def __init__(self, files: Files, log: Log, paths: list[str]) -> None:
         self._files = files
-        self._log_dir = log_dir
+        self.log = log
         self._paths = paths
 
     def __call__(self) -> None:
         try:
             remove_files(self._files, self._paths)
         except OSError as e:
-            raise storage_error(self._log_dir, e, f"removing {self._paths[0]}") from e
+            raise storage_error(self.log.log_dir, e, f"removing {self._paths[0]}") from e

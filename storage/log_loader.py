@@ -3,7 +3,8 @@
 In order: interrupted operations are finished or undone (leftovers.py); segments with offsets too far apart are split
 (leftovers.py); the rest are segments. After a clean shutdown only the tail of the last one is checked. Otherwise every
 segment from the one with the recovery point on is scanned (recovery.py): where the valid batches end, the log ends, and
-the rest is deleted. Finally, leader epochs and producer state are brought to the log's end.
+the rest is deleted. Finally, leader epochs and producer state are brought to the log's end. Damage to synced records
+becomes a hole (load_damage.py), so the log keeps its start and its end.
 
 It shares no state, so each log can load on any thread. Kafka's counterpart: LogLoader.
 """
@@ -11,17 +12,22 @@ It shares no state, so each log can load on any thread. Kafka's counterpart: Log
 from __future__ import annotations
 
 import logging
+from itertools import pairwise
 from struct import Struct
 from typing import Final, NamedTuple
 
+from protocol.errors import ApiError
+from storage.batch_chain import TORN_BATCH
 from storage.batch_search import end_of_batches
-from storage.failures import DISK_FULL, CorruptLogError, repair_advice
+from storage.failures import DISK_FULL
 from storage.files import Files
 from storage.leader_epochs import LeaderEpochs
 from storage.leftovers import segment_files, tidy
+from storage.load_damage import DamageSearch
 from storage.log_config import LogConfig
 from storage.log_setup import RandRange, draw_jitter_ms
-from storage.lost_segments import find_lost_segments, find_shortened_segments
+from storage.lost_segments import mark_lost
+from storage.manifest import LogManifest
 from storage.offset_index import ENTRY_BYTES, CorruptIndexError
 from storage.open_segments import OpenSegments
 from storage.producer_state import ProducerState
@@ -33,7 +39,6 @@ from storage.segment import (
     TIME_INDEX,
     TRANSACTION_INDEX,
     Segment,
-    file_name,
 )
 
 _INDEX_TAIL: Final = Struct(">ii")
@@ -48,6 +53,8 @@ class LoadedLog(NamedTuple):
     recovery_point: int
     truncated_bytes: int
     """How many bytes recovery has cut off the end, whole segments included."""
+    has_cut_whole_batches: bool
+    replay_offset: int | None
 
 
 class LogLoader:
@@ -69,6 +76,7 @@ class LogLoader:
         log_start_offset: int,
         randrange: RandRange | None,
         is_new: bool,
+        manifest: LogManifest | None = None,
     ) -> None:
         """`is_new` says that there is nothing in the directory yet."""
         self._files = files
@@ -84,13 +92,18 @@ class LogLoader:
         self._randrange = randrange
         self._is_new = is_new
         self._truncated_bytes = 0
+        self._has_cut_whole_batches = False
+        self._rebuilt_state: ProducerState | None = None
+        self._manifest = manifest or LogManifest()
+        self._damage = DamageSearch(files, directory, manifest, leader_epochs, is_compacted=config.is_compacted)
+        self._replay_offsets = [self._manifest.replay_offset]
 
     def load(self) -> LoadedLog:
         names = [] if self._is_new else self._tidy()
         segments = self._load_segments(names)
         log_end_offset = self._clean_end(segments) if self._clean_shutdown else None
-        if log_end_offset is not None and names:
-            self._check_end(log_end_offset, has_segments=bool(segments))
+        if self._clean_shutdown and names:
+            log_end_offset = self._confirm_end(segments, log_end_offset)
         if self._producer_state.snapshots.offsets:
             self._producer_state.remove_stray_snapshots({segment.base_offset for segment in segments})
         if log_end_offset is None:
@@ -104,6 +117,12 @@ class LogLoader:
             log_end_offset = self._log_start_offset
             recovery_point = min(recovery_point, log_end_offset)
             segments.append(self._new_segment(log_end_offset))
+        elif segments[-1].holes:
+            if segments[-1].size:
+                segments[-1].file().sync()
+                segments[-1].seal(sync=True)
+            segments.append(self._new_segment(log_end_offset))
+            self._files.sync_dir(self._directory)
         log_start_offset = local_start_offset = max(self._log_start_offset, segments[0].base_offset)
         self._leader_epochs.truncate_from_end(log_end_offset)
         if self._config.is_tiered:
@@ -115,7 +134,9 @@ class LogLoader:
         self._load_producers(segments, log_start_offset if has_remote_part else local_start_offset, log_end_offset)
         # A node may load thousands of logs that are never used.
         segments[-1].close_file()
-        return LoadedLog(segments, log_start_offset, log_end_offset, recovery_point, self._truncated_bytes)
+        replay_offset = min((each for each in self._replay_offsets if each is not None), default=None)
+        offsets = log_start_offset, log_end_offset, recovery_point
+        return LoadedLog(segments, *offsets, self._truncated_bytes, self._has_cut_whole_batches, replay_offset)
 
     # files
 
@@ -124,13 +145,7 @@ class LogLoader:
 
     def _tidy(self) -> list[str]:
         names = self._files.list_dir(self._directory)
-        start_offset, is_clean = self._log_start_offset, self._clean_shutdown
-        if lost := find_lost_segments(self._files, self._directory, names, start_offset, is_clean=is_clean):
-            problem = f"{file_name(lost[0], LOG)} is missing or empty, though its time index has entries"
-            raise CorruptLogError(self._directory, f"{problem}. {repair_advice(self._directory)}")
-        if is_clean and (short := find_shortened_segments(self._files, self._directory, names, start_offset)):
-            problem = f"{file_name(short[0], LOG)} ends before the last batch that its index names"
-            raise CorruptLogError(self._directory, f"{problem}. {repair_advice(self._directory)}")
+        self._damage.inspect_files(names, self._log_start_offset, is_clean=self._clean_shutdown)
         return tidy(self._files, self._directory, names)
 
     def _load_segments(self, names: list[str]) -> list[Segment]:
@@ -138,15 +153,23 @@ class LogLoader:
         for base_offset, suffix in segment_files(names):
             if suffix in SUFFIXES:
                 found.setdefault(base_offset, set()).add(suffix)
+        present = {each: self._load_segment(each) for each, suffixes in found.items() if LOG in suffixes}
+        synced = range(self._log_start_offset, self._recovery_point)
+        self._damage.mark_lost_segments(list(present.values()), synced, self._now_ms)
+        for base_offset in self._damage.lost:
+            found.setdefault(base_offset, set()).update((LOG, INDEX, TIME_INDEX))
         segments = []
         for base_offset, suffixes in sorted(found.items()):
             if LOG in suffixes:
-                segments.append(self._load_segment(base_offset))
+                segments.append(present.get(base_offset) or self._segment(base_offset, 0))
             else:
                 for suffix in suffixes:
                     logger.warning("%s: removing %020d%s, which has no segment", self._directory, base_offset, suffix)
                     self._files.remove(self._path(f"{base_offset:020d}{suffix}"))
         sealed = segments if self._clean_shutdown else segments[: self._first_to_scan(segments)]
+        for segment, following in pairwise(segments[: len(sealed) + 1]):
+            if self._damage.is_suspect(segment, found[segment.base_offset]):
+                self._damage.find_holes(segment, following.base_offset, following.base_offset)
         for segment in sealed:
             self._load_indexes(segment, found[segment.base_offset], segments)
         if sealed and not self._clean_shutdown:
@@ -179,30 +202,42 @@ class LogLoader:
     def _load_indexes(self, segment: Segment, suffixes: set[str], segments: list[Segment]) -> None:
         """Rebuild the indexes that are missing. The others are read when they are needed, except for aborted
         transactions, which are read now."""
+        lacks_index = bool(segment.size) and not {INDEX, TIME_INDEX} <= suffixes
+        # Most segments have no transaction index, so only other evidence shows that one is missing.
+        lacks_aborted = lacks_index or segment.base_offset in self._manifest.with_aborts
         if TRANSACTION_INDEX in suffixes:
             try:
                 segment.load_aborted()
+                lacks_aborted = lacks_aborted and not segment.aborted
             except CorruptIndexError as e:
                 logger.warning("rebuilding the index of aborted transactions of %r: %s", segment, e)
-                self._rebuild_aborted(segment, segments)
-                segment.indexes_changed = True
-                segment.seal(sync=True)
-        if segment.size and not {INDEX, TIME_INDEX} <= suffixes:
-            # Sealing writes all of them, so the aborted transactions have to be known by now.
+                lacks_aborted = True
+        if lacks_aborted:
+            self._rebuild_aborted(segment, segments)
+            segment.indexes_changed = True
+        if lacks_index:
             logger.warning("%r lacks an index, rebuilding it", segment)
             segment.rebuild_indexes()
+        if lacks_aborted or lacks_index:
             segment.seal(sync=True)
             self._files.sync_dir(self._directory)
 
     def _rebuild_aborted(self, segment: Segment, segments: list[Segment]) -> None:
-        state = ProducerState(self._files, self._directory)
-        state.snapshots.offsets = [offset for offset in state.snapshots.offsets if offset <= segment.base_offset]
-        state.truncate_and_reload(-1, segment.base_offset, self._now_ms)
-        replay_segments(state, segments, segment.base_offset)
+        state = self._rebuilt_state
+        if state is None or state.map_end_offset != segment.base_offset:
+            state = self._rebuilt_state = ProducerState(self._files, self._directory)
+            state.snapshots.offsets = [offset for offset in state.snapshots.offsets if offset <= segment.base_offset]
+            state.truncate_and_reload(-1, segment.base_offset, self._now_ms)
+            self._replay_offsets.append(replay_segments(state, segments, segment.base_offset))
         segment.aborted = []
-        for batch in segment.batches(0):
-            if batch.has_producer_id:
-                replay_batch(state, batch, segment.aborted)
+        first_offset = min((segment.base_offset, *state.undecided().values()))
+        try:
+            for batch in segment.batches(0):
+                if batch.is_transactional:
+                    replay_batch(state, batch, segment.aborted)
+                state.map_end_offset = batch.next_offset
+        except ApiError:
+            self._replay_offsets.append(first_offset)
 
     def _delete_all(self, segments: list[Segment], log_end_offset: int) -> None:
         logger.warning(
@@ -236,16 +271,29 @@ class LogLoader:
         logger.error("%r ends within a batch after a clean stop, recovering the log", last)
         return None
 
-    def _check_end(self, log_end_offset: int, *, has_segments: bool) -> None:
-        """Raises CorruptLogError if the last segments were deleted with their indexes since the clean shutdown.
+    def _confirm_end(self, segments: list[Segment], found: int | None) -> int | None:
+        """Returns the end of the log at the clean shutdown, with a hole for the records that are missing since.
 
         The checkpoint has no checksum, so it needs confirmation: the producer snapshot that the shutdown wrote at the
-        same offset, or the lack of any segment."""
+        same offset, or the lack of any record."""
         expected = self._recovery_point
-        is_confirmed = not has_segments or expected in self._producer_state.snapshots.offsets
-        if is_confirmed and max(log_end_offset, self._log_start_offset) < expected:
+        is_confirmed = expected in self._producer_state.snapshots.offsets or not segments
+        is_confirmed = is_confirmed or segments[-1].base_offset in self._damage.lost
+        if not is_confirmed or found == expected or expected <= self._log_start_offset:
+            return found
+        if found is not None and found < expected:
             problem = f"it ended at offset {expected} when the node stopped, but its last records are missing"
-            raise CorruptLogError(self._directory, f"{problem}. {repair_advice(self._directory)}")
+            self._damage.refuse_unless_repairable(problem)
+        if not segments:
+            earliest = self._leader_epochs.earliest
+            start_offset = max(self._log_start_offset, 0 if earliest is None else earliest.start_offset)
+            if start_offset >= expected:
+                segments.append(self._new_segment(expected))
+                return expected
+            mark_lost(self._files, self._directory, start_offset, self._now_ms)
+            segments.append(self._segment(start_offset, 0))
+        self._damage.find_holes(segments[-1], expected, expected, is_short=True)
+        return expected if segments[-1].holes else found
 
     def _indexed_position(self, segment: Segment) -> int:
         """Returns where the batch of the index's last entry begins if that entry makes sense, else 0."""
@@ -268,6 +316,11 @@ class LogLoader:
         next_offset = segments[first].base_offset
         buffer = bytearray(CHUNK_BYTES)
         for number in range(first, len(segments)):
+            following = segments[number + 1].base_offset if number + 1 < len(segments) else None
+            if following is not None and segments[number].base_offset in self._damage.lost:
+                self._damage.find_holes(segments[number], following, following)
+            elif segments[number].base_offset < self._recovery_point:
+                self._damage.find_holes(segments[number], following, self._recovery_point)
             scan = SegmentScan(
                 segments[number],
                 self._producer_state,
@@ -277,12 +330,12 @@ class LogLoader:
             )
             next_offset = scan.run()
             buffer = scan.buffer
+            self._replay_offsets.append(scan.replay_offset)
             is_unsealed = segments[number].is_marked_unsealed()
             if scan.problem is None:
-                following = segments[number + 1].base_offset if number + 1 < len(segments) else None
                 if following is not None or not self._config.is_compacted:
                     scan.check_gap(following)
-                problem = _seam_problem(next_offset, following, is_unsealed=is_unsealed)
+                problem = _seam_problem(next_offset, following, is_unsealed=is_unsealed or bool(segments[number].holes))
                 if problem is not None:
                     scan.cut(problem)
             if scan.problem is not None:
@@ -314,6 +367,8 @@ class LogLoader:
         logger.warning(
             "%r: %s at position %d, cutting off %d bytes", segment, scan.problem, scan.valid_bytes, lost_bytes
         )
+        # A process that dies can leave only a part of one batch, at the very end.
+        self._has_cut_whole_batches = scan.problem != TORN_BATCH or lost_bytes > self._config.max_message_bytes
         for later in segments[number + 1 :]:
             later.mark_deleted()
             self._producer_state.snapshots.mark_for_deletion(later.base_offset)
@@ -330,7 +385,7 @@ class LogLoader:
         state = self._producer_state
         state.truncate_and_reload(log_start_offset, end_offset, self._now_ms)
         if state.map_end_offset < end_offset:
-            replay_segments(state, segments, end_offset)
+            self._replay_offsets.append(replay_segments(state, segments, end_offset))
         self._snapshot_producers()
 
     def _snapshot_producers(self) -> None:

@@ -95,7 +95,7 @@ def rebuild_leader_epochs(epochs: LeaderEpochs, segments: Sequence[Segment]) -> 
     epochs.clear()
     for segment in segments:
         try:
-            for batch in segment.batches(0):
+            for batch in segment.intact_batches(0):
                 if batch.partition_leader_epoch > epochs.latest:
                     epochs.assign(batch.partition_leader_epoch, batch.base_offset)
         except ApiError as e:

@@ -2,7 +2,8 @@
 
 Their offsets would look like a gap that compaction has left, so consumers would skip them. A leader that has lost its
 first or last segment would even make its followers delete their copies.
-The evidence is the time index: it gets its entries after the batches are on disk, and is deleted before them.
+The evidence is the time index: it gets its entries after the batches are on disk, and is deleted before them. If the
+manifest or a running node knows that a segment is lost, `mark_lost` leaves that same evidence, for `fsck` too.
 """
 
 from __future__ import annotations
@@ -13,9 +14,10 @@ from struct import Struct
 from typing import Final
 
 from storage.batch_search import end_of_batches
-from storage.files import ReadableFiles
+from storage.files import Files, ReadableFiles
 from storage.leftovers import base_offsets_of, segment_files
 from storage.segment import DELETED, INDEX, LOG, SWAP, TIME_INDEX, file_name
+from storage.time_index import TimeIndex
 
 _INDEX_ENTRY: Final = Struct(">ii")
 
@@ -39,6 +41,17 @@ def find_lost_segments(
     if is_clean:
         candidates += base_offsets[-1:]  # A power failure can leave the last segment without its batches.
     return list(filter(is_lost, candidates))
+
+
+def mark_lost(files: Files, directory: str, base_offset: int, newest_ms: int) -> None:
+    """Puts an empty segment in the place of a lost one. It expires as if its last record were of `newest_ms`."""
+    index, path = TimeIndex(base_offset), f"{directory}/{file_name(base_offset, '')}"
+    index.maybe_append(max(newest_ms, 1), base_offset)
+    files.write_bytes(path + TIME_INDEX, index.encode(), sync=True)
+    files.write_bytes(path + INDEX, b"", sync=True)
+    files.sync_dir(directory)
+    files.open(path + LOG, create=True).close()
+    files.sync_dir(directory)
 
 
 def find_shortened_segments(

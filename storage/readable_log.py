@@ -11,9 +11,9 @@ half of UnifiedLog and LocalLog; KIP-74.
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from operator import attrgetter
-from typing import Final, NamedTuple
+from typing import Final
 
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import OffsetAndEpoch, TopicPartition
@@ -22,8 +22,10 @@ from protocol.records.compression import DEFAULT_MAX_DECOMPRESSED_BYTES
 from protocol.records.native import native as _native
 from protocol.wire import Buffer
 from storage import transaction_index
+from storage.batch_chain import TORN_BATCH
 from storage.failures import storage_error
-from storage.files import File
+from storage.files import BytesReader, File, Files
+from storage.holes import Defect, Evidence, HoleError
 from storage.leader_epochs import LeaderEpochs
 from storage.log_config import LogConfig
 from storage.log_slice import LogSlice
@@ -31,6 +33,7 @@ from storage.open_segments import OpenSegments
 from storage.segment import Segment
 from storage.time_lookup import TimestampAndOffset, first_at_or_after, first_with_largest, largest_from
 from storage.transaction_index import AbortedTransaction
+from storage.verification import SegmentVerification
 
 NO_TIMESTAMP: Final = -1
 _BASE_OFFSET: Final = attrgetter("base_offset")
@@ -41,14 +44,6 @@ class RemoteOffsetError(ApiError):
 
     def __init__(self, offset: int) -> None:
         super().__init__(ErrorCode.KAFKA_STORAGE_ERROR, f"offset {offset} is in tiered storage only")
-
-
-class MissingOffsets(NamedTuple):
-    start_offset: int
-    end_offset: int
-    evidence: str
-    until_start_offset: int
-    """It matters until the log start offset has reached this."""
 
 
 class ReadableLog:
@@ -62,17 +57,38 @@ class ReadableLog:
     log_end_offset: int
     leader_epochs: LeaderEpochs
     first_dirty_offset: int | None
-    missing: MissingOffsets | None = None
-    """The last offsets that were found missing without an explanation."""
+    files: Files
+    directory: str
+    missing: Defect | None = None
+    """The last offsets that were found missing, on evidence that is too weak for a hole."""
+    missing_until = 0
+    """That matters until the log start offset has reached this."""
+    on_suspicion: Callable[[TopicPartition, int], None] | None = None
     _open_segments: OpenSegments
 
-    def note_missing(self, start_offset: int, end_offset: int, evidence: str) -> None:
-        until_start_offset = max(end_offset, self.log_start_offset + 1, self.segments[0].base_offset + 1)
-        self.missing = MissingOffsets(start_offset, end_offset, evidence, until_start_offset)
+    @property
+    def holes(self) -> list[Defect]:
+        return [hole for segment in self.segments for hole in segment.holes]
+
+    @property
+    def may_have_gaps(self) -> bool:
+        """Whether the log is compacted, or has been."""
+        return self.config.is_compacted or self.first_dirty_offset is not None
+
+    def suspect(self, offset: int) -> None:
+        """Asks for a check of the segment with this offset."""
+        if self.on_suspicion is not None:
+            segments = self.segments
+            self.on_suspicion(self.topic_partition, segments[floor_of(segments, offset)].base_offset)
+
+    def note_missing(self, evidence: Evidence, start_offset: int, end_offset: int) -> None:
+        self.missing_until = max(end_offset, self.log_start_offset + 1, self.segments[0].base_offset + 1)
+        self.missing = Defect(evidence, start_offset, end_offset)
 
     def _note_gap(self, start_offset: int, end_offset: int) -> None:
         if not self.config.is_compacted and start_offset >= (self.first_dirty_offset or 0):
-            self.note_missing(start_offset, end_offset, "a reader has skipped them, and the topic is not compacted")
+            self.note_missing(Evidence.GAP, start_offset, end_offset)
+            self.suspect(start_offset)
 
     @property
     def are_files_scarce(self) -> bool:
@@ -91,7 +107,7 @@ class ReadableLog:
 
         The slice begins with a whole batch, but may end within one. If the first batch is larger than `max_bytes`, the
         slice has it with `min_one_batch` and is empty without. Without `wait`, BlockingIOError is raised where the
-        response lies on the disk. Raises RemoteOffsetError, or ApiError with OFFSET_OUT_OF_RANGE or CORRUPT_MESSAGE.
+        response lies on the disk. Raises RemoteOffsetError, HoleError, or ApiError with OFFSET_OUT_OF_RANGE.
         """
         while True:
             segments = self.segments
@@ -126,7 +142,13 @@ class ReadableLog:
             end = None if max_offset >= following else max_offset
             if each > number and segments is self.segments:
                 self._note_gap(start_offset, segments[each].base_offset)
-            found = self._read_segment(segments, each, start_offset, max_bytes, end, min_one_batch, wait)
+            try:
+                found = self._read_segment(segments, each, start_offset, max_bytes, end, min_one_batch, wait)
+            except ApiError as error:
+                if isinstance(error, HoleError):
+                    raise
+                self.suspect(segments[each].base_offset)
+                raise HoleError(error.message) from None
             if found is not None:
                 return found
         return self._empty_slice(max_offset, segments, len(segments) - 1)
@@ -136,8 +158,15 @@ class ReadableLog:
         error."""
         if isinstance(error, BlockingIOError):
             raise error
-        if not isinstance(error, FileNotFoundError) or self.segments is segments:
-            raise storage_error(self.log_dir, error, f"reading {self.topic_partition}") from error
+        if isinstance(error, FileNotFoundError) and self.segments is not segments:
+            return
+        # Without the folder, the whole directory is probably gone.
+        if type(error) is FileNotFoundError and self.on_suspicion is not None and self.files.is_dir(self.directory):
+            for segment in segments:
+                if not self.files.exists(segment.path()):
+                    self.suspect(segment.base_offset)
+            raise HoleError(f"{error.filename}, which is gone")
+        raise storage_error(self.log_dir, error, f"reading {self.topic_partition}") from error
 
     def locate_recent(self, start_offset: int, max_bytes: int, max_offset: int) -> tuple[File, int, int] | None:
         """Returns the file, position and size that `read` would find, if both ends are known without reading the file,
@@ -194,6 +223,12 @@ class ReadableLog:
         if place is None:
             return None
         end = segment.size if max_offset is None else segment.position_of(max_offset, wait=wait)
+        for hole in segment.holes:
+            if start_offset < hole.end_offset:
+                if place.position == hole.position:
+                    raise HoleError(hole)
+                end = min(end, hole.position)
+                break
         size = end - place.position
         if size > max_bytes:
             size = max_bytes
@@ -213,6 +248,18 @@ class ReadableLog:
 
     def _empty_slice(self, offset: int, segments: Sequence[Segment], number: int) -> LogSlice:
         return LogSlice(None, 0, 0, first_offset=offset, segments=segments, number=number, directory=self.log_dir)
+
+    def check_batches(self, found: LogSlice, data: Buffer) -> None:
+        """Raises HoleError if the content of a slice is damaged. For the node's own readers, which cannot skip it."""
+        segment = found.segments[found.number]
+        is_whole = found.position + len(data) >= segment.size
+        end_offset = self.log_end_offset if is_whole else None
+        check = SegmentVerification(BytesReader(data), len(data), segment.base_offset, end_offset, self.leader_epochs)
+        for hole in check.run().holes:
+            # A slice may end within a batch.
+            if is_whole or hole.position == 0 or not hole.problem.startswith(TORN_BATCH):
+                self.suspect(segment.base_offset)
+                raise HoleError(hole)
 
     def aborted_transactions(self, start_offset: int, upper_bound_offset: int) -> list[AbortedTransaction]:
         """Returns the aborted transactions with records in [start_offset, upper_bound_offset), in the order of their

@@ -33,7 +33,8 @@ def first_at_or_after(
         if segment.largest_timestamp() < timestamp:
             continue
         position = segment.offset_index.lookup(max(segment.time_index.lookup(timestamp), start_offset))
-        for batch in segment.batches(position):
+        is_trimmed = all(hole.end_offset <= start_offset for hole in segment.holes)
+        for batch in segment.intact_batches(position) if is_trimmed else segment.batches(position):
             if (found := first_in_batch(batch, timestamp, start_offset, max_decompressed_bytes)) is not None:
                 return found
     return None

@@ -38,6 +38,7 @@ from admin.diagnosis.snapshot import (
 )
 from admin.diagnosis.unstable_groups import collect_unstable_groups
 from client.addresses import Address
+from client.broker_status import ask_status
 from client.client import Client
 from client.cluster import describe_brokers, describe_quorum, observers_of
 from client.configs import BROKER, DEFAULT, TOPIC, Resource, describe_configs
@@ -53,6 +54,7 @@ from common.quantities import pluralize
 from protocol.errors import ErrorCode
 from protocol.extensions.log_recovery import RECOVERY_STATUS_KEY, RecoveryStatus
 from protocol.extensions.safeguards import SAFEGUARDS_KEY, Safeguard
+from protocol.extensions.scrub_status import SCRUB_STATUS_KEY, ScrubStatus
 from protocol.extensions.tiering_status import STORE_ERROR_KEY
 from protocol.extensions.voter_conditions import is_certificate_expired, is_metadata_disk_full
 from protocol.ids import TopicPartition
@@ -187,6 +189,7 @@ class SnapshotCollector:
             broker.default_keys = [
                 each.name for each in entries if each.name in broker.configs and each.config_source == DEFAULT
             ]
+            broker.scrub = next(iter(ask_status(client, broker.id, SCRUB_STATUS_KEY, ScrubStatus)), None)
             listed = next((each.value for each in entries if each.name == SAFEGUARDS_KEY), None)
             recovery = next((each.value for each in entries if each.name == RECOVERY_STATUS_KEY), None)
             try:

@@ -13,6 +13,7 @@ import msgspec
 
 from protocol.extensions.log_recovery import RecoveryStatus
 from protocol.extensions.safeguards import Safeguard
+from protocol.extensions.scrub_status import ScrubStatus
 from protocol.extensions.tiering_status import TieredPartition
 
 FORMAT: Final = 1
@@ -108,6 +109,7 @@ class Broker(Struct):
     tiered_with_read_errors: list[TieredPartition] = []
     safeguards: list[Safeguard] = []
     recovery: RecoveryStatus = RecoveryStatus()
+    scrub: ScrubStatus | None = None
 
 
 class Partition(Struct):

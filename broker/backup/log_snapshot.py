@@ -13,7 +13,7 @@ from broker.backup.messages import Position
 from broker.replication.replica import Replica
 from protocol.errors import ApiError
 from storage.backup.data_objects import RANGE_BYTES_MAX
-from storage.backup.points import PartitionKey
+from storage.backup.points import Gap, PartitionKey
 from storage.batch_search import BatchLocation
 from storage.files import File
 from storage.log import Log
@@ -94,6 +94,15 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
         if last_offset < end_offset and self.epoch_at(last_offset) == last_epoch:
             return -1
         return max(min(self.log.end_offset_for_epoch(last_epoch).offset, last_offset, end_offset), 0)
+
+    def lost_ranges(self, start_offset: int, end_offset: int) -> list[Gap]:
+        """Returns the holes that have no bytes, and would look like the work of compaction."""
+        return [
+            Gap(max(hole.start_offset, start_offset), min(hole.end_offset, end_offset))
+            for segment in self.segments
+            for hole in segment.holes
+            if hole.position == hole.end_position and start_offset < hole.end_offset and hole.start_offset < end_offset
+        ]
 
     def pieces(self, start_offset: int, end_offset: int) -> Iterator[Piece]:
         """Yields pieces of whole batches, none of them empty. It blocks, and raises OSError."""

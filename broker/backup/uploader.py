@@ -41,6 +41,7 @@ class _SpanUpload:
     open_ranges: int = 0
     """The number of its ranges that are planned and not uploaded yet."""
     is_planned: bool = False
+    has_lost_segments: bool = False
 
 
 @dataclass(slots=True, eq=False)
@@ -109,8 +110,10 @@ def _add_result(planned: _PlannedRange, key: str, uploaded: UploadedRange) -> No
     upload, end_offset = planned.upload, planned.end_offset
     ranges, last_epoch = upload.result.ranges, upload.snapshot.epoch_at(end_offset - 1)
     upload.open_ranges -= 1
-    upload.result.gaps += uploaded.gaps
-    if upload.span.needs_all_records and not uploaded.has_all_records:
+    for gap in uploaded.gaps:
+        upload.snapshot.log.suspect(gap.start_offset)
+    upload.result.gaps = sorted({*upload.result.gaps, *uploaded.gaps}, key=lambda each: each.start_offset)
+    if upload.span.needs_all_records and not (uploaded.has_all_records or upload.has_lost_segments):
         upload.result.outcome = Outcome.COMPACTED
     if uploaded.entry is not None:
         start_offset = ranges[-1].end_offset if ranges else upload.span.start_offset
@@ -157,6 +160,8 @@ def _ranges_of(upload: _SpanUpload) -> Iterator[_PlannedRange]:
     span = upload.span
     current = _PlannedRange(upload, span.start_offset, span.start_offset)
     pieces: Iterable[Piece] = upload.snapshot.pieces(span.start_offset, span.end_offset)
+    upload.result.gaps = upload.snapshot.lost_ranges(span.start_offset, span.end_offset)
+    upload.has_lost_segments = bool(upload.result.gaps)
     if span.size >= 0:
         pieces = list(pieces)
         if sum(each.size for each in pieces) < span.size:
@@ -172,5 +177,5 @@ def _ranges_of(upload: _SpanUpload) -> Iterator[_PlannedRange]:
     if current.pieces:
         current.end_offset = span.end_offset
         yield current
-    elif span.needs_all_records:
+    elif span.needs_all_records and not upload.has_lost_segments:
         upload.result.outcome = Outcome.COMPACTED

@@ -28,6 +28,7 @@ from functools import partial
 from itertools import pairwise
 from typing import Final, NamedTuple
 
+from broker.metadata.log_damage import read_intact_snapshot
 from broker.metadata.snapshot_files import SnapshotFileReader, SnapshotFileWriter, find_snapshots
 from protocol.errors import StorageError
 from protocol.ids import METADATA_TOPIC_ID, OffsetAndEpoch
@@ -41,12 +42,15 @@ from raft.snapshots import (
 from storage.failures import TransientStorageError, storage_error
 from storage.files import Files, ReadableFiles
 from storage.flush import FlushJob
+from storage.leader_epochs import LeaderEpochs
 from storage.leftovers import base_offsets_of
 from storage.log import Log, remove_files
 from storage.log_config import LogConfig
 from storage.log_slice import LogSlice
 from storage.segment import LOG
 from storage.segment import file_name as segment_file_name
+from storage.uncached_file import open_uncached
+from storage.verification import SegmentVerification
 
 logger = logging.getLogger(__name__)
 
@@ -159,7 +163,33 @@ class KafkaMetadataLog:
     def read(self, start_offset: int, max_bytes: int, end_offset: int) -> MetadataRange:
         return MetadataRange(self._log, start_offset, max_bytes, end_offset)
 
+    def begin_check(self) -> Callable[[], str | None]:
+        """Returns a job that reads all files, and returns the first problem."""
+        log, snapshots = self._log, list(self._snapshots)
+        ends = [*(each.base_offset for each in log.segments[1:]), log.log_end_offset]
+        segments = [
+            (each.path(), each.size, each.base_offset, end) for each, end in zip(log.segments, ends, strict=True)
+        ]
+
+        def check() -> str | None:
+            try:
+                for path, size, base_offset, end_offset in segments:
+                    file = open_uncached(log.files, path)
+                    for hole in SegmentVerification(file, size, base_offset, end_offset, LeaderEpochs()).run().holes:
+                        return str(hole)
+                damaged = (each for each in snapshots if read_intact_snapshot(log.files, log.directory, each) is None)
+                return next(map(file_name, damaged), None)
+            except OSError as error:
+                return str(error)
+
+        return check
+
     # ---- changes
+
+    def roll(self) -> int:
+        """Ends the active segment, and returns its end."""
+        self._log.roll(self._now_ms())
+        return self._log.log_end_offset
 
     def append_as_leader(self, batches: Buffer, epoch: int) -> None:
         try:
@@ -275,6 +305,8 @@ class KafkaMetadataLog:
             deleted_path = f"{self._log.directory}/{file_name(older, DELETED_SUFFIX)}"
             try:
                 self._log.files.rename(path, deleted_path)
+            except FileNotFoundError:
+                continue
             except OSError as error:
                 raise storage_error(self._log.log_dir, error, f"renaming {path}") from error
             self._deleted_snapshots.append((due_ms, deleted_path))

@@ -64,12 +64,15 @@ class SnapshotGenerator:
         if manifest.is_snapshot:
             self._reset_counters()
         self._size_bytes += manifest.size_bytes
+        if (reason := self._reason()) is not None:
+            self.begin(image, reason)
+
+    def begin(self, image: MetadataImage, reason: str) -> None:
+        """Does nothing while a snapshot is being written, or if the image ends within a batch."""
         if self._task is None and image.provenance.is_batch_aligned:
-            reason = self._reason()
-            if reason is not None:
-                self._reset_counters()
-                logger.info("Writing a snapshot of the metadata up to offset %d: %s.", image.offset, reason)
-                self._task = asyncio.get_running_loop().create_task(self._write(image))
+            self._reset_counters()
+            logger.info("Writing a snapshot of the metadata up to offset %d: %s.", image.offset, reason)
+            self._task = asyncio.get_running_loop().create_task(self._write(image))
 
     @property
     def is_writing(self) -> bool:

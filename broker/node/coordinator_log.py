@@ -140,9 +140,14 @@ def _read_nowait(log: Log, offset: int, max_bytes: int) -> tuple[Buffer, Sequenc
         data = found.read_nowait()
     except BlockingIOError:
         return None
-    return None if data is None else (data, log.aborted_in(found, offset))
+    if data is None:
+        return None
+    log.check_batches(found, data)
+    return data, log.aborted_in(found, offset)
 
 
 def _read(log: Log, offset: int, max_bytes: int) -> tuple[Buffer, Sequence[AbortedTransaction]]:
     found = log.read(offset, max_bytes, max_offset=log.log_end_offset)
-    return found.read(), log.aborted_in(found, offset)
+    data = found.read()
+    log.check_batches(found, data)
+    return data, log.aborted_in(found, offset)

@@ -279,6 +279,10 @@ class Node:
         own = loader.broker(self._config.node_id)
         assert own is not None
         await run_state.begin(own.epoch)
+        self.directories.set_broker_epoch(own.epoch)
+        for directory in self.directories.online:
+            if directory.manifests:
+                self.broker.replicas.checkpoints.write(directory.path)
         problem = problem_with_unknown_topics(self.directories, self.quorum.loader.image.topics)
         if problem is not None:
             raise StartupError(problem)
@@ -439,6 +443,11 @@ class Node:
 
     async def _load_logs(self) -> None:
         threads = self.dynamic_config.config.num_recovery_threads_per_data_dir
+        epoch = self._logs.previous_broker_epoch
+        if epoch < 0:
+            epoch = self.quorum.loader.image.cluster.broker_epoch(self._config.node_id)
+        self.directories.set_broker_epoch(epoch)
+        await self.broker.repair_history.load()
         await self._logs.load(self.broker.replica_publisher.log_config, threads)
 
     # ---- state

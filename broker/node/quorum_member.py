@@ -24,6 +24,7 @@ from broker.environment.environment import Environment
 from broker.metadata.bootstrap import read_bootstrap
 from broker.metadata.cache import MetadataCache
 from broker.metadata.loader import MetadataLoader
+from broker.metadata.log_damage import set_damage_aside
 from broker.metadata.publishers import Publisher
 from broker.metadata.raft_log import DIRECTORY_NAME, KafkaMetadataLog, MetadataLogConfig
 from broker.metadata.registrations import Endpoint
@@ -37,6 +38,7 @@ from broker.network.server.connection import Connection
 from broker.network.server.outcome import CloseConnectionError
 from broker.network.traffic import Traffic
 from broker.node.generation import NodeGeneration, read_generation
+from broker.node.metadata_scrubber import MetadataScrubber
 from broker.security.quotas.node_quotas import NodeQuotas
 from common.peer_errors import PeerErrorLog
 from config.node_config import NodeConfig
@@ -44,7 +46,7 @@ from credentials.outgoing import Outgoing
 from protocol.extensions.tags import Tag
 from protocol.extensions.voter_conditions import Conditions
 from protocol.features import supported_features
-from protocol.ids import Uuid
+from protocol.ids import OffsetAndEpoch, Uuid
 from raft.driver import RaftDriver
 from raft.events import QuorumConfig
 from raft.quorum_state import FILE_NAME, QuorumStateFile
@@ -128,6 +130,7 @@ class QuorumMember:
         self._environment = environment
         self._on_fault = on_fault
         self._is_open = False
+        self._scrubbing: asyncio.Task[None] | None = None
         self._registrar: ControllerRegistrar | None = None
         self.quotas = NodeQuotas(config, environment.clock)
         self.address_quota = AddressQuota(self.quotas.windows, environment.clock)
@@ -143,6 +146,10 @@ class QuorumMember:
         config, environment = self._config, self._environment
         clock, executor, files = environment.clock, environment.executor, environment.files
         directory = config.metadata_log_dir
+        has_other_voters = not config.is_controller or len(config.controller_quorum_voters) > 1
+        lost_end = await executor.run(
+            lambda: set_damage_aside(files, directory, config.node_id, has_other_voters=has_other_voters)
+        )
         self.metadata_log = metadata_log = await executor.run(
             lambda: KafkaMetadataLog.open(files, directory, _log_config(config), now_ms=clock.wall_ms)
         )
@@ -150,7 +157,7 @@ class QuorumMember:
         stored_generation = await executor.run(read_generation, files, directory, metadata_log)
         self.generation = NodeGeneration(metadata_log, stored_generation, lambda: self.loader.image)
         self.peer_errors = PeerErrorLog(logger, clock.monotonic)
-        quorum_config = _quorum_config(config, cluster_id, directory_id, endpoints)
+        quorum_config = _quorum_config(config, cluster_id, directory_id, endpoints, lost_end)
         self.reachability = Reachability(
             self.peer_errors, lambda: self.raft.voters, lambda: self.cache.image, quorum_config.bootstrap_servers
         )
@@ -227,6 +234,7 @@ class QuorumMember:
             max_bytes_between_snapshots=config.metadata_log_max_record_bytes_between_snapshots,
             max_interval_s=config.metadata_log_max_snapshot_interval_ms / 1000,
         )
+        self._scrubber = MetadataScrubber(environment, metadata_log, self.raft, self._replace_snapshot)
         if config.is_controller:
             self._registrar = ControllerRegistrar(
                 ControllerIdentity(config.node_id, incarnation, endpoints, supported_features()),
@@ -251,6 +259,14 @@ class QuorumMember:
     async def start(self) -> None:
         await self.raft.start()
         self.raft.register(self.loader)
+        self._scrubbing = asyncio.get_running_loop().create_task(self._scrubber.run(), name="metadata scrubber")
+
+    def _replace_snapshot(self) -> None:
+        if self.loader.is_replayed:
+            self.snapshots.begin(self.loader.image, "older files are damaged")
+
+    async def scrub(self) -> bool:
+        return await self._scrubber.scrub()
 
     def check_generation(self, connection: Connection) -> None:
         """Raises CloseConnectionError if the connection is from a node of another restore."""
@@ -285,6 +301,8 @@ class QuorumMember:
     async def close(self) -> None:
         if not self._is_open:
             return
+        if self._scrubbing is not None:
+            self._scrubbing.cancel()
         if self._registrar is not None:
             await self._registrar.close()
         if self.controller is not None:
@@ -350,7 +368,11 @@ def _log_config(config: NodeConfig) -> MetadataLogConfig:
 
 
 def _quorum_config(
-    config: NodeConfig, cluster_id: str, directory_id: Uuid, endpoints: Sequence[Endpoint]
+    config: NodeConfig,
+    cluster_id: str,
+    directory_id: Uuid,
+    endpoints: Sequence[Endpoint],
+    lost_end: OffsetAndEpoch | None,
 ) -> QuorumConfig:
     listener_name = config.controller_listener_names[0]
     static_voters = NO_VOTERS
@@ -377,6 +399,7 @@ def _quorum_config(
         request_timeout_ms=config.controller_quorum_request_timeout_ms,
         retry_backoff_ms=config.controller_quorum_retry_backoff_ms,
         auto_join=config.controller_quorum_auto_join_enable,
+        lost_end=lost_end,
         may_create_cluster=not config.barnabas_backup_url,
     )
 

@@ -85,6 +85,8 @@ class RunStateFile:
             for state, directory in zip(states, online, strict=True)
         )
         damaged = self._find_shortened_logs()
+        if has_page_cache:
+            damaged |= {name for name, log in self._directories.logs.items() if log.has_cut_whole_batches}
         intact: dict[Uuid, set[int]] = {}
         for topic, index, partition in image.topics.partitions():
             name = TopicPartition(topic.name, index)
@@ -100,6 +102,7 @@ class RunStateFile:
         """Returns the logs that end before a checkpoint. That overrules either proof."""
         logs = self._directories.logs
         found = {name for name, log in logs.items() if log.missing is not None} | self._directories.corrupt.keys()
+        found |= {name for name, log in logs.items() if log.is_end_unknown}
         for directory in self._directories.online:
             for name, offset in self._directories.read_high_watermarks(directory).items():
                 if offset > (logs[name].log_end_offset if name in logs else 0):

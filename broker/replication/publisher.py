@@ -35,10 +35,9 @@ from broker.metadata.image import EMPTY_IMAGE, MetadataImage, ResourceType, Topi
 from broker.metadata.part_deltas import ConfigsDelta
 from broker.metadata.partitions import PartitionRegistration
 from broker.metadata.publishers import LoaderManifest, LongWork
-from broker.metadata.registrations import MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
+from broker.metadata.registrations import LOST_DIRECTORY, MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
 from broker.metadata.topics_delta import LocalReplicaChanges, TopicsDelta
 from broker.replication.directories.kept_folders import report_kept_folders
-from broker.replication.directories.missing_records import note_missing_start
 from broker.replication.partition import Partition
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
@@ -50,6 +49,7 @@ from protocol.extensions.safeguards import Reason
 from protocol.ids import TopicPartition, Uuid, uuid_to_string
 from storage.directory import LoadJob, LogDirectory
 from storage.failures import ForeignFolderError, TransientStorageError
+from storage.holes import Evidence
 from storage.log import Log
 from storage.log_config import LogConfig
 from storage.log_setup import is_damaged_topic_id
@@ -340,6 +340,8 @@ class ReplicaPublisher:
         """Keeps the partition offline instead of creating its log."""
         self._manager.set_offline(wanted.topic_partition, wanted.topic_id)
         self._manager.safeguards.update(reason, str(wanted.topic_partition), detail)
+        if len(wanted.registration.replicas) > 1 and not self._directories.offline:
+            self._to_retry[wanted.topic_partition] = wanted.topic_id  # Another replica may take over.
 
     def _end_safeguards(self, name: TopicPartition) -> None:
         for reason in (Reason.LOG_FOLDER_TAKEN, Reason.LOG_MISSING):
@@ -386,9 +388,13 @@ class ReplicaPublisher:
         if not _is_needed(wanted.registration, self._node_id):
             partition_log.missing = None  # It copies a lost end from the leader.
         elif partition_log.log_end_offset < synced_offset:
-            partition_log.note_missing(0, synced_offset, "its folder was gone after the node crashed")
-        if directory.had_clean_shutdown and not (config.is_tiered or config.is_compacted):
-            note_missing_start(partition_log)
+            partition_log.note_missing(Evidence.LOST_FOLDER, 0, synced_offset)
+        # A clean shutdown leaves the leader epochs beginning at the log start.
+        earliest = partition_log.leader_epochs.earliest
+        if earliest is not None and directory.had_clean_shutdown and not (config.is_tiered or config.is_compacted):
+            start_offset = max(earliest.start_offset, partition_log.log_start_offset)
+            if start_offset < partition_log.local_start_offset:
+                partition_log.note_missing(Evidence.EARLIER_EPOCHS, start_offset, partition_log.local_start_offset)
 
     # Creating.
 
@@ -424,6 +430,9 @@ class ReplicaPublisher:
                 return None
         if directory is not None and name in directory.missing and _is_needed(wanted.registration, self._node_id):
             directory.keep_missing(name)
+            if set(wanted.registration.elr) - {self._node_id}:
+                # Another replica has all committed records too. The controller elects it, and this one copies it.
+                self._assign_directory(wanted.topic_id, name.partition, LOST_DIRECTORY)
             detail = (
                 f"{name} is offline: its only replica in sync ended at offset {directory.missing[name][0]}, and its "
                 f"folder is no longer in {directory.path}. Put it back and restart the node. If it is lost, stop the "

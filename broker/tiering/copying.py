@@ -27,10 +27,10 @@ from broker.tiering.store_identity import StoreIdentity
 from broker.tiering.work_queue import WorkQueue
 from common.log_throttle import LogThrottle
 from protocol.errors import ApiError, ErrorCode, StorageError
-from protocol.extensions.safeguards import Reason
 from protocol.ids import uuid_to_string
 from storage.log import Log
 from storage.log_config import LogConfig
+from storage.log_verification import LogVerifier
 from storage.readable_log import floor_of
 from storage.remote.errors import StoreAccessError, StoreError
 from storage.remote.partition_state import Lineage
@@ -45,11 +45,6 @@ ERROR_INTERVAL_S: Final = 60.0
 class CopyLag(NamedTuple):
     segments: int
     size: int
-
-
-class _Damage(NamedTuple):
-    segment: Segment
-    detail: str
 
 
 def uncopied_segments(log: Log) -> Sequence[Segment]:
@@ -91,8 +86,6 @@ class SegmentCopier:
         self._waiting_since_s: dict[Replica, float] = {}
         self._producers: dict[Replica, KnownProducers] = {}
         """Only for replicas that are in the queue after a successful copy."""
-        self._damaged: dict[Replica, _Damage] = {}
-        """A damaged segment is not read again."""
 
     def schedule(self, replica: Replica) -> None:
         if self._next_end_offset(replica) is None or self._context.config.barnabas_read_only:
@@ -105,16 +98,6 @@ class SegmentCopier:
     def forget_stopped(self) -> None:
         for replica in [each for each in self._waiting_since_s if each.is_stopped or not each.log.config.is_tiered]:
             self._end_wait(replica)
-
-    def report_damage(self) -> None:
-        """The safeguard lasts while the segment is in the log, also if another broker leads and copies by now."""
-        self._damaged = {
-            replica: damage
-            for replica, damage in self._damaged.items()
-            if not replica.is_stopped and damage.segment in replica.log.segments
-        }
-        details = {str(replica.topic_partition): damage.detail for replica, damage in self._damaged.items()}
-        self._context.replicas.safeguards.replace(Reason.SEGMENT_DAMAGED, details)
 
     def _end_wait(self, replica: Replica) -> None:
         self._waiting_since_s.pop(replica, None)
@@ -141,12 +124,11 @@ class SegmentCopier:
 
     def _has_candidate(self, replica: Replica) -> bool:
         end_offset, failures = self._next_end_offset(replica), self.failures.get(replica)
-        damage = self._damaged.get(replica)
         return (
             end_offset is not None
             # Only committed records whose transactions have ended are copied.
             and end_offset <= replica.log.last_stable_offset
-            and (damage is None or damage.segment is not uncopied_segments(replica.log)[0])
+            and not uncopied_segments(replica.log)[0].holes
             # Until then, an earlier leader's copy of this segment may be unknown.
             and self._metadata.is_loaded(key_of(replica))
             and self._context.guards.may_write()
@@ -196,13 +178,12 @@ class SegmentCopier:
             return True  # Another copy has started meanwhile.
         self.quota.record(segment.size)
         await self.identity.confirm()
+        # Once the copy is recorded, all replicas delete their segments, so it must not have this one's damage.
+        verifier = context.executor.lane(f"{log.log_dir}:scrub")
+        await verifier.run(LogVerifier(log).require_intact, segment, end_offset)
         files = await lane.run(collect_files, log, prefix, lineage, known)
-        damage = await self._storage.find_damage(segment, end_offset)
         if replica.log is not log or log.truncations != truncations:
-            return False  # Any damage may be only the effect of that change.
-        if damage is not None:
-            self._damaged[replica] = _Damage(segment, f"copying has stopped, because of damage in {damage}")
-            raise ApiError(ErrorCode.CORRUPT_MESSAGE, damage)
+            return False
         # Recorded before the upload: the store is never listed, so an unrecorded object would stay forever.
         remote = await self._begin_attempt(replica, self._describe(replica, segment, end_offset, files, lineage))
         counters = context.counters[remote.topic]

@@ -167,7 +167,6 @@ class RemoteLogManager:
             self.deleter.schedule(key)
             await slicer.pause()
         self.copier.forget_stopped()
-        self.copier.report_damage()
         self._local_retention.retry_failures()
         self._parts.report()
         self.deleter.report()

@@ -277,7 +277,10 @@ class _LocalLeader:
 
 
 def _read(log: Log, offset: int, end_offset: int) -> Buffer:
-    return log.read(offset, READ_BYTES, max_offset=end_offset).read()
+    found = log.read(offset, READ_BYTES, max_offset=end_offset)
+    data = found.read()
+    log.check_batches(found, data)
+    return data
 
 
 class _RemoteLeader:

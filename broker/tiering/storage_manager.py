@@ -24,7 +24,6 @@ from config.node_config import NodeConfig
 from protocol.errors import ApiError
 from storage.files import File
 from storage.offset_index import OffsetIndex
-from storage.remote.damage_search import FindDamage
 from storage.remote.errors import (
     CorruptObjectError,
     ObjectNotFoundError,
@@ -45,7 +44,6 @@ from storage.remote.segment_format import (
 from storage.remote.segment_jobs import CheckStore, CopySegment, FetchIndexes, LoadedIndex, LoadIndex, VerifySegment
 from storage.remote.segment_metadata import RemoteSegment
 from storage.remote.upload_pacer import LimitUploads
-from storage.segment import Segment
 from storage.time_index import TimeIndex
 from storage.time_lookup import TimestampAndOffset
 from storage.transaction_index import AbortedTransaction
@@ -111,10 +109,6 @@ class RemoteStorageManager:
             with suppress(StoreError):
                 await self._run(LimitUploads(limit), Lane.CONTROL)
                 self._sent_upload_limit = limit
-
-    async def find_damage(self, segment: Segment, end_offset: int) -> str | None:
-        """Checks a local segment that is about to be copied."""
-        return await self._run(FindDamage(segment.size, segment.base_offset, end_offset), Lane.COPY, (segment.file(),))
 
     async def copy_segment(self, segment: RemoteSegment, source: File | bytes, indexes: SegmentIndexes) -> bytes | None:
         """Uploads a segment, and returns its custom metadata. After a failure, the caller deletes the segment."""

@@ -10,6 +10,7 @@ from protocol.errors import DecodeError
 from protocol.ids import TopicPartition
 from storage.checkpoints import decode_offsets, encode_offsets
 from storage.files import Files, ReadableFiles
+from storage.manifest import forget_logs
 
 _LINE: Final = re.compile(rb"^([a-zA-Z0-9._-]{1,249}) (\d{1,10}) (\d{1,19})\r?$", re.MULTILINE)
 
@@ -32,4 +33,5 @@ def write_changed(files: Files, directory: str, name: str, changes: Mapping[Topi
     known, is_whole = read_offsets(files, path)
     changed = {each: offset for each, offset in {**known, **changes}.items() if offset is not None}
     if changed != known or not is_whole:
+        forget_logs(files, directory, [each for each in changes if known.get(each) != changed.get(each)])
         files.write_atomically(path, encode_offsets(changed))

@@ -10,7 +10,6 @@ would become the truth. It must be copied from the others instead.
 
 from __future__ import annotations
 
-import shlex
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
@@ -331,11 +330,8 @@ class _Planner:
             self._left.append(UnrepairedDamage(location.path, problem, remedy))
             return
         nodes = ", ".join(map(str, others))
-        paths = shlex.join([location.path, f"{location.directory}/{CLEAN_SHUTDOWN}"])
-        topic = location.topic_partition.topic
         remedy = (
-            f"if `barnabas kafka-topics --bootstrap-server HOST:PORT --describe --topic {topic}` shows one of them in"
-            f" the Isr, delete this replica with `rm -rf {paths}`, and the next start copies it; if not, repair it here"
+            "start the node, and `barnabas cluster scrub` gets them from there; if that leaves a hole, accept the loss"
             " with --only-replica"
         )
         self._left.append(

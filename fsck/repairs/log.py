@@ -31,6 +31,7 @@ from storage.leftovers import foreign_among, leftovers_among, segment_files, tid
 from storage.log import Log
 from storage.log_config import LogConfig
 from storage.log_setup import remote_end_offset
+from storage.manifest import forget_logs
 from storage.producer_snapshot import SUFFIX as SNAPSHOT
 from storage.segment import INDEX, LOG, SWAP, TIME_INDEX, TRANSACTION_INDEX, file_name
 from storage.time_index import NO_TIMESTAMP
@@ -128,6 +129,7 @@ class LogStep:
         make_dirs_durably(files, path)
         names = files.list_dir(path)
         archive.keep(*(f"{self._folder}/{name}" for name in self._files_to_change(names)))
+        forget_logs(files, self.directory, [self.topic_partition])
         self._drop_bad_topic_id()
         state = self._state
         if plan is not None:

@@ -31,6 +31,8 @@ class Reason(StrEnum):
     TIERED_STORE_REPLACED = "tiered-store-replaced"
     CLOCK_STEPPED = "clock-stepped"
     SEGMENT_DAMAGED = "segment-damaged"
+    DISK_FAILING = "disk-failing"
+    TOMBSTONES_KEPT = "tombstones-kept"
     REMOTE_COPY_UNREADABLE = "remote-copy-unreadable"
     TIERING_OFF_UNCONFIRMED = "tiering-off-unconfirmed"
     REMOTE_SEGMENTS_MISSING = "remote-segments-missing"

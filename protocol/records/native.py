@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-EDITION: Final = 8
+EDITION: Final = 10
 """Increase this, here and in _native.c, when a function of the extension is changed or added."""
 
 MISSING: Final = (

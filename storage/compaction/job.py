@@ -50,6 +50,8 @@ class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):
     io_buffer_bytes: int
     max_bytes_per_second: float
     """Counts both reads and writes."""
+    keeps_tombstones: bool = False
+    """Whether a replica may still lack them, or the transaction markers. They then outlast their delete horizon."""
 
 
 class Replacement(msgspec.Struct, frozen=True, gc=False):

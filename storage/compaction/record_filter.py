@@ -53,7 +53,8 @@ class RecordFilter:
         """Below `mapped_end_offset` the map knows all keys."""
         self._job = job
         self._keys = keys
-        self._rules = FilterRules(mapped_end_offset, job.now_ms, job.now_ms + job.delete_retention_ms)
+        expired_ms = NO_TIMESTAMP if job.keeps_tombstones else job.now_ms
+        self._rules = FilterRules(mapped_end_offset, expired_ms, job.now_ms + job.delete_retention_ms)
         self._transactions = transactions
         self._stats = stats
         last_offsets = {job.end_offset - 1, *(last_offset for _, last_offset in job.live_producers.values())}
@@ -92,7 +93,7 @@ class RecordFilter:
             is_needless = self._transactions.is_needless(batch)
             horizon_ms = batch.delete_horizon_ms
             loses_all = not batch.records_count or (
-                is_needless and horizon_ms is not None and horizon_ms <= self._job.now_ms
+                is_needless and horizon_ms is not None and horizon_ms <= self._rules.now_ms
             )
         else:
             is_needless = False
@@ -133,6 +134,7 @@ class RecordFilter:
             if record.value is not None
             or record.key is None
             or self.keeps_old_tombstones
+            or self._job.keeps_tombstones
             or record.offset >= self._rules.mapped_end_offset
         ]
         return in_current_format(batch, records)

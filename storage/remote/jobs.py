@@ -9,10 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Final, NamedTuple, Protocol, TypeVar
+from typing import Final, Protocol, TypeVar
 
-from protocol.wire import Buffer
-from storage.files import File
+from storage.files import File, PositionalReader
 from storage.remote.errors import ChecksumRequiredError, LocalFileError, StoreError
 from storage.remote.object_store import ObjectStore
 
@@ -48,17 +47,6 @@ def _describe(error: Exception) -> str:
         trace = trace.tb_next
     where = "" if trace is None else f" at {trace.tb_frame.f_code.co_filename}:{trace.tb_lineno}"
     return f"{error!r}{where}"
-
-
-class PositionalReader(Protocol):
-    def pread(self, size: int, position: int) -> bytes: ...
-
-
-class BytesReader(NamedTuple):
-    data: Buffer
-
-    def pread(self, size: int, position: int) -> bytes:
-        return bytes(self.data[position : position + size])
 
 
 def read_range(file: PositionalReader, position: int, size: int, part_bytes: int = READ_BYTES) -> Iterator[bytes]:

@@ -11,11 +11,11 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 from protocol.ids import uuid_to_string
 from protocol.wire import Buffer
 from storage import transaction_index
-from storage.files import File
+from storage.files import BytesReader, File, PositionalReader
 from storage.offset_index import CorruptIndexError, OffsetIndex
 from storage.remote.errors import CorruptObjectError, ObjectNotFoundError, StoreAccessError, StoreError
 from storage.remote.folder_store import DiskFolderStore
-from storage.remote.jobs import READ_BYTES, BytesReader, PositionalReader, read_range
+from storage.remote.jobs import READ_BYTES, read_range
 from storage.remote.manifest import (
     INDEX_NAMES,
     ByteRange,

@@ -41,4 +41,6 @@ if __name__ == "__main__":
         folder = (arguments.keep or Path(temporary)).resolve()
         for setting in arguments.auto_creation:
             for chosen in arguments.only:
+                if chosen == "repair" and arguments.kafka:
+                    continue
                 run(chosen, setting, folder / f"{chosen}-{setting}", is_kafka=arguments.kafka)

@@ -1,5 +1,7 @@
 """The events. A scenario gets a new deployment, and yields the name of each event once it has happened."""
 
+import os
+import time
 from contextlib import ExitStack, contextmanager
 
 from client.elections import elect_leaders
@@ -10,12 +12,16 @@ from protocol.ids import TopicPartition
 from tests.client_events.deployment import REPLICAS
 from tests.client_events.logs import DEADLINE_S
 from tests.support.disk_images import mounted_image
+from tests.support.kafka_commands import Commands
 from tests.support.needs import needs_tool
 from tests.support.small_disks import can_mount, filled, small_disk
 from tests.support.waiting import poll, wait_until
 
 SCENARIOS = {}
 LOST_RECORDS = 200
+HOLE_S = 10
+REPAIR = "a hole is repaired"
+"""Apache Kafka has no such event."""
 
 
 def scenario(function):
@@ -82,6 +88,32 @@ def cut_power_and_refill(deployment):
             _check_lost(deployment, lost)
             deployment.logs.append(deployment.partitions, 2 * LOST_RECORDS)
         yield "power failure, and the logs grow again"
+
+
+@scenario
+def repair(deployment):
+    """Every consumer runs into a hole, which can be filled only once one replica is whole again."""
+    with deployment.running():
+        commands, last = Commands(deployment.cluster.bootstrap), []
+        with deployment.paused():
+            for _ in range(2):  # The fetches that are in flight take the first records.
+                deployment.logs.append(deployment.main_partitions, 5)
+                time.sleep(1)
+            for node in deployment.nodes.values():
+                paths = [max(node.data.glob(f"{each}/*.log")) for each in deployment.main_partitions]
+                last = [(path, path.stat().st_size - 3) for path in paths]
+                _flip(last)
+            assert "damaged" in commands.run("cluster scrub").out
+        time.sleep(HOLE_S)
+        _flip(last)
+        wait_until(lambda: not commands.run("cluster scrub").code, "all holes are filled", DEADLINE_S)
+        yield REPAIR
+
+
+def _flip(places):
+    for path, position in places:
+        with path.open("r+b") as file:
+            os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, position)[0] ^ 1]), position)
 
 
 @scenario

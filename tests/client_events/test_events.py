@@ -8,7 +8,7 @@ import pytest
 
 from tests.client_events.deployment import Deployment
 from tests.client_events.outcomes import CONTINUES, is_worse
-from tests.client_events.scenarios import SCENARIOS
+from tests.client_events.scenarios import REPAIR, SCENARIOS
 from tests.client_events.table import NAMES, read_table
 from tests.support.launcher import ROOT
 
@@ -33,6 +33,8 @@ CASES = [
 
 def find_worse(deployment, event, auto_creation):
     allowed = read_table().get((event, auto_creation))
+    if event == REPAIR:
+        allowed = {cell: {CONTINUES} for cell in read_table()["rolling restart", auto_creation]}
     assert allowed, f"kafka.md lacks {event!r}: record it as README.md says"
     allowed |= {cell: {CONTINUES} for cell in BETTER_THAN_KAFKA.get(event, ())}
     outcomes = deployment.observe(STALL_S, lambda cell, outcome: not is_worse(outcome, allowed[cell]))

@@ -69,6 +69,9 @@ class ReplicaCheck(Check):
         ):
             yield
 
+    def read_again(self) -> None:
+        self._reader = LogReader()
+
     def watch(self) -> None:
         for machine, node in running(self.world.brokers):
             assert machine.life is not None

@@ -174,6 +174,8 @@ class VirtualLoop(base_events.BaseEventLoop):
         self._soon.append(handle)
         return handle
 
+    call_soon_threadsafe = call_soon
+
     # Tasks.
 
     def create_task(

@@ -154,6 +154,14 @@ class Machine:
             directory = posixpath.dirname(directory)
             self.disk.sync_dir(directory)
 
+    def scrub(self) -> None:
+        """Starts a pass at full speed."""
+
+        async def start() -> None:
+            self.node.broker.scrubber.start(0)
+
+        self._loop.live(self.life, start())
+
     # Lives.
 
     def start(self) -> None:

@@ -129,6 +129,9 @@ DAMAGED_BACKUPS: Final = range(7_500_000, 8_000_000)
 """This subset always has a backup, and only the cluster repairs the damage to its objects."""
 POWER: Final = range(8_000_000, 9_000_000)
 """These seeds have no `Plan`: see power_world.py."""
+REPAIRS: Final = range(9_000_000, 10_000_000)
+"""These seeds are like COMBINED, but always have replicas, and nobody runs `fsck`."""
+REPAIR_FAULTS: Final = (*("damage_replicas",) * 8, "damage_voter", "damage_voter", "trim", "kill_leader", "isolate")
 POWER_FLOOR: Final = {"acknowledged": 25, "faults": 4, "commits": 10}
 COMBINED_FLOOR: Final = {"acknowledged": 100, "faults": 3}
 RESERVED_BYTES: Final = 256 << 10
@@ -180,6 +183,8 @@ _ANSWER_S = 0.01
 
 def plan_of(seed: int, rng: random.Random) -> Plan:
     plan = draw_plan(rng)
+    if seed in REPAIRS:
+        return _with_repairs(combine_features(plan, rng), rng)
     if seed in COMBINED:
         return combine_features(plan, rng, is_backup_damage_lasting=seed in DAMAGED_BACKUPS)
     if seed in BACKUPS:
@@ -246,6 +251,21 @@ def combine_features(plan: Plan, rng: random.Random, *, is_backup_damage_lasting
     )
 
 
+def _with_repairs(plan: Plan, rng: random.Random) -> Plan:
+    controllers, brokers = rng.choice((((1, 2, 3), (1, 2, 3)), ((1, 2, 3), (1, 2, 3)), ((1,), (2, 3))))
+    return replace(
+        plan,
+        controllers=controllers,
+        brokers=brokers,
+        replication_factor=len(brokers),
+        min_insync=len(brokers) - 1,
+        is_tiered=plan.is_tiered and rng.random() < 0.4,
+        kinds=REPAIR_FAULTS,
+        properties={**plan.properties, "log.flush.offset.checkpoint.interval.ms": "1000"},
+        topic_configs={**plan.topic_configs, "internal.segment.bytes": "8192"},
+    )
+
+
 def _with_backup(seed: int, plan: Plan) -> Plan:
     """Each seed has transactions, and one of four other workloads."""
     kind, has_several = seed % 4, len(plan.brokers) > 1
@@ -290,7 +310,7 @@ def counts_for(seed: int) -> dict[str, int]:
         return POWER_FLOOR
     if seed in BACKUPS:
         return BACKUP_FLOOR
-    if seed in COMBINED:
+    if seed in COMBINED or seed in REPAIRS:
         return COMBINED_FLOOR
     return {name: least for name, least in FLOOR.items() if name not in _left_out(seed)}
 

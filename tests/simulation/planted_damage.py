@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 from broker.coordinator.groups import group_shard, offset_requests
 from protocol.ids import Uuid
-from storage import log_loader
+from storage import load_damage
 from storage.log import Log
 from tests.simulation.plan import COMBINED_PROPERTIES, COMBINED_SETTINGS
 from tests.simulation.planting import Bug
@@ -21,7 +21,7 @@ COMBINED: Final = {
 
 
 def _lost_segments_overlooked() -> AbstractContextManager[Any]:
-    return patch.object(log_loader, "find_lost_segments", lambda *_, **__: [])
+    return patch.object(load_damage.DamageSearch, "mark_lost_segments", lambda search, *_: search.lost.clear())
 
 
 def _trims_too_far() -> AbstractContextManager[Any]:

@@ -30,6 +30,7 @@ from tests.simulation.check_consumers import ConsumerCheck
 from tests.simulation.check_files import FileCheck
 from tests.simulation.check_groups import EpochHistory, GroupCheck, GroupHistory
 from tests.simulation.check_health import HealthCheck
+from tests.simulation.check_holes import HoleCheck
 from tests.simulation.check_images import ImageCheck
 from tests.simulation.check_kept_records import KeptRecordsCheck
 from tests.simulation.check_offsets import OffsetCheck
@@ -46,7 +47,6 @@ from tests.simulation.clients import TOPIC, Client, Consumer, PipeliningProducer
 from tests.simulation.committer import Committer
 from tests.simulation.consumer_members import ConsumerMember
 from tests.simulation.copiers import COPIES, CopierLineage
-from tests.simulation.damage_faults import DamageFaults
 from tests.simulation.group_member import SESSION_S, GroupMember
 from tests.simulation.loop import StuckError, VirtualLoop
 from tests.simulation.machine import Machine, MachineRandom
@@ -57,6 +57,7 @@ from tests.simulation.plan import BACKUP_PREFIX, FOCUSED, STORE_PREFIX, Plan, co
 from tests.simulation.queue_history import QueueHistory
 from tests.simulation.recreator import PipeliningRecreator, Recreator
 from tests.simulation.register import Register, Violation
+from tests.simulation.repair_faults import RepairFaults
 from tests.simulation.resumer import Resumer
 from tests.simulation.stable_reads import StableReader
 from tests.simulation.table_history import TableHistory
@@ -89,6 +90,7 @@ PROPERTIES: Final = {
     "transaction.state.log.num.partitions": str(INTERNAL_TOPICS[TRANSACTION_STATE_TOPIC]),
     "transaction.abort.timed.out.transaction.cleanup.interval.ms": "1000",
     "log.segment.delete.delay.ms": "1000",
+    "barnabas.scrub.interval.ms": "10000",
     "log.index.interval.bytes": "512",
     "controller.quorum.election.timeout.ms": "500",
     "controller.quorum.fetch.timeout.ms": "1000",
@@ -203,6 +205,7 @@ class World:
             self.replica_check,
             ImageCheck(self),
             FileCheck(self),
+            HoleCheck(self),
             ConsumerCheck(self),
             RecordCheck(self),
             OffsetCheck(self),
@@ -226,7 +229,7 @@ class World:
             self.checks.append(self.proven_check)
             self.store.lasting_prefix = BACKUP_PREFIX if self.plan.is_backup_damage_lasting else None
         self.health = HealthCheck(self)
-        self.faults = DamageFaults(self)
+        self.faults = RepairFaults(self)
         self.loop.set_exception_handler(self._on_loop_error)
 
     # Events.

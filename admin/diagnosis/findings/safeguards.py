@@ -95,15 +95,24 @@ def _return_tiered_store(case: Case) -> str:
 
 
 def _repair_segment(case: Case) -> str:
-    return f"stop broker {case.broker}, and follow the advice of: barnabas fsck --repair LOG_DIR..."
+    return (
+        "start the other replicas, and free disk space if that is the cause: the repair then continues. If no replica "
+        "has the records, read them from a copy of the backup (barnabas restore URL --read-only). To accept the loss, "
+        f"stop broker {case.broker}, and run: barnabas fsck --repair --only-replica LOG_DIR..."
+    )
 
 
 def _recover_records(case: Case) -> str:
-    return (
-        f"if another replica has the records, stop broker {case.broker}, move the folder {case.subject} out of its log "
-        "directory, and start it, so that it copies them. Otherwise read them from a copy of the backup: barnabas "
-        "restore URL --read-only. After a repair, or if the topic was compacted earlier, do nothing"
-    )
+    return f"{_repair_segment(case)} If readers skip a gap that such a repair or earlier compaction left, do nothing"
+
+
+def _replace_disk(case: Case) -> str:
+    scrub = case.command("cluster", "scrub")
+    return f"make sure that the other brokers have no holes ({scrub}), and then replace this disk"
+
+
+def _return_replica(case: Case) -> str:
+    return f"start that broker, or remove it for good: {case.command('cluster', 'decommission', names=('BROKER',))}"
 
 
 def _repair_copy(case: Case) -> str:
@@ -152,6 +161,8 @@ _REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
     Reason.TIERED_STORE_REPLACED: (Severity.CRITICAL, _return_tiered_store),
     Reason.CLOCK_STEPPED: (Severity.WARNING, _correct_clock),
     Reason.SEGMENT_DAMAGED: (Severity.CRITICAL, _repair_segment),
+    Reason.DISK_FAILING: (Severity.CRITICAL, _replace_disk),
+    Reason.TOMBSTONES_KEPT: (Severity.WARNING, _return_replica),
     Reason.REMOTE_COPY_UNREADABLE: (Severity.WARNING, _repair_copy),
     Reason.TIERING_OFF_UNCONFIRMED: (Severity.WARNING, _confirm_tiering_off),
     Reason.REMOTE_SEGMENTS_MISSING: (Severity.CRITICAL, _close_gap),

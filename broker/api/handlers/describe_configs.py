@@ -23,9 +23,11 @@ from broker.security.required_acls import owner_of_config
 from config.definition import Type
 from config.dynamic import ConfigEntry, ConfigSource
 from protocol.acls import Operation
+from protocol.acls import ResourceType as AclResourceType
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.log_recovery import RECOVERY_STATUS_KEY, RecoveryStatus
 from protocol.extensions.safeguards import SAFEGUARDS_KEY
+from protocol.extensions.scrub_status import SCRUB_START_KEY, SCRUB_STATUS_KEY
 from protocol.extensions.tiering_status import PARTITIONS_KEY, STORE_ERROR_KEY, VERIFY_KEY
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
 from protocol.topic_names import topic_name_problem
@@ -178,6 +180,13 @@ def _status(resource: Resource, context: AnyContext) -> list[Config]:
         entries = {**entries, SAFEGUARDS_KEY: msgspec.json.encode(active).decode()}
     if isinstance(context.node, NodeServices) and (status := context.node.log_reporter.status()) != RecoveryStatus():
         entries = {**entries, RECOVERY_STATUS_KEY: msgspec.json.encode(status).decode()}
+    for key in dict.fromkeys(resource.configuration_keys or ()):
+        rate = re.fullmatch(re.escape(SCRUB_START_KEY) + "([0-9]{1,18})", key)
+        if (rate or key == SCRUB_STATUS_KEY) and isinstance(context.node, NodeServices):
+            if rate:
+                context.require(Operation.ALTER, AclResourceType.CLUSTER)
+                context.node.scrubber.start(int(rate[1]))
+            entries = {**entries, key: msgspec.json.encode(context.node.scrubber.status()).decode()}
     return [
         _status_entry(name, value)
         for name, value in entries.items()

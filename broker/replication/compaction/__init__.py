@@ -11,7 +11,7 @@ moved, deleted or no longer compacted.
 
 Compaction keeps the data that readers rely on: the last batch of each known producer, the last offset before the
 uncompacted segments, and tombstones and transaction markers until `delete.retention.ms` after the first pass that saw
-them.
+them, and for as long as a replica is out of sync.
 
 In a simulation, `local_compactor.py` runs the same passes with simulated files and threads.
 """

@@ -24,6 +24,7 @@ from storage.compaction.job import CompactionJob, CompactionResult, Replacement,
 from storage.failures import TransientStorageError
 from storage.leftovers import remove_cleaned
 from storage.log import Log
+from storage.log_verification import LogVerifier
 from storage.offset_index import CorruptIndexError
 from storage.segment import Segment
 from storage.segment_replacement import SegmentReplacement, load_cleaned
@@ -85,6 +86,7 @@ class CleanerPass:
             or log.failure is not None
             or log.truncations != self._truncations
             or not log.config.is_compacted
+            or log.needs_repair
             or replica.topic_partition in self._manager.moves
         )
 
@@ -98,9 +100,11 @@ class CleanerPass:
             if segments:
                 result = await self._run(segments, cleaner_config, rate)
         finally:
-            self._log.is_being_compacted = False
-            if result is None:
-                await self._tidy_up()
+            try:
+                if result is None:
+                    await self._tidy_up()
+            finally:
+                self._log.is_being_compacted = False  # Only now may a repair write `.cleaned` files.
         return result
 
     def _claim_segments(self) -> list[Segment]:
@@ -120,7 +124,9 @@ class CleanerPass:
             if self._is_wanted:
                 raise CompactionError(str(error)) from error
             return None
-        await self.compactor.begin(job)
+        # Each replica in the ISR has all that a pass reads, since that is below the high watermark.
+        is_replicated = not self._manager.absent_replicas(self.replica)
+        await self.compactor.begin(msgspec.structs.replace(job, keeps_tombstones=not is_replicated))
         self.compactor.limit(rate())  # It may have changed meanwhile.
         sources = {segment.base_offset: segment for segment in segments}
         while (report := await self._next_report()) is not None:
@@ -203,6 +209,9 @@ def _job(
     # The owner may add producers meanwhile.
     producers = list(log.producer_state.producers.values())
     bases = [*(segment.base_offset for segment in segments), end_offset]
+    verifier = LogVerifier(log)
+    for segment, following in zip(segments, bases[1:], strict=True):
+        verifier.require_intact(segment, following)
     return CompactionJob(
         directory=log.directory,
         segments=[

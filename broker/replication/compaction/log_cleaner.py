@@ -26,6 +26,7 @@ from broker.environment.compactors import CompactionError, Compactor, CompactorD
 from broker.environment.time_slicing import TimeSlicer, group_by, slices
 from broker.replication.compaction.cleanable_range import CleanableRange, LogSummary, SegmentSummary, cleanable
 from broker.replication.compaction.cleaner_pass import CleanerConfig, CleanerPass
+from broker.replication.compaction.kept_tombstones import KeptTombstones
 from broker.replication.directories.maintenance import delete_old_segments
 from broker.replication.replica import Replica
 from config.dynamic import ConfigLayers
@@ -209,6 +210,7 @@ class LogCleaner:
         """Compactors without a pass, and since when."""
         self._compactor_failure: _CleanerFailure | None = None
         """Why no compactor can be started, if that is the case."""
+        self._tombstones = KeptTombstones(manager)
         self._has_news = asyncio.Event()
         self._is_stopping = False
         self._task: asyncio.Task[None] | None = None
@@ -278,6 +280,7 @@ class LogCleaner:
                 if await self._clean_dirtiest() and len(self._passes) < self._config.log_cleaner_threads:
                     continue
                 await self._apply_retention()
+                await self._tombstones.report(list(self._found))
             except Exception:
                 logger.exception("looking for logs to compact failed")
             rest_s = min((self._clock.monotonic() - began_s) / INSPECTION_TIME_RATIO, REST_S_MAX)
@@ -301,7 +304,7 @@ class LogCleaner:
             ratio = candidate.dirty_ratio
             largest_ratio = max(largest_ratio, ratio)
             longest_delay_ms = max(longest_delay_ms, candidate.delay_ms)
-            if candidate.is_worthwhile and (dirtiest is None or ratio > dirtiest[0]):
+            if candidate.is_worthwhile and not replica.log.needs_repair and (dirtiest is None or ratio > dirtiest[0]):
                 dirtiest = ratio, replica, found
         self.stats.looked(self._clock.wall_ms(), largest_ratio, longest_delay_ms)
         if dirtiest is None or len(self._passes) >= self._config.log_cleaner_threads:
@@ -379,7 +382,7 @@ class LogCleaner:
         """Starts a pass. Returns False if its input has changed since the inspection, by another pass or a
         truncation."""
         log, found = replica.log, looked.cleanable
-        if not looked.is_still_there(log) or log.replacement is not None:
+        if not looked.is_still_there(log) or log.replacement is not None or log.is_being_compacted or log.needs_repair:
             return False
         if found.is_reset:
             if log.first_dirty_offset is not None and log.first_dirty_offset > log.log_end_offset:

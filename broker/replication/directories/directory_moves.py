@@ -31,6 +31,7 @@ from protocol.ids import ZERO_UUID, TopicPartition, Uuid
 from storage.directory import CheckpointJob, LogDirectory
 from storage.directory_names import NAME_BYTES_MAX, DirectoryKind, marked_name
 from storage.failures import ForeignFolderError, TransientStorageError
+from storage.holes import HoleError
 from storage.log import Log
 from storage.readable_log import RemoteOffsetError
 
@@ -234,6 +235,9 @@ class DirectoryMoves:
             return await self._advance(move)
         except ForeignFolderError:
             raise
+        except HoleError:
+            await asyncio.sleep(RETRY_S)  # The hole is reported, and may be repaired.
+            return False
         except TransientStorageError as failure:
             logger.warning("moving %s: %s", move.replica.topic_partition, failure)
             await asyncio.sleep(RETRY_S)
@@ -456,6 +460,7 @@ def _copy(current: Log, future: Log, leader_epoch: int, now_ms: int, max_bytes: 
     start_offset = max(future.log_end_offset, current.log_start_offset)
     found = current.read(start_offset, min(max_bytes, future.config.segment_bytes), max_offset=end_offset)
     data = found.read()
+    current.check_batches(found, data)
     has_remote_part = future.log_start_offset < future.segments[0].base_offset
     if start_offset > future.log_end_offset or not (future.size_bytes or has_remote_part):
         # The copy begins where the log does, or with the batch in the middle of which it does. The first records may be

@@ -16,13 +16,12 @@ from broker.environment.environment import Clock, Executor
 from broker.environment.periodic import PeriodicJobs
 from broker.environment.time_slicing import compute_in_slices, group_by, slices
 from broker.replication.directories.kept_folders import KEPT_FOLDERS_CHECK_S, check_kept_folders
-from broker.replication.directories.missing_records import report_missing_records
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
 from config.node_config import NodeConfig
 from protocol.errors import ApiError, StorageError
 from protocol.ids import TopicPartition
-from storage.directory_jobs import TreeRemoval
+from storage.directory_jobs import FilesRemoval, TreeRemoval
 from storage.log import Log
 
 SLICE: Final = 128
@@ -30,7 +29,6 @@ CHECKPOINT_SLICE: Final = 1024
 FLUSH_CHECK_S: Final = 1.0
 REMOVAL_CHECK_S: Final = 5.0
 FULL_DISK_CHECK_S: Final = 1.0
-MISSING_RECORDS_CHECK_S: Final = 5.0
 REMOVAL_LANE: Final = "removals"
 DELETED_AT_ONCE: Final = 64
 """The number of a log's old segments renamed for deletion per loop iteration."""
@@ -63,7 +61,6 @@ class LogMaintenance:
         jobs.start("flush by time", FLUSH_CHECK_S, self.flush_due)
         jobs.start("removal of files", REMOVAL_CHECK_S, self.remove_files)
         jobs.start("kept folders", KEPT_FOLDERS_CHECK_S, self.check_kept_folders)
-        jobs.start("missing records", MISSING_RECORDS_CHECK_S, self.report_missing_records, delay_s=0)
         if any(directory.space.is_enabled for directory in self._directories.online):
             jobs.start("full disks", FULL_DISK_CHECK_S, self.free_full_disks)
         jobs.start("lagging replicas", config.replica_lag_time_max_ms / 1000 / 2, self.shrink_in_sync_replicas)
@@ -138,7 +135,12 @@ class LogMaintenance:
     async def remove_files(self) -> None:
         """Removes deleted logs and segments once file.delete.delay.ms has passed."""
         lane = self._executor.lane(REMOVAL_LANE)
-        for job in await compute_in_slices(self._directories.take_deletions(self._clock.wall_ms()), self._clock):
+        jobs = await compute_in_slices(self._directories.take_deletions(self._clock.wall_ms()), self._clock)
+        # These files show that their segments were deleted on purpose, until the manifest no longer lists them.
+        logs = [job.log for job in jobs if isinstance(job, FilesRemoval)]
+        for path, some in group_by(logs, lambda log: log.log_dir).items():
+            await self._manager.checkpoints.write(path, some)
+        for job in jobs:
             try:
                 await lane.run(job)
             except StorageError as error:
@@ -148,9 +150,6 @@ class LogMaintenance:
 
     async def check_kept_folders(self) -> None:
         await check_kept_folders(self._directories, self._manager.safeguards, self._executor.lane(REMOVAL_LANE))
-
-    async def report_missing_records(self) -> None:
-        report_missing_records(self._manager, self._manager.safeguards)
 
     def _by_directory(self) -> Iterator[tuple[str, list[Replica]]]:
         """Yields the replicas of each directory in slices, as they are at the beginning."""

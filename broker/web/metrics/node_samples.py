@@ -8,6 +8,7 @@ MBeans; kafka_exporter.
 from __future__ import annotations
 
 import asyncio
+import math
 import platform
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
@@ -158,6 +159,10 @@ class NodeSamples:
         offline = node.directories.offline
         for reason in Reason:
             samples.add("barnabas_safeguards_active", node.broker.replicas.safeguards.count(reason), reason.value)
+        scrub = node.broker.scrubber.status()
+        samples.add("barnabas_log_holes", scrub.holes)
+        samples.add("barnabas_log_repairs_total", scrub.repairs)
+        samples.add("barnabas_scrub_age_seconds", math.nan if scrub.age_s is None else scrub.age_s)
         samples.add("kafka_server_kafkaserver_brokerstate", node.broker.lifecycle.state.value)
         samples.add("kafka_log_logmanager_offlinelogdirectorycount", len(offline))
         for path, directory in node.directories.directories.items():

@@ -510,6 +510,12 @@ kafka_server_remotelogmanager_remote_fetch_throttle_time_avg | gauge | | RemoteL
 # Safeguards
 barnabas_safeguards_active | gauge | reason | Barnabas
     Partitions, folders or settings for which the broker keeps data that it is in doubt about; `barnabas doctor` explains each.
+barnabas_log_holes | gauge | | Barnabas
+    Ranges of offsets that are damaged or lost in this broker's logs, and not repaired yet.
+barnabas_log_repairs_total | counter | | Barnabas
+    Segments that were repaired from other replicas, or whose wrong indexes were rebuilt.
+barnabas_scrub_age_seconds | gauge | | Barnabas
+    Seconds since the scrubber last finished reading all segments; NaN before the first time.
 
 # Backup
 barnabas_backup_age_seconds | gauge | | Barnabas

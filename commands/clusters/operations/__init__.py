@@ -17,6 +17,12 @@ def add(parser: argparse.ArgumentParser) -> None:
     directories = add_action(actions, "dirs", _run, "show how full the log directories are")
     directories.add_argument("brokers", metavar="BROKER", type=int, nargs="*", help="the brokers (default: all)")
 
+    scrub = add_action(actions, "scrub", _run, "read all segments now, and repair damage (exit code 1 if some stays)")
+    scrub.add_argument("brokers", metavar="BROKER", type=int, nargs="*", help="the brokers (default: all)")
+    scrub.add_argument(
+        "--throttle", type=parse_size, metavar="SIZE", help="the maximum bytes per second for each broker, such as 50MB"
+    )
+
     _add_can_stop(actions)
     add_balance_actions(actions, _run)
     _add_reassign(actions)
@@ -126,6 +132,8 @@ def _run(options: argparse.Namespace) -> int:
             from commands.clusters.operations.can_stop import run
         case "dirs":
             from commands.clusters.operations.directories import run
+        case "scrub":
+            from commands.clusters.operations.scrub import run
         case "elect":
             from commands.clusters.operations.elect import run
         case "unregister":

@@ -69,7 +69,7 @@ def test_a_batch_that_was_damaged_before_its_upload():
     backup = three_points()
     backup.add_batch("orders", 0, build_batch([Record(3, START_MS, None, b"value")]).replace(b"value", b"other"))
     (problem,) = problems(backup.store, backup.point())
-    assert "wrong checksum at offset 3" in problem
+    assert "to 3: a batch does not match its checksum" in problem
 
 
 def test_reads_run_only_a_few_ahead_of_their_consumer():

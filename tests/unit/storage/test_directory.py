@@ -253,10 +253,8 @@ class TestLogs:
         job = made.begin_checkpoint(made.online[0])
         assert job is not None
         job.run()
-        data = bytearray(files.read_bytes(bad.active.path()))
-        data[8] ^= 1
         files.kill()
-        files.write_bytes(bad.active.path(), data)
+        files.write_bytes(bad.active.path() + ".swap", b"no batch" * 10)
         again = directories(files)
         assert list(again.logs) == [T1]
         assert list(again.corrupt) == [T0]

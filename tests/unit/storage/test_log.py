@@ -252,7 +252,7 @@ class TestRead:
         size = log.active.size // 3
         log.active.file().pwritev([b"\xff\xff\xff\xff"], size + 8)
         log.active.positions.clear()
-        with refused(ErrorCode.CORRUPT_MESSAGE):
+        with refused(ErrorCode.KAFKA_STORAGE_ERROR):
             log.read(2, 100, max_offset=FAR)
 
     def test_read_error(self) -> None:

@@ -466,7 +466,7 @@ def test_unknown_offset_of_a_damaged_segment_while_reading() -> None:
     log.close(NOW)
     flip(files, segment_files(files, ".log")[0], 8)
     again = open_log(files, SMALL, clean_shutdown=True)
-    with pytest.raises(ApiError, match=ErrorCode.CORRUPT_MESSAGE.name):
+    with pytest.raises(ApiError, match=ErrorCode.KAFKA_STORAGE_ERROR.name):
         again.read(3, 100, max_offset=FAR)
     assert again.read(again.segments[1].base_offset, 1, max_offset=FAR).size
 

@@ -17,18 +17,21 @@ async def write_uncopied_segment(cluster):
 
 
 @pytest.mark.parametrize("position", [7, 10, 100], ids=["offset", "length", "record"])
-def test_a_damaged_segment_is_not_copied(position):
-    @on_cluster(2)
+@pytest.mark.parametrize("size", [1, 2])
+def test_a_damaged_segment_is_copied_only_after_its_repair(position, size):
+    @on_cluster(size)
     async def run(cluster):
         path, leader = (await write_uncopied_segment(cluster)).path(), cluster.leader()
         data = bytearray(leader.disk.read_bytes(path))
         data[position] ^= 0x10
         leader.disk.tamper(path, data)
         await asyncio.sleep(15)
-        assert not cluster.stored_offsets()
-        assert cluster.safeguards() == [("segment-damaged", f"{TOPIC}-0")]
-        await cluster.stop(leader)
-        await cluster.until(cluster.stored_offsets)
+        if size == 1:
+            assert not cluster.stored_offsets()
+            assert cluster.safeguards() == [("segment-damaged", f"{TOPIC}-0")]
+        else:
+            await cluster.until(lambda: cluster.log.local_start_offset == 3)
+            assert await cluster.read(0) == values(0, 4) and not cluster.safeguards()
 
     run()
 

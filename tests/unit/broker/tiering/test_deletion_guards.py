@@ -145,8 +145,7 @@ async def test_nothing_is_copied_before_the_remote_metadata_is_loaded_or_right_a
         assert copier._has_candidate(replica)
         with patch.object(type(cluster.tiering.metadata), "is_loaded", lambda *_: False):
             assert not copier._has_candidate(replica)
-        for segment, is_candidate in ((replica.log.segments[-1], False), (object(), True)):
-            with patch.dict(copier._damaged, {replica: SimpleNamespace(segment=segment)}):
-                assert copier._has_candidate(replica) == is_candidate, "only the damaged segment itself stops copying"
+        with patch.object(replica.log.segments[-1], "holes", ("a hole",)):
+            assert not copier._has_candidate(replica)
         with patch.dict(copier.failures, {replica: SimpleNamespace(may_try=lambda _: False)}):
             assert not copier._has_candidate(replica)

@@ -266,7 +266,7 @@ def test_records_that_others_have_are_left_to_them() -> None:
     cluster = ClusterInfo(node_id=1, others={ORDERS: [2, 3]})
     left = plan(files, cluster=cluster)[0].left
     assert [each.path for each in left] == [f"{DATA}/orders-0"]
-    assert "brokers 2, 3" in left[0].problem and f"rm -rf {DATA}/orders-0 {DATA}/{CLEAN_SHUTDOWN}" in left[0].remedy
+    assert "brokers 2, 3" in left[0].problem and "barnabas cluster scrub" in left[0].remedy
     assert not plan(files, cluster=cluster, is_only_replica=True)[0].left
     (unknown,) = plan(files, cluster=None)[0].left
     assert "it is not known here whether other brokers have replicas" in unknown.problem

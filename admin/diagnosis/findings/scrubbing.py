@@ -1,0 +1,36 @@
+"""What the scrubbers have found. Holes that stay are safeguards."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from admin.diagnosis.finding import Finding, Severity
+from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.snapshot import Snapshot
+from common.quantities import pluralize
+from protocol.extensions.safeguards import Reason
+
+
+def find(snapshot: Snapshot) -> Iterator[Finding]:
+    for broker in snapshot.brokers:
+        if (status := broker.scrub) is None:
+            continue
+        reasons = {each.reason for each in broker.safeguards}
+        if status.holes and reasons.isdisjoint((Reason.SEGMENT_DAMAGED, Reason.RECORDS_MISSING)):
+            text = f"broker {broker.id} is repairing {pluralize(status.holes, 'hole')} in its logs"
+            yield Finding("repair-running", Severity.WARNING, text, "wait, and ask again")
+        if status.recent_repairs:
+            text = f"broker {broker.id} has repaired {pluralize(status.recent_repairs, 'segment')} in the last day"
+            remedy = "its log names them. Unless someone has changed the files, check its disk: dmesg, smartctl"
+            yield Finding("segments-repaired", Severity.NOTE, text, remedy)
+        if status.is_overdue:
+            text = f"the scrubber of broker {broker.id} needs more than twice barnabas.scrub.interval.ms for a pass"
+            setting = ("barnabas.scrub.max.bytes.per.second=20000000",)
+            remedy = f"let it read faster: {suggest_command(snapshot, 'config', 'set', 'cluster', names=setting)}"
+            yield Finding("scrub-overdue", Severity.WARNING, text, remedy)
+
+
+def last_pass_age_s(snapshot: Snapshot) -> float | None:
+    """Returns the age of the oldest of the brokers' last passes; None unless each has finished one."""
+    ages = [each.scrub.age_s for each in snapshot.brokers if each.scrub is not None and each.scrub.age_s is not None]
+    return max(ages) if ages and len(ages) == len(snapshot.brokers) else None

@@ -1,0 +1,79 @@
+"""Checks the metadata log and its snapshots while the node runs.
+
+The node has the metadata in memory, so it needs no other one: it writes a new snapshot, and deletes all before it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Final
+
+from broker.environment.environment import Environment
+from broker.metadata.raft_log import KafkaMetadataLog
+from protocol.extensions.files import LOST_METADATA_END
+from raft.driver import RaftDriver
+
+logger = logging.getLogger(__name__)
+
+CHECK_INTERVAL_S: Final = 3600.0
+POLL_S: Final = 0.5
+POLLS_MAX: Final = 60
+WARNING_INTERVAL_S: Final = 60.0
+
+
+class MetadataScrubber:
+    def __init__(
+        self, environment: Environment, log: KafkaMetadataLog, raft: RaftDriver, request_snapshot: Callable[[], None]
+    ) -> None:
+        self._environment = environment
+        self._log = log
+        self._raft = raft
+        self._request_snapshot = request_snapshot
+        self._lock = asyncio.Lock()
+
+    async def run(self) -> None:
+        if self._raft.config.lost_end is not None:
+            await self._wait_for_lost_records()
+        while True:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(CHECK_INTERVAL_S):
+                    await self._raft.suspects_damage.wait()
+            await self.scrub()
+            await asyncio.sleep(POLL_S * POLLS_MAX)
+            self._raft.suspects_damage.clear()
+
+    async def _wait_for_lost_records(self) -> None:
+        path, waited_s = f"{self._raft.config.directory}/{LOST_METADATA_END}", 0.0
+        while self._raft.lacks_own_records:
+            if waited_s % WARNING_INTERVAL_S == 0:
+                logger.warning(
+                    "This node has lost metadata, and waits for a controller that has it. If that is gone for good, "
+                    "accept the loss: delete %s, and restart the node",
+                    path,
+                )
+            await asyncio.sleep(POLL_S)
+            waited_s += POLL_S
+        with suppress(OSError):
+            await self._environment.executor.run(self._environment.files.remove, path)
+        logger.info("This node has its metadata again")
+
+    async def scrub(self) -> bool:
+        """Returns whether the files are intact, or are so again."""
+        async with self._lock:
+            log = self._log
+            # A truncation or a deletion during the first check looks like damage.
+            for _ in range(2):
+                if (problem := await self._environment.executor.run(log.begin_check())) is None:
+                    return True
+            logger.warning("The metadata log is damaged (%s); a new snapshot replaces it", problem)
+            end_offset, old = log.roll(), log.latest_snapshot_id
+            for _ in range(POLLS_MAX):
+                if (latest := log.latest_snapshot_id) is not None and latest != old and latest.offset >= end_offset:
+                    self._raft.delete_before(latest)
+                    return True
+                self._request_snapshot()
+                await asyncio.sleep(POLL_S)
+            return False

@@ -1,0 +1,60 @@
+"""What the scrubber and the repairs remember across restarts. Losing it only repeats a pass."""
+
+from __future__ import annotations
+
+from collections import Counter
+from contextlib import suppress
+from typing import Final, NamedTuple
+
+import msgspec
+
+from broker.environment.environment import Environment
+from protocol.ids import Uuid
+
+DAY_MS: Final = 86_400_000
+FAULTS_PER_DISK_MAX: Final = 100
+FAULTS_PER_SEGMENT_MAX: Final = 10
+REPAIRS_KEPT: Final = 1000
+
+
+class Repair(NamedTuple):
+    time_ms: int
+    directory_id: Uuid | None
+    """None unless the disk was at fault."""
+    segment: str
+
+
+class History(msgspec.Struct):
+    started_ms: int = 0
+    finished_ms: int | None = None
+    position: tuple[str, int, int] | None = None
+    """The topic, partition and offset at which an unfinished pass continues."""
+    repairs: list[Repair] = []
+
+    def recent_repairs(self, now_ms: int) -> list[Repair]:
+        return [each for each in self.repairs if abs(now_ms - each.time_ms) < DAY_MS]
+
+    def add(self, repair: Repair) -> None:
+        self.repairs = [*self.recent_repairs(repair.time_ms), repair][-REPAIRS_KEPT:]
+
+    def is_failing(self, directory_id: Uuid | None, now_ms: int) -> bool:
+        recent = self.recent_repairs(now_ms) if directory_id is not None else ()
+        faults = Counter(each.segment for each in recent if each.directory_id == directory_id)
+        return faults.total() >= FAULTS_PER_DISK_MAX or max(faults.values(), default=0) >= FAULTS_PER_SEGMENT_MAX
+
+
+class HistoryFile:
+    def __init__(self, environment: Environment, path: str) -> None:
+        self._environment = environment
+        self._path = path
+        self.content = History()
+
+    async def load(self) -> None:
+        with suppress(OSError, ValueError, msgspec.DecodeError):
+            data = await self._environment.executor.run(self._environment.files.read_bytes, self._path)
+            self.content = msgspec.json.decode(data, type=History)
+
+    async def store(self) -> None:
+        lane, data = self._environment.executor.lane("run-state"), msgspec.json.encode(self.content)
+        with suppress(OSError):  # The logs report the disk's trouble.
+            await lane.run(self._environment.files.write_atomically, self._path, data)

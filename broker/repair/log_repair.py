@@ -1,0 +1,287 @@
+"""Checks and repairs the segments of one replica. Disk access runs on the directory's scrub lane.
+
+Compacted replicas differ, and a range from one may not fit into another: a key whose tombstone either has removed
+would come back. So a compacted log takes only batches of exactly the damaged size. Otherwise it copies all its closed
+segments from one in-sync replica, and the damaged ones last, so that an interrupted repair begins again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import asynccontextmanager, closing
+from itertools import pairwise
+from typing import Final, TypeVar
+
+from broker.repair.peers import NoSourceError, Peers
+from broker.replication.directories.flusher import sync_replicas
+from broker.replication.replica import Replica
+from broker.replication.replica_manager import ReplicaManager
+from storage.failures import TransientStorageError
+from storage.holes import Defect, Evidence
+from storage.leftovers import remove_cleaned
+from storage.log_verification import LogVerifier, SegmentReport
+from storage.lost_segments import mark_lost
+from storage.readable_log import floor_of
+from storage.segment import Segment
+from storage.segment_copy import SegmentCopy
+from storage.segment_replacement import SegmentReplacement
+
+logger = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+SYNC_TIMEOUT_S: Final = 30.0
+PAUSE_S: Final = 0.2
+
+OnRead = Callable[[int], Awaitable[None]]
+OnRepair = Callable[[Replica, Segment, bool], None]
+"""The last argument says whether the disk had changed bytes, rather than someone deleted a file."""
+
+
+class LogChangedError(Exception):
+    """The log was truncated, moved, compacted or deleted meanwhile, so what was found may no longer hold."""
+
+
+class LogRepair:
+    def __init__(self, manager: ReplicaManager, replica: Replica, on_repair: OnRepair) -> None:
+        self._manager = manager
+        self._replica = replica
+        self._on_repair = on_repair
+        self._log = replica.log
+        self._truncations = replica.log.truncations
+        self._lane = manager.executor.lane(f"{replica.log.log_dir}:scrub")
+        self._verifier = LogVerifier(replica.log, bypasses_cache=True)
+
+    def _end_of(self, segment: Segment) -> int:
+        """Returns where the segment ends. Raises LogChangedError if it is no longer part of the log."""
+        log, segments = self._log, self._log.segments
+        number = floor_of(segments, segment.base_offset)
+        is_gone = self._replica.is_stopped or self._replica.log is not log or log.failure is not None
+        if is_gone or log.truncations != self._truncations or segments[number] is not segment:
+            raise LogChangedError
+        return segments[number + 1].base_offset if number + 1 < len(segments) else log.log_end_offset
+
+    async def _change(self, segment: Segment, work: Callable[[], T]) -> T:
+        def checked() -> T:
+            self._end_of(segment)
+            return work()
+
+        return await self._replica.change_log(checked)
+
+    async def _change_on_thread(self, segment: Segment, work: Callable[[], None]) -> None:
+        """Appends wait meanwhile."""
+        done: asyncio.Future[Exception | None] = asyncio.get_running_loop().create_future()
+
+        def checked() -> None:
+            self._end_of(segment)
+            work()
+
+        self._replica.run_alone(checked, lambda result: None if done.done() else done.set_result(result))
+        if (error := await done) is not None:
+            raise error
+
+    async def _store_manifest(self) -> None:
+        await asyncio.shield(self._manager.checkpoints.write(self._log.log_dir, [self._log]))
+
+    # Checking.
+
+    async def verify(self, segment: Segment, on_read: OnRead | None = None) -> SegmentReport:
+        size, end_offset = await self._change(segment, lambda: (segment.size, self._end_of(segment)))
+        steps = self._verifier.steps(segment, size, end_offset)
+        try:
+            while (count := await self._lane.run(next, steps, None)) is not None:
+                if on_read is not None:
+                    await on_read(count)
+        except OSError:
+            self._end_of(segment)
+            raise
+        self._end_of(segment)
+        return self._verifier.report
+
+    async def check(self, segment: Segment) -> None:
+        """Verifies the segment. It records holes, rebuilds wrong indexes, and compares doubts with other replicas."""
+        log, report = self._log, await self.verify(segment)
+        is_damaged = bool(report.holes) or report.has_wrong_indexes
+        if is_damaged and (segment.is_active or segment.awaits_seal):
+            await self._close(segment)
+            report = await self.verify(segment)
+        if report.holes != list(segment.holes):
+            await self._change_on_thread(segment, lambda: self._set_holes(segment, report.holes))
+            await self._store_manifest()
+        if report.has_wrong_indexes:
+            indexes = await self._lane.run(segment.build_indexes)
+
+            def install() -> None:
+                segment.set_indexes(*indexes)
+                segment.aborted = report.aborted
+                segment.seal(sync=True)
+                log.files.sync_dir(log.directory)
+
+            await self._change_on_thread(segment, install)
+            logger.warning("%s: rebuilt the indexes of %s, which were wrong", log.topic_partition, segment.path())
+            self._on_repair(self._replica, segment, False)
+        if report.doubts:
+            with closing(Peers(self._manager, self._replica)) as peers:
+                await self._fill(segment, report.doubts, peers)
+
+    async def _close(self, segment: Segment) -> None:
+        """Ends and syncs the segment. Recovery would take damage in an unsynced one for the end of the log."""
+        log, clock = self._log, self._manager.clock
+        await self._change(segment, lambda: log.roll(clock.wall_ms()) if segment.is_active else None)
+        if not await sync_replicas([self._replica], SYNC_TIMEOUT_S) or segment.is_active:
+            raise LogChangedError
+
+    def _set_holes(self, segment: Segment, holes: Sequence[Defect]) -> None:
+        log = self._log
+        if holes and holes[0].evidence is Evidence.LOST_SEGMENT:
+            if log.files.exists(segment.path()):
+                raise LogChangedError  # It was being renamed.
+            mark_lost(
+                log.files, log.directory, segment.base_offset, segment.max_timestamp or self._manager.clock.wall_ms()
+            )
+            old, segment = segment, log.segment_at(segment.base_offset, 0)
+            segment.aborted, segment.holes = old.aborted, tuple(holes)
+            log.segments = [segment if each is old else each for each in log.segments]
+            old.close()
+        segment.holes = tuple(holes)
+
+    # Filling.
+
+    async def fill_holes(self, peers: Peers) -> str:
+        """Returns why a hole is left, if one is."""
+        log, problem = self._log, ""
+        for segment in [each for each in log.segments if each.holes]:
+            if segment is log.segments[0] and not segment.size and self._end_of(segment) <= log.tiered_end_offset:
+                await self._change(segment, self._drop_first_segment)
+            elif not log.is_being_recopied or not peers.ids:
+                problem = await self._fill(segment, segment.holes, peers) or problem
+        if log.holes and log.may_have_gaps:
+            for broker_id in peers.in_sync:
+                try:
+                    await self._recopy(peers, broker_id)
+                    break
+                except NoSourceError as error:
+                    problem = str(error)
+        return problem
+
+    def _drop_first_segment(self) -> None:
+        """Its records are read from remote storage from now on."""
+        lost, *self._log.segments = self._log.segments
+        self._log.set_aside([lost], self._manager.clock.wall_ms())
+
+    async def _fetch(self, defect: Defect, peers: Peers, copy: SegmentCopy | None) -> None:
+        """Raises NoSourceError unless other replicas have all that belongs in the place of the defect."""
+        log, size = self._log, 0
+        start_offset = max(defect.start_offset, log.log_start_offset)
+        if start_offset >= defect.end_offset:
+            return
+        is_comparable = not log.may_have_gaps or self._is_in_sync
+        ids = (peers.in_sync if log.may_have_gaps else peers.ids) if is_comparable else []
+        async for data in peers.read(start_offset, defect.end_offset, ids, allows_gaps=defect.is_hole):
+            size += len(data)
+            if copy is not None:
+                await self._lane.run(copy.append, data)
+        if not size or (log.may_have_gaps and size != defect.end_position - defect.position):
+            raise NoSourceError("no other replica has them")
+
+    @property
+    def _is_in_sync(self) -> bool:
+        """Compaction hides where epochs began, so only this shows that two compacted logs have not diverged."""
+        return self._replica.state.is_leader or self._replica.state.is_follower_in_isr
+
+    async def _fill(self, segment: Segment, defects: Sequence[Defect], peers: Peers) -> str:
+        """Replaces the segment if any of its defects can be filled. Returns why the last of the others cannot."""
+        log, problem, fillable = self._log, "", []
+        for defect in defects:
+            try:
+                await self._fetch(defect, peers, None)  # A segment is not copied for nothing at every attempt.
+                fillable.append(defect)
+            except NoSourceError as error:
+                problem = str(error)
+        if not fillable:
+            return problem
+        async with self._replacing(segment) as copy:
+            position = 0
+            for defect in defects:
+                await self._lane.run(copy.keep, position, defect.position)
+                await (
+                    self._fetch(defect, peers, copy) if defect in fillable else self._lane.run(copy.keep_defect, defect)
+                )
+                position = defect.end_position
+            await self._lane.run(copy.keep, position, segment.size)
+        self._report(segment, fillable, peers)
+        if gaps := [each for each in fillable if each.evidence is Evidence.GAP]:
+            log.missing = None
+            await self._change(copy.new, lambda: log.distrust_producers(gaps[0].start_offset))
+        return problem
+
+    async def _recopy(self, peers: Peers, broker_id: int) -> None:
+        log = self._log
+        end_offset = max(log.high_watermark, log.first_dirty_offset or 0)
+        segments = [each for each, after in pairwise(log.segments) if after.base_offset <= end_offset or each.holes]
+        ranges = {each: (max(each.base_offset, log.log_start_offset), self._end_of(each)) for each in segments}
+        if not self._is_in_sync:
+            raise NoSourceError("this replica is not in sync yet")
+        for offsets in ranges.values():
+            async for _ in peers.read(*offsets, [broker_id], allows_gaps=True):
+                pass  # No intact segment is replaced unless the other replica is whole.
+        log.is_being_recopied, log.first_dirty_offset = True, log.log_start_offset
+        await self._change(segments[0], lambda: log.distrust_producers(log.log_start_offset))
+        await self._store_manifest()
+        for segment in sorted(segments, key=lambda each: bool(each.holes)):
+            async with self._replacing(segment) as copy:
+                async for data in peers.read(*ranges[segment], [broker_id], allows_gaps=True):
+                    await self._lane.run(copy.append, data)
+            if segment.holes:
+                self._report(segment, segment.holes, peers)
+        log.is_being_recopied = False
+
+    def _report(self, segment: Segment, defects: Sequence[Defect], peers: Peers) -> None:
+        sources = "".join(f" from broker {each}" for each in sorted(peers.sources)[:1])
+        more = f", and {len(defects) - 1} more ranges" * (len(defects) > 1)
+        logger.warning("%s: repaired%s %s%s", self._log.topic_partition, sources, defects[0], more)
+        self._on_repair(self._replica, segment, defects[0].evidence is Evidence.DAMAGED_BYTES)
+
+    @asynccontextmanager
+    async def _replacing(self, segment: Segment) -> AsyncIterator[SegmentCopy]:
+        log, clock = self._log, self._manager.clock
+        await self._close(segment)
+        while log.is_being_compacted and log.needs_repair:  # Such a pass ends within a second.
+            await asyncio.sleep(PAUSE_S)
+        copy = SegmentCopy(log, segment, self._end_of(segment))
+        if log.is_being_compacted or log.replacement is not None:
+            raise LogChangedError
+        log.is_being_compacted, swap = True, None
+        try:
+            await self._lane.run(remove_cleaned, log.files, log.directory)
+            await self._lane.run(copy.create)
+            yield copy
+            await self._lane.run(copy.finish)
+            swap = await self._change(segment, lambda: SegmentReplacement.begin(log, [segment], copy.new))
+            while swap is not None and log.replacement is swap:
+                try:
+                    if (wait := await self._replica.change_log(lambda: swap.advance(clock.wall_ms()))) is not None:
+                        await self._lane.run(wait)
+                except TransientStorageError:
+                    await asyncio.sleep(PAUSE_S)
+        finally:
+            log.is_being_compacted = False
+            if swap is None and log.replacement is None:
+                copy.new.close()
+                await self._lane.run(remove_cleaned, log.files, log.directory)
+        await self._store_manifest()
+
+    async def restore_producers(self) -> None:
+        """Rebuilds the producer state and the transaction indexes that were derived from a log with holes."""
+        log, offset = self._log, self._log.replay_offset
+        if offset is None or log.holes:
+            return
+        await self._change_on_thread(log.active, lambda: log.replay_producers(offset, self._manager.clock.wall_ms()))
+        for segment in log.segments[floor_of(log.segments, offset) :]:
+            await self.check(segment)
+        if not log.holes:
+            await self._change(log.active, lambda: log.set_replay_offset(None))
+            self._manager.changed(self._replica)
+            await self._store_manifest()

@@ -1,0 +1,247 @@
+"""Schedules the checks and repairs of this broker's replicas, and reports the holes that stay.
+
+Each replica has at most one attempt at a time. A hole that cannot be filled is tried again with backoff.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from contextlib import closing
+from dataclasses import dataclass, field
+from typing import Final
+
+from broker.environment.time_slicing import TimeSlicer
+from broker.metadata.registrations import LOST_DIRECTORY
+from broker.repair.history import HistoryFile, Repair
+from broker.replication.publisher import AssignDirectory
+from broker.replication.replica import Replica
+from broker.replication.replica_manager import ReplicaManager
+from common.backoff import exponential_delay
+from protocol.errors import ApiError, StorageError
+from protocol.extensions.safeguards import Reason
+from protocol.ids import TopicPartition
+from storage.failures import TransientStorageError, storage_error
+from storage.holes import Evidence
+from storage.segment import Segment
+
+logger = logging.getLogger(__name__)
+
+SURVEY_INTERVAL_S: Final = 5.0
+RETRY_S: Final = 0.5
+RETRY_MAX_S: Final = 30.0
+ATTEMPTS_AT_ONCE: Final = 4
+RECHECK_BYTES_PER_S: Final = 8 << 20
+"""Readers that keep asking for a check of the same segment cause no more reading than this."""
+
+
+@dataclass(slots=True)
+class _Case:
+    suspects: set[int] = field(default_factory=set)
+    """The base offsets of the segments to check."""
+    attempt: asyncio.Task[None] | None = None
+    timer: asyncio.TimerHandle | None = None
+    failures: int = 0
+    problem: str = ""
+    is_local_problem: bool = False
+    """Whether another replica would serve the partition better."""
+    has_resigned: bool = False
+
+
+class RepairService:
+    def __init__(self, manager: ReplicaManager, history: HistoryFile, assign_directory: AssignDirectory) -> None:
+        self._manager = manager
+        self._history = history
+        self._assign_directory = assign_directory
+        self._loop = asyncio.get_running_loop()
+        self._cases: dict[Replica, _Case] = {}
+        self._slots = asyncio.Semaphore(ATTEMPTS_AT_ONCE)
+        self._checked_until_s: dict[tuple[TopicPartition, int], float] = {}
+        self._lagging: set[tuple[TopicPartition, int]] = set()
+        """The offsets that followers were asking for at the last survey, although there are records."""
+        self._missing: dict[str, str] = {}
+        self._is_stopped = False
+        self.repairs = 0
+        manager.directories.on_suspicion = self._suspect_from_any_thread
+
+    @property
+    def holes(self) -> int:
+        return sum(len(each.log.holes) for each in self._cases if not each.is_stopped)
+
+    async def stop(self) -> None:
+        self._is_stopped = True
+        attempts = [each.attempt for each in self._cases.values() if each.attempt is not None]
+        for case in self._cases.values():
+            if (pending := case.attempt or case.timer) is not None:
+                pending.cancel()
+        await asyncio.gather(*attempts, return_exceptions=True)
+
+    # Finding work.
+
+    def _suspect_from_any_thread(self, name: TopicPartition, base_offset: int) -> None:
+        if (name, base_offset) not in self._checked_until_s and not self._is_stopped:
+            self._loop.call_soon_threadsafe(self._suspect, name, base_offset)
+
+    def _suspect(self, name: TopicPartition, base_offset: int) -> None:
+        replica = self._manager.find(*name)
+        if replica is not None and (name, base_offset) not in self._checked_until_s:
+            size = sum(each.size for each in replica.log.segments if each.base_offset == base_offset)
+            self._checked_until_s[name, base_offset] = self._manager.clock.monotonic() + size / RECHECK_BYTES_PER_S
+            self.request(replica, base_offset)
+
+    def request(self, replica: Replica, *base_offsets: int) -> None:
+        """Checks these segments, and repairs the log."""
+        case = self._cases.setdefault(replica, _Case())
+        case.suspects.update(base_offsets)
+        if case.attempt is None and not self._is_stopped:
+            if case.timer is not None:
+                case.timer.cancel()
+            case.attempt = self._loop.create_task(self._attempt(replica, case))
+
+    async def wait_for_attempts(self) -> int:
+        """Returns the number of replicas whose checks have failed."""
+        while attempts := [
+            each.attempt for each in self._cases.values() if each.attempt is not None and not each.failures
+        ]:
+            await asyncio.wait(attempts)
+        if attempts := [each.attempt for each in self._cases.values() if each.attempt is not None]:
+            await asyncio.wait(attempts)
+        return sum(bool(each.suspects) for each in self._cases.values())
+
+    async def survey(self) -> None:
+        """Finds the logs that were loaded with holes, and the offsets that a follower does not get past."""
+        manager, lagging, missing = self._manager, set(), {}
+        now_s, slicer = manager.clock.monotonic(), TimeSlicer(manager.clock)
+        self._checked_until_s = {key: until_s for key, until_s in self._checked_until_s.items() if until_s > now_s}
+        while manager.directories.damaged:
+            if (replica := manager.find(*manager.directories.damaged.pop())) is not None:
+                self.request(replica)
+        for replica in list(manager):
+            log, name = replica.log, replica.topic_partition
+            if log.missing is not None and log.log_start_offset < log.missing_until:
+                missing[str(name)] = f"this replica lacks {log.missing}"
+            for follower in replica.state.followers.values():
+                offset = follower.log_end_offset
+                if 0 <= offset < log.log_end_offset and follower.last_fetch_s > now_s - SURVEY_INTERVAL_S / 2:
+                    lagging.add((name, offset))
+                    if (name, offset) in self._lagging:
+                        log.suspect(offset)
+            await slicer.pause()
+        self._lagging, self._missing = lagging, missing
+        for replica, case in self._cases.items():
+            self._place_leadership(replica, case)
+        self._report()
+
+    # Repairing.
+
+    async def _attempt(self, replica: Replica, case: _Case) -> None:
+        async with self._slots:
+            case.is_local_problem = False
+            try:
+                await self._repair(replica, case)
+            except (OSError, StorageError, ApiError) as error:
+                case.problem, case.is_local_problem = getattr(error, "message", str(error)), True
+                self._on_disk_error(replica, error)
+            except Exception as error:
+                logger.exception("repairing %s failed", replica.topic_partition)
+                case.problem = repr(error)
+        case.attempt = None
+        self._place_leadership(replica, case)
+        if replica.is_stopped or not (case.suspects or replica.log.needs_repair):
+            del self._cases[replica]
+        elif case.suspects and not case.problem:
+            self.request(replica)
+        else:
+            delay_s = exponential_delay(RETRY_S, RETRY_MAX_S, case.failures)
+            case.timer, case.failures = self._loop.call_later(delay_s, self.request, replica), case.failures + 1
+        self._report()
+
+    def _on_disk_error(self, replica: Replica, error: Exception) -> None:
+        if isinstance(error, OSError) and not isinstance(error, FileNotFoundError):
+            error = storage_error(replica.log.log_dir, error, f"repairing {replica.topic_partition}")
+        if isinstance(error, StorageError) and not isinstance(error, TransientStorageError):
+            replica.storage_failed(error)
+
+    async def _repair(self, replica: Replica, case: _Case) -> None:
+        from broker.repair.log_repair import LogChangedError, LogRepair  # Most nodes never need these.
+        from broker.repair.peers import NoSourceError, Peers
+        from storage.segment_copy import BadCopyError
+
+        log, repair, before = replica.log, LogRepair(self._manager, replica, self.note_repair), self.repairs
+        try:
+            while case.suspects:
+                base_offset = min(case.suspects)
+                for segment in [each for each in log.segments if each.base_offset == base_offset]:
+                    await repair.check(segment)
+                case.suspects.discard(base_offset)
+            if log.holes and self._is_failing(log.log_dir):
+                case.problem, case.is_local_problem = "the disk keeps failing", True
+                return
+            with closing(Peers(self._manager, replica)) as peers:
+                case.problem = await repair.fill_holes(peers)
+            # The followers cannot get past damage in a batch that only the leader has.
+            is_uncommitted = any(each.end_offset > log.high_watermark for each in log.holes)
+            case.is_local_problem = peers.is_denied or (is_uncommitted and case.failures > 2)
+            await repair.restore_producers()
+        except (NoSourceError, LogChangedError) as error:
+            case.problem = str(error) or "the log has changed during the repair"
+        except BadCopyError as error:
+            # The old segment may have more damage by now.
+            damaged = [each for each in log.segments if each.holes]
+            case.problem, case.is_local_problem = str(error), True
+            case.suspects.update(each.base_offset for each in damaged)
+            self._add_to_history(replica, damaged[0] if damaged else log.active, is_disk_fault=True)
+        if self.repairs != before:
+            await self._history.store()
+
+    def note_repair(self, replica: Replica, segment: Segment, is_disk_fault: bool) -> None:
+        self.repairs += 1
+        self._add_to_history(replica, segment, is_disk_fault=is_disk_fault)
+
+    def _add_to_history(self, replica: Replica, segment: Segment, *, is_disk_fault: bool) -> None:
+        directory_id = self._manager.directories.of(replica.log).id if is_disk_fault else None
+        name = f"{replica.topic_partition}@{segment.base_offset}"
+        self._history.content.add(Repair(self._manager.clock.wall_ms(), directory_id, name))
+
+    def _is_failing(self, path: str) -> bool:
+        directory = self._manager.directories.directories[path]
+        return self._history.content.is_failing(directory.id, self._manager.clock.wall_ms())
+
+    def _place_leadership(self, replica: Replica, case: _Case) -> None:
+        """Assigns the replica to Kafka's LOST directory while it should not lead, which every controller respects.
+
+        Without another replica in sync, that would leave no leader, or cause an unclean election."""
+        manager = self._manager
+        known, own_id = manager.registration(replica), manager.fetchers.settings.broker_id
+        if known is None or replica.is_stopped or case.attempt is not None:
+            return
+        has_successor = any(
+            each != own_id and manager.is_alive(each) and known.directory(each) != LOST_DIRECTORY for each in known.isr
+        )
+        is_wanted = case.has_resigned or (case.is_local_problem and replica.state.is_leader)
+        resigns = is_wanted and has_successor and bool(replica.log.holes)
+        directory_id = LOST_DIRECTORY if resigns else manager.directories.of(replica.log).id
+        if resigns != case.has_resigned and directory_id is not None:
+            case.has_resigned = resigns
+            self._assign_directory(replica.topic_id, replica.topic_partition.partition, directory_id)
+
+    def _report(self) -> None:
+        manager = self._manager
+        details = {Reason.RECORDS_MISSING: dict(self._missing), Reason.SEGMENT_DAMAGED: {}}
+        for replica, case in self._cases.items():
+            # Other replicas get a moment to start, or to learn the high watermark.
+            if case.failures > (0 if replica.state.is_single else 2) and (holes := replica.log.holes):
+                reason = (
+                    Reason.SEGMENT_DAMAGED if holes[0].evidence is Evidence.DAMAGED_BYTES else Reason.RECORDS_MISSING
+                )
+                more = f", and {len(holes) - 1} more ranges" * (len(holes) > 1)
+                details[reason][str(replica.topic_partition)] = (
+                    f"readers of this replica stop at {holes[0]}{more}. "
+                    f"It is not repaired ({case.problem or 'no other replica is in sync'})"
+                )
+        details[Reason.DISK_FAILING] = dict.fromkeys(
+            filter(self._is_failing, manager.directories.directories),
+            "its segments were damaged again and again within a day, and are no longer repaired",
+        )
+        for reason, active in details.items():
+            manager.safeguards.replace(reason, active)

@@ -1,0 +1,147 @@
+/* The fast path of storage/verification.py. It runs without the GIL, so it cannot call Python's checksum function. */
+#if defined(__x86_64__)
+#define CRC_TARGET __attribute__((target("sse4.2")))
+#define HAS_CRC __builtin_cpu_supports("sse4.2")
+#define CRC_WORD __builtin_ia32_crc32di
+#define CRC_BYTE __builtin_ia32_crc32qi
+#elif defined(__ARM_FEATURE_CRC32)
+#include <arm_acle.h>
+#define CRC_TARGET
+#define HAS_CRC 1
+#define CRC_WORD __crc32cd
+#define CRC_BYTE __crc32cb
+#endif
+
+#ifdef HAS_CRC
+CRC_TARGET static uint32_t crc_by_instruction(const uint8_t *at, const uint8_t *end)
+{
+    uint64_t crc = UINT32_MAX, word;
+    for (; end - at >= 8; at += 8) {
+        memcpy(&word, at, 8);
+        crc = CRC_WORD(crc, word);
+    }
+    while (at < end)
+        crc = CRC_BYTE((uint32_t)crc, *at++);
+    return ~(uint32_t)crc;
+}
+#endif
+
+/* `table` begins as zeros, and is filled when it is first needed. */
+static uint32_t crc_of(const uint8_t *at, const uint8_t *end, uint32_t table[256])
+{
+#ifdef HAS_CRC
+    if (HAS_CRC)
+        return crc_by_instruction(at, end);
+#endif
+    for (uint32_t byte = 0; table[255] == 0; byte++) {
+        uint32_t value = byte;
+        for (int bit = 0; bit < 8; bit++)
+            value = (value >> 1) ^ (value & 1 ? 0x82F63B78u : 0);
+        table[byte] = value;
+    }
+    uint32_t crc = UINT32_MAX;
+    while (at < end)
+        crc = table[(crc ^ *at++) & 0xFF] ^ (crc >> 8);
+    return ~crc;
+}
+
+typedef struct {
+    long long position, next_offset, max_timestamp;
+    Py_ssize_t offset_slot, time_slot, open_count;
+    long long base_offset, end_offset;
+    int epoch, allows_gaps;
+    Py_buffer positions, offsets, timestamps, time_offsets, open;
+} Verification;
+
+static int is_commit_marker(const Batch *batch)
+{
+    Cursor record = records_of(batch);
+    int64_t unused, length;
+    const uint8_t *key;
+    return !(batch->attributes & CODEC) && take_varint(&record, 32, &unused) && take(&record, 1) != NULL &&
+           take_varint(&record, 64, &unused) && take_varint(&record, 32, &unused) &&
+           take_nullable(&record, &key, &length) && length == 4 && read_big(key, 4) == 1;
+}
+
+/* Updates the open transactions, pairs of a producer id and a first offset. Returns 0 to leave the batch to Python. */
+static int track_transaction(Verification *state, const Batch *batch)
+{
+    int64_t *entry = state->open.buf, *end = entry + 2 * state->open_count;
+    while (entry < end && entry[0] != batch->producer_id)
+        entry += 2;
+    if (batch->attributes & CONTROL) {
+        if (!is_commit_marker(batch))
+            return 0;
+        if (entry < end) {
+            memmove(entry, end - 2, 16);
+            state->open_count--;
+        }
+    } else if (entry == end) {
+        if (state->open_count == state->open.len / 16)
+            return 0;
+        entry[0] = batch->producer_id;
+        entry[1] = batch->base_offset;
+        state->open_count++;
+    }
+    return 1;
+}
+
+/* Returns 0, and changes nothing, unless the batch and its index entries are as expected. */
+static int verify_batch(Verification *state, const Batch *batch, Cursor rest, uint32_t table[256])
+{
+    if (batch->magic != 2 || (int32_t)read_big(batch->header + 12, 4) != state->epoch || batch->last_offset_delta < 0 ||
+        batch->base_offset < state->next_offset || batch->base_offset >= state->end_offset - batch->last_offset_delta)
+        return 0;
+    int64_t last_offset = batch->base_offset + batch->last_offset_delta;
+    if (batch->base_offset > state->next_offset &&
+        !(state->allows_gaps && rest.end - rest.at >= 8 && (int64_t)read_big(rest.at, 8) > last_offset))
+        return 0;
+    if (crc_of(batch->header + CRC_COVERS_FROM, rest.at, table) != read_big(batch->header + CRC_AT, 4))
+        return 0;
+    const int32_t *positions = state->positions.buf, *offsets = state->offsets.buf, *time_offsets = state->time_offsets.buf;
+    const int64_t *timestamps = state->timestamps.buf;
+    int64_t max_timestamp = Py_MAX(state->max_timestamp, batch->max_timestamp);
+    Py_ssize_t slot = state->offset_slot, time_slot = state->time_slot;
+    for (; slot < state->positions.len / 4 && positions[slot] <= state->position; slot++)
+        if (positions[slot] < state->position || offsets[slot] < batch->base_offset - state->base_offset)
+            return 0;
+    for (; time_slot < state->timestamps.len / 8 && time_offsets[time_slot] <= last_offset - state->base_offset; time_slot++)
+        if (timestamps[time_slot] != max_timestamp)
+            return 0;
+    if ((batch->attributes & TRANSACTIONAL) && !track_transaction(state, batch))
+        return 0;
+    state->position += rest.at - batch->header;
+    state->next_offset = last_offset + 1;
+    state->max_timestamp = max_timestamp;
+    state->offset_slot = slot;
+    state->time_slot = time_slot;
+    return 1;
+}
+
+PyDoc_STRVAR(verify_batches_doc, "verify_batches(data, progress, expected, *indexes, open) -> progress\n\n"
+                                 "Passes over the ordinary, intact batches at the start of the data.");
+
+static PyObject *verify_batches(PyObject *module, PyObject *args)
+{
+    (void)module;
+    Py_buffer data;
+    Verification s;
+    if (!PyArg_ParseTuple(args, "y*(LLLnnn)(LLip)y*y*y*y*w*", &data, &s.position, &s.next_offset, &s.max_timestamp,
+                          &s.offset_slot, &s.time_slot, &s.open_count, &s.base_offset, &s.end_offset, &s.epoch,
+                          &s.allows_gaps, &s.positions, &s.offsets, &s.timestamps, &s.time_offsets, &s.open))
+        return NULL;
+    if ((s.offset_slot | s.time_slot | s.open_count | s.next_offset | s.base_offset | s.end_offset) >= 0 &&
+        s.open_count <= s.open.len / 16 && s.offsets.len == s.positions.len && s.timestamps.len == 2 * s.time_offsets.len) {
+        Py_BEGIN_ALLOW_THREADS
+        uint32_t table[256] = {0};
+        Cursor rest = {data.buf, (const uint8_t *)data.buf + data.len};
+        Batch batch;
+        while (take_batch(&rest, &batch) && verify_batch(&s, &batch, rest, table))
+            ;
+        Py_END_ALLOW_THREADS
+    }
+    Py_buffer *held[] = {&data, &s.positions, &s.offsets, &s.timestamps, &s.time_offsets, &s.open};
+    for (size_t i = 0; i < sizeof held / sizeof *held; i++)
+        PyBuffer_Release(held[i]);
+    return Py_BuildValue("LLLnnn", s.position, s.next_offset, s.max_timestamp, s.offset_slot, s.time_slot, s.open_count);
+}

@@ -1,0 +1,73 @@
+"""The evidence that a log lacks records, and the one table that says what follows from it.
+
+A *hole* is a range of offsets that should be in a segment and is not intact. A gap in the offsets proves nothing,
+because compaction and `fsck --repair` leave gaps too.
+"""
+
+from __future__ import annotations
+
+from enum import Enum, auto
+from typing import Final, NamedTuple
+
+from protocol.errors import ApiError, ErrorCode
+
+
+class Evidence(Enum):
+    DAMAGED_BYTES = "the batches are damaged"
+    LOST_SEGMENT = "the segment file is missing or empty"
+    SHORTENED_SEGMENT = "the segment file has lost its end"
+    GAP = "the log skips them, and the topic is not compacted"
+    OTHER_EPOCH = "their leader epoch is not that of the checkpoint"
+    EARLIER_EPOCHS = "its first segments were gone when the node started"
+    LATER_CHECKPOINT = "they were synced before the node crashed"
+    LOST_FOLDER = "its folder was gone after the node crashed"
+
+
+class Verdict(Enum):
+    HOLE = auto()
+    """Reads stop there until another replica has filled it, or an operator has accepted the loss."""
+    COMPARE = auto()
+    """The log is served as it is, and corrected if another replica has a record for each of the offsets."""
+    REPORT = auto()
+    """The offsets are outside of the log, so replication decides. A replica that has to lead reports them."""
+
+
+VERDICTS: Final = {
+    Evidence.DAMAGED_BYTES: Verdict.HOLE,
+    Evidence.LOST_SEGMENT: Verdict.HOLE,
+    Evidence.SHORTENED_SEGMENT: Verdict.HOLE,
+    Evidence.GAP: Verdict.COMPARE,
+    Evidence.OTHER_EPOCH: Verdict.COMPARE,
+    # These rest on a checkpoint without a checksum, which may also be out of date.
+    Evidence.EARLIER_EPOCHS: Verdict.REPORT,
+    Evidence.LATER_CHECKPOINT: Verdict.REPORT,
+    Evidence.LOST_FOLDER: Verdict.REPORT,
+}
+
+
+class Defect(NamedTuple):
+    """Offsets that are missing or in doubt, and the bytes of the segment in their place. Both ends are exclusive."""
+
+    evidence: Evidence
+    start_offset: int
+    end_offset: int
+    position: int = 0
+    end_position: int = 0
+    problem: str = ""
+
+    @property
+    def is_hole(self) -> bool:
+        return VERDICTS[self.evidence] is Verdict.HOLE
+
+    def __str__(self) -> str:
+        problem = self.problem or self.evidence.value
+        if self.start_offset == self.end_offset:
+            return f"the bytes before offset {self.end_offset}: {problem}"
+        return f"the offsets {self.start_offset} to {self.end_offset - 1}: {problem}"
+
+
+class HoleError(ApiError):
+    """Clients retry after this code, and look for another leader. The log directory stays online."""
+
+    def __init__(self, cause: object) -> None:
+        super().__init__(ErrorCode.KAFKA_STORAGE_ERROR, f"this replica cannot read {cause}")

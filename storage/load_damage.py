@@ -1,0 +1,96 @@
+"""Finds the holes of a log while it is loaded. It reads batches only where something points to damage, and in the
+synced part of the segments that recovery reads anyway. The scrubber finds the rest."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+
+from protocol.errors import ApiError
+from storage.failures import CorruptLogError, repair_advice
+from storage.files import Files
+from storage.holes import Defect, Evidence
+from storage.leader_epochs import LeaderEpochs
+from storage.lost_segments import find_lost_segments, find_shortened_segments, mark_lost
+from storage.manifest import LogManifest
+from storage.segment import INDEX, LOG, TIME_INDEX, Segment, file_name
+from storage.verification import SegmentVerification
+
+
+class DamageSearch:
+    def __init__(
+        self, files: Files, directory: str, manifest: LogManifest | None, epochs: LeaderEpochs, *, is_compacted: bool
+    ) -> None:
+        """Without a manifest, not even an empty one, nobody will fill holes: they raise CorruptLogError."""
+        self._files = files
+        self._directory = directory
+        self._manifest = manifest
+        self._epochs = epochs
+        self._is_compacted = is_compacted
+        self.lost: list[int] = []
+        self._shortened: list[int] = []
+
+    def refuse_unless_repairable(self, problem: str) -> None:
+        if self._manifest is None:
+            raise CorruptLogError(self._directory, f"{problem}. {repair_advice(self._directory)}")
+
+    def inspect_files(self, names: Sequence[str], start_offset: int, *, is_clean: bool) -> None:
+        """`names` is the folder's content before any cleanup."""
+        self.lost = find_lost_segments(self._files, self._directory, names, start_offset, is_clean=is_clean)
+        for each in self.lost:
+            name = file_name(each, LOG)
+            self.refuse_unless_repairable(f"{name} is missing or empty, though its time index has entries")
+        if is_clean:
+            self._shortened = find_shortened_segments(self._files, self._directory, names, start_offset)
+        for each in self._shortened:
+            self.refuse_unless_repairable(f"{file_name(each, LOG)} ends before the last batch that its index names")
+
+    def mark_lost_segments(self, segments: Sequence[Segment], synced: range, now_ms: int) -> None:
+        """Adds the segments that only the manifest knows to `lost`, and leaves an empty file for each lost one."""
+        present = {each.base_offset: each for each in segments if each.size}
+        listed = () if self._manifest is None else self._manifest.segments
+        for base_offset in sorted({*self.lost, *listed} - present.keys()):
+            before = present.get(max((each for each in present if each < base_offset), default=-1))
+            after = present.get(min((each for each in present if each > base_offset), default=-1))
+            if base_offset not in self.lost:
+                if (after.base_offset if after else synced.stop) <= max(synced.start, base_offset):
+                    continue
+                with suppress(ApiError):
+                    if before is not None and before.find(base_offset) is not None:
+                        continue  # The folder is a copy from a broker with other segments.
+                self.lost.append(base_offset)
+            elif self._is_marked(base_offset):
+                continue
+            mark_lost(self._files, self._directory, base_offset, after.modified_ms() if after else now_ms)
+
+    def _is_marked(self, base_offset: int) -> bool:
+        log, index = (f"{self._directory}/{file_name(base_offset, suffix)}" for suffix in (LOG, INDEX))
+        return self._files.exists(log) and self._files.exists(index) and not self._files.file_size(index)
+
+    def is_suspect(self, segment: Segment, suffixes: set[str]) -> bool:
+        known = () if self._manifest is None else self._manifest.with_holes
+        return segment.base_offset in (*self.lost, *self._shortened, *known) or not {INDEX, TIME_INDEX} <= suffixes
+
+    def find_holes(self, segment: Segment, end_offset: int | None, synced_end: int, *, is_short: bool = False) -> None:
+        """Sets the holes that begin below `synced_end`. Later damage may be a torn write, which recovery cuts off.
+        `end_offset` is None if the segment may have had records beyond the synced ones."""
+        if self._manifest is None:
+            return
+        size, base_offset = segment.size, segment.base_offset
+        check = SegmentVerification(
+            segment.file(), size, base_offset, end_offset, self._epochs, is_compacted=self._is_compacted
+        ).run()
+        for gap in check.doubts if end_offset is None and not check.holes else ():
+            # Nothing follows that could confirm an offset beyond the synced ones.
+            if gap.start_offset < synced_end < gap.end_offset and gap.evidence is Evidence.GAP:
+                segment.holes = (Defect(Evidence.DAMAGED_BYTES, gap.start_offset, synced_end, gap.position, size),)
+                return
+        holes, end_offset = check.holes, end_offset or synced_end
+        if holes and holes[-1].end_position == size:
+            holes[-1] = holes[-1]._replace(end_offset=max(end_offset, check.next_offset))
+        elif check.next_offset < end_offset:
+            was_short = base_offset in self._manifest.without_end
+            if is_short or was_short or base_offset in (*self.lost, *self._shortened):
+                evidence = Evidence.SHORTENED_SEGMENT if size else Evidence.LOST_SEGMENT
+                holes.append(Defect(evidence, check.next_offset, end_offset, size, size))
+        segment.holes = tuple(each for each in holes if each.start_offset < synced_end)

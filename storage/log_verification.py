@@ -1,0 +1,114 @@
+"""Verifies the segments of an open log. This only reads, and works on any thread."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import NamedTuple
+
+from protocol.errors import DecodeError
+from storage import transaction_index
+from storage.checkpoints import EpochEntry
+from storage.holes import Defect, Evidence, HoleError
+from storage.leader_epochs import LeaderEpochs
+from storage.log import Log
+from storage.offset_index import CorruptIndexError, OffsetIndex
+from storage.readable_log import floor_of
+from storage.segment import INDEX, TIME_INDEX, TRANSACTION_INDEX, Segment
+from storage.time_index import TimeIndex
+from storage.transaction_index import AbortedTransaction
+from storage.uncached_file import open_uncached
+from storage.verification import SegmentVerification
+
+
+class SegmentReport(NamedTuple):
+    holes: list[Defect]
+    doubts: list[Defect]
+    has_wrong_indexes: bool
+    aborted: list[AbortedTransaction]
+    """What the transaction index should have."""
+
+
+class LogVerifier:
+    """Remembers the open transactions from one segment to the next."""
+
+    def __init__(self, log: Log, *, bypasses_cache: bool = False) -> None:
+        self._log = log
+        self._bypasses_cache = bypasses_cache
+        self._previous: Segment | None = None
+        self._open: dict[int, int] | None = None
+        """The transactions at the end of the previous segment; None if a hole hides them."""
+        self.report = SegmentReport([], [], False, [])
+
+    def require_intact(self, segment: Segment, end_offset: int) -> None:
+        """Raises HoleError if compacting or copying the closed segment would make its damage permanent."""
+        deque(self.steps(segment, segment.size, end_offset), 0)
+        if self.report.holes or self.report.has_wrong_indexes:
+            self._log.suspect(segment.base_offset)
+            raise HoleError(self.report.holes[0] if self.report.holes else f"the indexes of {segment.path()}")
+
+    def steps(self, segment: Segment, size: int, end_offset: int) -> Iterator[int]:
+        """Yields numbers of read bytes, and then sets `report`. The segment may also be one that will replace another.
+        Without a producer snapshot at its start, earlier segments are read too."""
+        segments = self._log.segments
+        first = number = floor_of(segments, segment.base_offset)
+        while not self._find_open_transactions(segments, first):
+            first -= 1
+        for earlier, following in zip(segments[first:number], segments[first + 1 : number + 1], strict=True):
+            yield from self._verify(earlier, earlier.size, following.base_offset)
+        yield from self._verify(segment, size, end_offset)
+
+    def _find_open_transactions(self, segments: list[Segment], number: int) -> bool:
+        # A snapshot names transactions that compaction has removed since, with their markers.
+        if not self._log.may_have_gaps:
+            with suppress(FileNotFoundError, DecodeError):
+                producers = self._log.producer_state.snapshots.read(segments[number].base_offset)
+                firsts = ((each.producer_id, each.current_txn_first_offset) for each in producers)
+                self._open = {producer_id: first for producer_id, first in firsts if first is not None}
+                return True
+        if number == 0:
+            self._open = {}
+        return number == 0 or segments[number - 1] is self._previous
+
+    def _verify(self, segment: Segment, size: int, end_offset: int) -> Iterator[int]:
+        log, known_open, is_closed = self._log, self._open, not segment.is_active and size == segment.size
+        self._previous, self._open = segment if is_closed else None, None
+        stored = [each for each in segment.aborted if each.last_offset < end_offset or is_closed]
+        try:
+            file = open_uncached(log.files, segment.path()) if self._bypasses_cache else segment.file()
+        except FileNotFoundError:
+            self.report = SegmentReport([Defect(Evidence.LOST_SEGMENT, segment.base_offset, end_offset)], [], False, [])
+            return
+        epochs = LeaderEpochs(EpochEntry(*each) for each in log.leader_epochs.snapshot())
+        check = SegmentVerification(file, size, segment.base_offset, end_offset, epochs, is_compacted=log.may_have_gaps)
+        complete_from = max(log.segments[0].base_offset, log.first_dirty_offset or 0)
+        check.expect_transactions(known_open or {}, stored, complete_from if known_open is not None else end_offset)
+        indexes = self._read_indexes(segment, end_offset)
+        if indexes is not None:
+            check.expect_indexes(*indexes)
+        yield from check.steps()
+        # The batches that are left do not show that the end of the file is missing.
+        holes = check.holes
+        if not (holes and holes[-1].end_position == size):
+            holes += [each for each in segment.holes if each.position == size]
+        if known_open is not None and not holes:
+            self._open = check.open_transactions
+        is_wrong = (
+            indexes is None
+            or check.has_wrong_entries
+            or check.aborted != stored
+            or (is_closed and indexes[1].last_entry[0] != check.max_timestamp)
+        )
+        self.report = SegmentReport(holes, [] if holes else check.doubts, is_wrong and not holes, check.aborted)
+
+    def _read_indexes(self, segment: Segment, end_offset: int) -> tuple[OffsetIndex, TimeIndex] | None:
+        """Returns None if a file is missing or cannot be right."""
+        if segment.is_active or segment.awaits_seal or not segment.size:
+            return segment.offset_index.truncated_to(end_offset), segment.time_index.truncated_to(end_offset)
+        files, base_offset, path = self._log.files, segment.base_offset, segment.path(TRANSACTION_INDEX)
+        with suppress(FileNotFoundError, CorruptIndexError):
+            if (files.read_bytes(path) if files.exists(path) else b"") == transaction_index.encode(segment.aborted):
+                offsets = OffsetIndex.decode(base_offset, files.read_bytes(segment.path(INDEX)), segment.size)
+                return offsets, TimeIndex.decode(base_offset, files.read_bytes(segment.path(TIME_INDEX)))
+        return None

@@ -1,0 +1,89 @@
+"""The manifest of a log directory: which segments its logs have, and where the logs start, with a checksum.
+
+Kafka's files do not show that a segment was deleted together with its indexes, or that a digit of a checkpoint has
+changed. A leader with such damage would make its followers delete their copies.
+
+The manifest is written with the checkpoints. It lists only synced segments, and the `.deleted` file of a segment stays
+until a manifest without it is on disk. So a listed segment without either file is lost. Apache Kafka and older releases
+do not update the manifest, so it counts only if the broker has not registered again since it was written.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Collection, Iterable, Mapping
+from typing import Final
+
+import msgspec
+
+from protocol.extensions.files import SEGMENT_MANIFEST
+from protocol.ids import TopicPartition, Uuid
+from protocol.records.crc import crc32c
+from storage.files import Files
+from storage.segment import DELETED, LOG, SWAP, file_name
+
+logger = logging.getLogger(__name__)
+
+NO_EPOCH: Final = -1
+_CRC_BYTES: Final = 4
+
+
+class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """Segments are given by base offset. A later release may only append fields, with defaults."""
+
+    topic_id: Uuid | None = None
+    start_offset: int = 0
+    """As in the checkpoint: 0 if the first segment implies it."""
+    segments: tuple[int, ...] = ()
+    with_aborts: tuple[int, ...] = ()
+    with_holes: tuple[int, ...] = ()
+    without_end: tuple[int, ...] = ()
+    """The segments with a hole that their bytes do not show."""
+    replay_offset: int | None = None
+    is_being_recopied: bool = False
+    """See `Log` for these two."""
+
+    def without_deleted(self, names: Collection[str]) -> LogManifest:
+        """Drops the segments that the node itself was deleting or replacing. `names` are those in the log's folder."""
+        is_swapping = any(name.endswith(SWAP) for name in names)
+
+        def keep(segments: tuple[int, ...]) -> tuple[int, ...]:
+            return tuple(each for each in segments if not is_swapping and file_name(each, LOG + DELETED) not in names)
+
+        return msgspec.structs.replace(
+            self, segments=keep(self.segments), with_aborts=keep(self.with_aborts), without_end=keep(self.without_end)
+        )
+
+
+def read_manifest(files: Files, directory: str) -> tuple[int, dict[TopicPartition, LogManifest]]:
+    """Returns the broker epoch, and the logs."""
+    path = f"{directory}/{SEGMENT_MANIFEST}"
+    if not files.exists(path):
+        return NO_EPOCH, {}
+    data = files.read_bytes(path)
+    body = data[_CRC_BYTES:]
+    if not body or crc32c(body) != int.from_bytes(data[:_CRC_BYTES]):
+        logger.warning("%s does not match its checksum; it is written again", path)
+        return NO_EPOCH, {}
+    return msgspec.msgpack.decode(body, type=tuple[int, dict[TopicPartition, LogManifest]])
+
+
+def write_manifest(files: Files, directory: str, broker_epoch: int, logs: Mapping[TopicPartition, LogManifest]) -> None:
+    """A manifest that cannot be replaced is removed, because a stale one would report losses."""
+    path = f"{directory}/{SEGMENT_MANIFEST}"
+    if logs:
+        body = msgspec.msgpack.encode((broker_epoch, logs))
+        try:
+            return files.write_atomically(path, crc32c(body).to_bytes(_CRC_BYTES) + body)
+        except OSError as error:
+            logger.debug("%s cannot be written: %s", path, error)  # The checkpoints report the disk's trouble.
+    if files.exists(path):
+        files.remove(path)
+        files.sync_dir(directory)
+
+
+def forget_logs(files: Files, directory: str, names: Iterable[TopicPartition]) -> None:
+    """For tools that change the logs of a stopped node."""
+    broker_epoch, logs = read_manifest(files, directory)
+    if [logs.pop(name) for name in names if name in logs]:
+        write_manifest(files, directory, broker_epoch, logs)

@@ -1,0 +1,79 @@
+"""Writes the repaired copy of a closed segment, which then replaces it as a compacted one would.
+
+Nothing is patched in place: a crash leaves the old segment or the new one, and bad sectors are not used again. All of
+this blocks on the disk.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import Final
+
+from protocol.wire import Buffer
+from storage.failures import DiskFullError
+from storage.holes import Defect
+from storage.log import Log
+from storage.log_verification import LogVerifier
+from storage.segment import CLEANED, Segment
+from storage.uncached_file import open_uncached
+
+COPIED_BYTES: Final = 1 << 20
+RESERVES_KEPT: Final = 4
+"""People delete segments because the disk is full. A repair must not fill it again."""
+
+
+class BadCopyError(Exception):
+    """The copy has new damage when it is read back."""
+
+
+class SegmentCopy:
+    def __init__(self, log: Log, old: Segment, end_offset: int) -> None:
+        self._log = log
+        self._old = old
+        self._end_offset = end_offset
+        self.new = log.segment_at(old.base_offset, 0)
+        self.new.ending = CLEANED
+
+    def create(self) -> None:
+        self._check_space(self._old.size)
+        self._log.files.open(self.new.path(), exclusive=True).close()
+
+    def _check_space(self, size: int) -> None:
+        space = self._log.space
+        total, free = space.measure()
+        if total > 0 and free - size < RESERVES_KEPT * space.reserved_bytes:
+            raise DiskFullError(space.path, "too little space is free for a repaired copy of the segment")
+
+    def append(self, data: Buffer) -> None:
+        self._check_space(len(data))
+        self.new.size += self.new.file().pwritev([data], self.new.size)
+
+    def keep(self, position: int, end: int) -> None:
+        """Copies bytes of the old segment. Those beyond the end of a shortened file become zeros."""
+        if position < end:
+            file = open_uncached(self._log.files, self._old.path())
+            for start in range(position, end, COPIED_BYTES):
+                size = min(COPIED_BYTES, end - start)
+                self.append(file.pread(size, start).ljust(size, b"\0"))
+
+    def keep_defect(self, defect: Defect) -> None:
+        position = self.new.size
+        self.keep(defect.position, defect.end_position)
+        if defect.is_hole:
+            self.new.holes += (defect._replace(position=position, end_position=self.new.size),)
+
+    def finish(self) -> None:
+        """Syncs the copy, reads it back from the disk, and writes its indexes."""
+        old, new = self._old, self.new
+        new.file().sync()
+        new.rebuild_indexes()
+        new.aborted = old.aborted
+        verifier = LogVerifier(self._log, bypasses_cache=True)
+        deque(verifier.steps(new, new.size, self._end_offset), 0)
+        for hole in verifier.report.holes:
+            if all(each.position != hole.position for each in new.holes):
+                raise BadCopyError(f"the repaired copy was read back with damage in {hole}")
+        if not new.holes:
+            new.aborted = verifier.report.aborted
+        new.seal(sync=True)
+        self._log.files.set_modified_ms(new.path(), old.modified_ms())

@@ -1,0 +1,58 @@
+"""Reads a file from the disk itself. A buffered read would check the page cache instead, and evict useful pages."""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import mmap
+import os
+from contextlib import suppress
+from typing import Final
+
+from storage.files import File, Files, PositionalReader
+
+BLOCK_BYTES: Final = 4096
+_UNREADABLE: Final = frozenset({errno.EIO, errno.EBADMSG, errno.ENODATA})
+
+
+def open_uncached(files: Files, path: str) -> PositionalReader:
+    file = files.open(path)
+    if file.fileno() < 0:
+        return file  # A simulated disk has no cache.
+    with suppress(OSError):  # Some file systems, such as tmpfs, have only buffered reads.
+        if hasattr(os, "O_DIRECT"):
+            fcntl.fcntl(file.fileno(), fcntl.F_SETFL, os.O_DIRECT)
+        elif hasattr(fcntl, "F_NOCACHE"):
+            fcntl.fcntl(file.fileno(), fcntl.F_NOCACHE, 1)
+    return _AlignedReader(file)
+
+
+class _AlignedReader:
+    """Returns zeros for blocks that the disk cannot read, so that only the batches in them count as damaged."""
+
+    def __init__(self, file: File) -> None:
+        self._file = file
+        self._buffer = memoryview(b"")
+
+    def pread(self, size: int, offset: int) -> bytes:
+        skipped = offset % BLOCK_BYTES
+        length = -(-(skipped + size) // BLOCK_BYTES) * BLOCK_BYTES
+        if len(self._buffer) < length:
+            self._buffer = memoryview(mmap.mmap(-1, length + BLOCK_BYTES))
+        count = self._read(self._buffer[:length], offset - skipped)
+        return bytes(self._buffer[skipped : min(count, skipped + size)])
+
+    def _read(self, buffer: memoryview, offset: int) -> int:
+        try:
+            return os.preadv(self._file.fileno(), (buffer,), offset)
+        except OSError as error:
+            if error.errno == errno.EINVAL:  # The file system needs larger blocks.
+                fcntl.fcntl(self._file.fileno(), fcntl.F_SETFL, 0)
+                return self._file.pread_into(buffer, offset)
+            if error.errno not in _UNREADABLE:
+                raise
+        if len(buffer) > BLOCK_BYTES:
+            starts = range(0, len(buffer), BLOCK_BYTES)
+            return sum(self._read(buffer[start : start + BLOCK_BYTES], offset + start) for start in starts)
+        buffer[:] = bytes(BLOCK_BYTES)
+        return BLOCK_BYTES

@@ -1,0 +1,162 @@
+"""Verifies a segment: its batches, and its three indexes against them. This only reads, and works on any thread.
+
+Ordinary batches take a fast path in C. It stops before anything unusual, which `BatchChain` and `_add` then judge.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections import deque
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from itertools import chain
+from typing import Final, Self
+
+from protocol.errors import DecodeError
+from protocol.records.batch import CURRENT_MAGIC, RecordBatch
+from protocol.records.control import ControlRecordType, decode_control_key
+from protocol.records.native import native as _native
+from storage.batch_chain import CHUNK_BYTES, BatchChain
+from storage.files import PositionalReader
+from storage.holes import Defect, Evidence
+from storage.leader_epochs import LeaderEpochs
+from storage.offset_index import RELATIVE_OFFSET_MAX, OffsetIndex
+from storage.time_index import NO_TIMESTAMP, TimeIndex
+from storage.transaction_index import AbortedTransaction
+
+DOUBTS_MAX: Final = 8
+"""More gaps in one segment are the work of compaction, and more epochs in doubt point to a wrong checkpoint."""
+_NEW_TRANSACTIONS: Final = array("q", bytes(16 * 64))
+"""Room for the transactions that begin during one call of the fast path."""
+
+
+class SegmentVerification:
+    def __init__(
+        self,
+        file: PositionalReader,
+        size: int,
+        base_offset: int,
+        end_offset: int | None,
+        epochs: LeaderEpochs,
+        *,
+        is_compacted: bool = True,
+    ) -> None:
+        self._chain = BatchChain(file, size, base_offset, end_offset)
+        self._base_offset = base_offset
+        self._end_offset = end_offset
+        self._epochs = epochs
+        self._is_compacted = is_compacted
+        self._offset_index, self._time_index = OffsetIndex(base_offset), TimeIndex(base_offset)
+        self._offset_slot = self._time_slot = 0
+        self._stored_aborted: dict[int, AbortedTransaction] = {}
+        self._complete_from = 0
+        self.holes: list[Defect] = []
+        self.doubts: list[Defect] = []
+        """The defects to compare with other replicas."""
+        self.max_timestamp = NO_TIMESTAMP
+        self.has_wrong_entries = False
+        """Concerns the offset index and the time index. Like the next two, it means nothing if there are holes."""
+        self.aborted: list[AbortedTransaction] = []
+        self.open_transactions: dict[int, int] = {}
+        """The first offset by producer id."""
+
+    def expect_indexes(self, offset_index: OffsetIndex, time_index: TimeIndex) -> None:
+        self._offset_index, self._time_index = offset_index, time_index
+
+    def expect_transactions(
+        self, open_at_start: dict[int, int], stored: Sequence[AbortedTransaction], complete_from: int
+    ) -> None:
+        """Below `complete_from`, the first batches of a transaction may be deleted, so a stored entry is believed."""
+        self.open_transactions = dict(open_at_start)
+        self._stored_aborted = {each.last_offset: each for each in stored}
+        self._complete_from = complete_from
+
+    @property
+    def next_offset(self) -> int:
+        return self._chain.next_offset
+
+    def run(self) -> Self:
+        deque(self.steps(), 0)
+        return self
+
+    def steps(self) -> Iterator[int]:
+        """Yields the number of newly read bytes, about once per megabyte."""
+        batches, expected, reported = self._chain, self._base_offset, 0
+        for found in batches.with_holes(epoch_at=self._epochs.epoch_for_offset):
+            if isinstance(found, Defect):
+                self.holes.append(found)
+                expected = found.end_offset
+                continue
+            if found.magic == CURRENT_MAGIC:  # A compressed message of an old format shows only its last offset.
+                self._doubt(Defect(Evidence.GAP, expected, found.base_offset, found.position, found.position))
+            self._add(found)
+            if _native is not None and found.magic == CURRENT_MAGIC:
+                self._take_fast_path(found)
+            expected = batches.next_offset
+            if batches.position - reported >= CHUNK_BYTES // 2:
+                yield batches.position - reported
+                reported = batches.position
+        self._doubt(Defect(Evidence.GAP, expected, self._end_offset or 0, batches.position, batches.position))
+        if len(self.doubts) > DOUBTS_MAX:
+            self.doubts = []
+        self.has_wrong_entries |= self._offset_slot < len(self._offset_index) or self._time_slot < len(self._time_index)
+        yield batches.position - reported
+
+    def _doubt(self, defect: Defect) -> None:
+        if defect.start_offset < defect.end_offset and not self._is_compacted and len(self.doubts) <= DOUBTS_MAX:
+            self.doubts.append(defect)
+
+    def _add(self, batch: RecordBatch) -> None:
+        position, offsets, times = batch.position, self._offset_index, self._time_index
+        if self._epochs.epoch_for_offset(batch.base_offset) not in (None, batch.partition_leader_epoch):
+            self._doubt(
+                Defect(Evidence.OTHER_EPOCH, batch.base_offset, batch.next_offset, position, position + batch.size)
+            )
+        self.max_timestamp = max(self.max_timestamp, batch.max_timestamp)
+        first, last = batch.base_offset - self._base_offset, batch.last_offset - self._base_offset
+        # An entry by Apache Kafka may have the position of one batch, and the offset of a later one.
+        while (slot := self._offset_slot) < len(offsets) and offsets.positions[slot] <= position:
+            self.has_wrong_entries |= offsets.positions[slot] < position or offsets.relative_offsets[slot] < first
+            self._offset_slot += 1
+        while (slot := self._time_slot) < len(times) and times.relative_offsets[slot] <= last:
+            self.has_wrong_entries |= times.timestamps[slot] != self.max_timestamp
+            self._time_slot += 1
+        if batch.is_control:
+            with suppress(DecodeError):
+                self._end_transaction(batch)
+        elif batch.is_transactional:
+            self.open_transactions.setdefault(batch.producer_id, batch.base_offset)
+
+    def _end_transaction(self, marker: RecordBatch) -> None:
+        first_offset = self.open_transactions.pop(marker.producer_id, None)
+        if not any(decode_control_key(record.key) == ControlRecordType.ABORT for record in marker.records()):
+            return
+        offset = marker.last_offset
+        stable_offset = min(self.open_transactions.values(), default=offset + 1)
+        stored = self._stored_aborted.get(offset)
+        if stored is not None and stored.producer_id == marker.producer_id:
+            if stored.first_offset < min(self._complete_from, offset if first_offset is None else first_offset):
+                first_offset = stored.first_offset
+            if stored.decided_up_to <= stable_offset:
+                stable_offset = stored.last_stable_offset
+        if first_offset is not None:
+            self.aborted.append(AbortedTransaction(marker.producer_id, first_offset, offset, stable_offset))
+
+    def _take_fast_path(self, last: RecordBatch) -> None:
+        batches, offsets, times = self._chain, self._offset_index, self._time_index
+        end_offset = self._end_offset or self._base_offset + RELATIVE_OFFSET_MAX
+        epoch_end = self._epochs.end_offset_for(last.partition_leader_epoch, end_offset).offset
+        if epoch_end >= last.next_offset:
+            end_offset = min(end_offset, epoch_end)
+        if batches.next_offset >= end_offset:
+            return
+        table = array("q", chain.from_iterable(self.open_transactions.items())) + _NEW_TRANSACTIONS
+        slots = self._offset_slot, self._time_slot, len(self.open_transactions)
+        progress = _native.verify_batches(
+            batches.buffered,
+            (batches.position, batches.next_offset, self.max_timestamp, *slots),
+            (self._base_offset, end_offset, last.partition_leader_epoch, self._is_compacted),
+            *(offsets.positions, offsets.relative_offsets, times.timestamps, times.relative_offsets, table),
+        )
+        batches.position, batches.next_offset, self.max_timestamp, self._offset_slot, self._time_slot, count = progress
+        self.open_transactions = dict(zip(table[: 2 * count : 2], table[1 : 2 * count : 2], strict=True))

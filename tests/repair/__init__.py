@@ -1,0 +1,1 @@
+"""Damaged replicas on whole nodes, in virtual time unless a file says otherwise."""
