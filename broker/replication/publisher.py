@@ -286,6 +286,9 @@ class ReplicaPublisher:
             replica.become_leader(registration, self._clock.monotonic())
         else:
             replica.become_follower(registration)
+            missing = replica.log.missing
+            if missing is not None and registration.has_leader and replica.log.log_end_offset < missing.end_offset:
+                replica.log.missing = None  # It copies its lost end from the leader.
             fetchers.follow(replica)
 
     def _host_existing(self, wanted: _LocalPartition) -> bool:

@@ -97,6 +97,25 @@ async def test_a_coordinator_repairs_its_log_before_it_loads(cluster):
     assert await cluster.group().awaited_offsets([0], is_stable=True) == {0: 1}
 
 
+@pytest.mark.parametrize("node", [1, 2, 3])
+@on_cluster()
+async def test_a_folder_that_is_copied_again_after_a_crash_of_all_is_not_reported(cluster, node):
+    await cluster.fill()
+    await cluster.crash(loses_power=False)
+    cluster.nodes[node].disk.remove_tree("/data/events-0")
+    await cluster.boot(*(each for each in cluster.nodes if each != node), node, pause_s=2)
+    await cluster.until_healthy()
+    await asyncio.sleep(6)
+    assert await cluster.read() == VALUES and not cluster.safeguards(node)
+
+
+@on_cluster(1)
+async def test_damaged_leader_epochs_are_written_again_at_the_start(cluster):
+    await cluster.fill()
+    await cluster.damage("killed", lambda: cluster.folder(1).change(0, lambda _: bytes(8), "-checkpoint"))
+    assert cluster.nodes[1].disk.read_bytes("/data/events-0/leader-epoch-checkpoint") == b"0\n1\n0 0\n"
+
+
 @on_cluster()
 async def test_the_last_replica_to_stop_has_lost_its_folder(cluster):
     await cluster.fill()
