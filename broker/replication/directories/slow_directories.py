@@ -21,8 +21,10 @@ from broker.environment.environment import Clock, Executor, ThreadWaits
 
 SLOW_WRITE_S: Final = 0.02
 SUSPECT_FOR_S: Final = 30.0
+SLOW_FOR_FACTOR: Final = 10
 SLOW_FOR_S: Final = 5.0
-"""How long a directory counts as slow after its last slow write."""
+"""Each slow write keeps its directory slow for SLOW_FOR_FACTOR times its duration more, up to this time ahead. A small
+write costs three times the CPU time on the thread, so one brief stall must not cause seconds of that."""
 WAITS_SAMPLE_S: Final = 0.001
 """How long a reading of the loop's waits is reused. It takes longer than a small write, and the error is at most
 this."""
@@ -72,15 +74,19 @@ class SlowDirectories:
         now_s = self._clock.monotonic()
         if now_s - before_s > SLOW_WRITE_S:
             is_slow = waits is not None and _waited_for_disk(now_s - before_s, waits, self._read_waits())
-            self.took_long(log_dir, now_s, is_slow=is_slow)
+            self.took_long(log_dir, now_s - before_s, is_slow=is_slow)
 
-    def took_long(self, log_dir: str, now_s: float, *, is_slow: bool) -> None:
+    def took_long(self, log_dir: str, took_s: float, *, is_slow: bool) -> None:
+        now_s = self._clock.monotonic()
         if is_slow:
-            self.slow[log_dir] = now_s + SLOW_FOR_S
+            until_s = max(now_s, self.slow.get(log_dir, now_s)) + SLOW_FOR_FACTOR * took_s
+            self.slow[log_dir] = min(until_s, now_s + SLOW_FOR_S)
         self.suspects[log_dir] = now_s + SUSPECT_FOR_S
 
     def is_slow(self, log_dir: str) -> bool:
-        return _is_until(self.slow, log_dir, self._clock.monotonic())
+        """Also drops the other expired entries, because any entry turns the fast path for Produce off."""
+        now_s = self._clock.monotonic()
+        return log_dir in [each for each in list(self.slow) if _is_until(self.slow, each, now_s)]
 
 
 def _is_until(until: dict[str, float], log_dir: str, now_s: float) -> bool:
@@ -137,7 +143,7 @@ class DirectoryThread:
         self._lane.run(self._do, tuple(self._waiting)).add_done_callback(self._on_done)
 
     def _do(self, works: tuple[_Work, ...]) -> tuple[list[WorkResult], float]:
-        """Runs work on the thread for up to STRETCH_S. Returns the results, and the time of the last slow write or
+        """Runs work on the thread for up to STRETCH_S. Returns the results, and the duration of a slow write or
         0."""
         outcomes: list[WorkResult] = []
         slow_s = 0.0
@@ -151,7 +157,7 @@ class DirectoryThread:
                 outcomes.append(WorkResult(None, error))
             now_s = self._clock.monotonic()
             if now_s - before_s > SLOW_WRITE_S and _waited_for_disk(now_s - before_s, waits, self._read_waits()):
-                slow_s = now_s
+                slow_s = now_s - before_s
             if now_s >= end_s:
                 break
         return outcomes, slow_s

@@ -136,3 +136,15 @@ async def test_jobs_that_will_not_run_are_notified(thread: DirectoryThread, hops
     thread.run(lambda: 1, outcomes.append)
     await thread.finish()
     assert outcomes == [None]
+
+
+@pytest.mark.parametrize(("writes_s", "slow_for_s"), [([0.03], 0.3), ([0.03] * 4, 1.2), ([60], 5)])
+def test_the_time_on_the_thread_follows_the_time_that_writes_have_lost(
+    times: Times, slow: SlowDirectories, writes_s: list[float], slow_for_s: float
+) -> None:
+    for took_s in writes_s:
+        slow.took_long("d", took_s, is_slow=True)
+    times.now_s += slow_for_s - 0.01
+    assert slow.is_slow("d")
+    times.now_s += 0.02
+    assert not slow.is_slow("other") and not slow.slow, "a directory without further writes recovers too"

@@ -62,6 +62,7 @@ def disk(monkeypatch: pytest.MonkeyPatch) -> SlowDisk:
             made.wait()
         return pwritev(file, buffers, offset)
 
+    monkeypatch.setattr("broker.replication.directories.slow_directories.SLOW_FOR_FACTOR", 1000)
     replace_writes(monkeypatch, slow)
     return made
 
