@@ -425,11 +425,12 @@ class TransactionShard:
     def _on_completed(self, pending: PendingMarkers) -> None:
         del self.completing[pending.transactional_id]
         self._counters.count_completed(pending.is_commit)
+        pending.release_waiting()
         if pending.on_completed is not None:
             pending.on_completed()
 
     def _complete_now(self, pending: PendingMarkers) -> None:
-        # This is done at once, because the producer has to repeat all its requests until then.
+        # This is done at once, because the producer's next transaction waits for it.
         self._timers.run(_completion_key(pending), partial(self._complete, pending))
 
     def _schedule_completion(self, pending: PendingMarkers, delay_ms: int) -> None:
@@ -451,6 +452,8 @@ class TransactionShard:
             else:
                 self._after_sync(pending, (self.topic_partition,), self._on_completed)
 
+        if not pending.is_synced:
+            pending.release_waiting()  # Their records follow this one, and are replicated together with it.
         return CoordinatorResult(None, self._records(complete_end(transaction, now_ms)), saw=(), on_done=on_done)
 
     # ---- timeouts and expiry

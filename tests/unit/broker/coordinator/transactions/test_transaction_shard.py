@@ -10,6 +10,7 @@ import pytest
 from broker.coordinator.runtime.shard_context import LOAD_WAIT_MAX_S
 from broker.coordinator.transactions.listing import ListFilter, states_of
 from broker.coordinator.transactions.transaction import ProducerIdAndEpoch, TransactionState
+from broker.coordinator.transactions.transaction_coordinator import MARKER_WAIT_S, MARKER_WAITERS_MAX
 from broker.coordinator.transactions.transaction_shard import RETRY_MS, ProducerReply
 from protocol.coordinator.transaction import TransactionLogValue
 from protocol.errors import ErrorCode
@@ -49,7 +50,7 @@ async def test_a_transaction_from_beginning_to_end() -> None:
     (pending,) = bench.markers.sent
     assert (pending.producer_id, pending.epoch, pending.is_commit, pending.transaction_version) == (P, 1, True, 2)
     assert pending.remaining == {A, B} and pending.coordinator_epoch() == 3
-    assert now(bench.init()).error == now(bench.add((P, 1), A)) == ErrorCode.CONCURRENT_TRANSACTIONS
+    assert now(bench.init()).error == ErrorCode.CONCURRENT_TRANSACTIONS
     bench.complete()
     assert bench.transaction().state is COMPLETE_COMMIT and not bench.shard.completing
     assert [(each.transaction_status, each.producer_epoch) for each in values(bench)] == [
@@ -438,3 +439,39 @@ def test_state_names_in_a_filter() -> None:
     assert states_of([]) == (None, [])
     assert states_of(["Ongoing", "ongoing", "Dead", "?", "?"]) == (frozenset({ONGOING}), ["ongoing", "?"])
     assert states_of(["Dead"]) == (frozenset(), [])
+
+
+# ---- the next transaction
+
+
+async def committing() -> Bench:
+    bench = await started()
+    now(bench.init())
+    now(bench.add((P, 0), A))
+    now(bench.end((P, 0)))
+    return bench
+
+
+async def test_the_next_transaction_waits_for_the_markers() -> None:
+    bench = await committing()
+    waiting = [bench.add((P, 1), B) for _ in range(MARKER_WAITERS_MAX)]
+    assert now(bench.add((P, 1), B)) == ErrorCode.CONCURRENT_TRANSACTIONS
+    await asyncio.sleep(0)
+    assert not any(each.done() for each in waiting)
+    bench.complete()
+    assert set(await asyncio.gather(*waiting)) == {ErrorCode.NONE}
+    assert (bench.transaction().state, bench.transaction().partitions) == (ONGOING, {B})
+
+
+async def test_late_markers_are_waited_for_only_once() -> None:
+    bench = await committing()
+    waiting = bench.add((P, 1), B)
+    bench.time.pass_ms(round(MARKER_WAIT_S * 1000) + 1)
+    assert await waiting == now(bench.add((P, 1), B)) == ErrorCode.CONCURRENT_TRANSACTIONS
+
+
+async def test_the_wait_for_markers_ends_with_the_shard() -> None:
+    bench = await committing()
+    waiting = bench.add((P, 1), B)
+    bench.coordinator.shutdown()
+    assert await waiting == ErrorCode.NOT_COORDINATOR
