@@ -11,11 +11,30 @@ from collections.abc import Mapping
 from typing import Final
 
 from common.version import __version__
-from protocol.apis import API_VERSIONS, APIS, request_header_version, response_class, response_header_version
+from protocol.apis import (
+    API_VERSIONS,
+    APIS,
+    request_class,
+    request_header_version,
+    response_class,
+    response_header_version,
+)
 from protocol.errors import DecodeError, ErrorCode
 from protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from protocol.messages.header import RequestHeader, ResponseHeader
-from protocol.schema import Buffer, Message, UnsupportedVersionError, decode, decode_prefix, encode, encode_parts
+from protocol.records.native import native
+from protocol.schema import (
+    MESSAGE_BYTES_MAX,
+    Buffer,
+    Message,
+    UnsupportedVersionError,
+    decode,
+    decode_prefix,
+    decoder_of,
+    encode,
+    encode_parts,
+    table_of,
+)
 
 OLDEST_API_VERSIONS: Final = 0
 NEWEST_API_VERSIONS: Final = 4
@@ -26,6 +45,8 @@ Ranges = Mapping[int, tuple[int, int]]
 BEFORE_AGREEMENT: Final[Ranges] = {API_VERSIONS: (OLDEST_API_VERSIONS, NEWEST_API_VERSIONS)}
 
 _SIZE: Final = struct.Struct(">i")
+_REQUEST_START: Final = struct.Struct(">ihhi")
+"""The size, API key, version and correlation id."""
 _PLAIN_HEADER: Final = struct.Struct(">ib")
 """A header of version 1 without tagged fields."""
 
@@ -91,6 +112,37 @@ def decode_response(key: int, version: int, correlation_id: int, frame: bytes | 
             raise DecodeError(f"got response {header.correlation_id} instead of {correlation_id}")
     refusal = _api_versions_refusal(frame, position) if key == API_VERSIONS else None
     return refusal or decode(response_class(key), version, frame, position)
+
+
+class ExchangeCodec:
+    """`frame_request` and `decode_response` for one API, version and client, with the lookups done once."""
+
+    def __init__(self, key: int, version: int, client_id: str) -> None:
+        self._key, self._version, self._client_id = key, version, client_id
+        header = encode(RequestHeader(client_id=client_id), request_header_version(key, version))
+        self._header_end = header[_REQUEST_START.size - _SIZE.size :]
+        self._header_bytes = len(header)
+        self._table = table_of(request_class(key), version)
+        self._has_tagged_header = response_header_version(key, version) == 1
+        self._decode, wants_view = decoder_of(response_class(key), version)
+        self._as_input = memoryview if wants_view else bytes
+
+    def frame(self, request: Message, correlation_id: int) -> bytes:
+        body = None if self._table is None else native.encode_message(self._table, request, MESSAGE_BYTES_MAX)
+        if body is None:
+            return b"".join(frame_request(request, self._version, correlation_id, self._client_id))
+        start = _REQUEST_START.pack(self._header_bytes + len(body), self._key, self._version, correlation_id)
+        return start + self._header_end + body
+
+    def decode(self, correlation_id: int, frame: bytes | bytearray) -> Message:
+        if self._has_tagged_header and frame.startswith(_PLAIN_HEADER.pack(correlation_id, 0)):
+            try:
+                response: Message = self._decode(self._as_input(frame), _PLAIN_HEADER.size)[0]
+            except (struct.error, IndexError):
+                pass  # The general path names the error.
+            else:
+                return response
+        return decode_response(self._key, self._version, correlation_id, frame)
 
 
 def _api_versions_refusal(frame: Buffer, position: int) -> ApiVersionsResponse | None:

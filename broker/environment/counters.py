@@ -99,7 +99,7 @@ class RequestStats:
 
     def waited(self, received_s: float, started_s: float, parked_s: float, now_s: float) -> None:
         """Counts a delayed request. Its handler returned at `parked_s`."""
-        self.queue.counts[bisect_left(BOUNDS_S, started_s - received_s)] += 1
+        self.queue.counts[0 if started_s == received_s else bisect_left(BOUNDS_S, started_s - received_s)] += 1
         self.local.counts[bisect_left(BOUNDS_S, parked_s - started_s)] += 1
         self.remote.counts[bisect_left(BOUNDS_S, now_s - parked_s)] += 1
         self.total.add(now_s - received_s)

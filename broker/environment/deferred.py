@@ -2,8 +2,9 @@
 
 An asyncio future runs its callbacks in the next loop iteration, so each link in a chain of futures costs an iteration.
 A `Deferred` runs them inside the call that sets the result, which suits frequent waiters such as fetches. The setter
-must tolerate anything the callbacks do, so a result is set only at the top of a loop callback, never in the middle of a
-state change. `AnyFuture` is either kind. `then` chains asyncio futures where an extra iteration does not matter.
+must tolerate anything the callbacks do, so a result is set at the top of a loop callback. Only an encoded response may
+be set in the middle of a state change, because its connection merely writes it. `AnyFuture` is either kind. `then`
+chains asyncio futures where an extra iteration does not matter.
 
 A request is *parked* when it has taken effect and its response waits for such a result
 (`broker/network/server/outcome.py`). Requests in Kafka's purgatory keep Kafka's names, `DelayedProduce` and
@@ -50,7 +51,9 @@ class Deferred(Generic[T]):
         return self._error
 
     def result(self) -> Any:
-        assert self._is_done and not self._is_cancelled
+        assert self._is_done
+        if self._is_cancelled:
+            raise asyncio.CancelledError
         if self._error is not None:
             raise self._error
         return self._result
@@ -71,7 +74,7 @@ class Deferred(Generic[T]):
         self._error = error
         self._finish()
 
-    def take_over(self, done: asyncio.Future[T]) -> None:
+    def take_over(self, done: asyncio.Future[T] | Deferred[T]) -> None:
         """Copies the outcome of a completed future, unless this is already done."""
         if self._is_done:
             return

@@ -283,5 +283,5 @@ class LogRepair:
             await self.check(segment)
         if not log.holes:
             await self._change(log.active, lambda: log.set_replay_offset(None))
-            self._manager.changed(self._replica)
+            self._replica.complete_fetches()
             await self._store_manifest()

@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import suppress
 from typing import Final
 
-from broker.replication.follower.fetchers import LeaderConnection
+from broker.replication.follower.leader_connection import LeaderConnection
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
 from protocol.errors import ApiError, DecodeError, ErrorCode, error_code

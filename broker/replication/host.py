@@ -1,4 +1,4 @@
-"""The interfaces through which a replica uses its ReplicaManager and the fetchers."""
+"""The interfaces through which a replica uses its ReplicaManager, the fetchers and fetch sessions."""
 
 from __future__ import annotations
 
@@ -7,12 +7,13 @@ from typing import TYPE_CHECKING, Protocol
 from broker.environment.counters import TopicsStats
 from broker.environment.environment import Clock
 from broker.replication.directories.slow_directories import DirectoryThread, SlowDirectories
+from broker.replication.leader.delayed import FetchPurgatory
+from broker.replication.leader.rejected_batches import RejectedBatches
 from broker.replication.partition import FollowerState
 from common.log_throttle import LogThrottle
 from protocol.errors import StorageError
 
 if TYPE_CHECKING:
-    from broker.replication.leader.rejected_batches import RejectedBatches
     from broker.replication.replica import Replica
 
 
@@ -22,6 +23,7 @@ class ReplicaHost(Protocol):
     selects_by_rack: bool
     topics_stats: TopicsStats
     slow_directories: SlowDirectories
+    purgatory: FetchPurgatory
     refused_batches: RejectedBatches
     invalid_throttle: LogThrottle
     paused: dict[Replica, None] | None
@@ -44,8 +46,6 @@ class ReplicaHost(Protocol):
     # Events of the replica.
 
     def configured(self, replica: Replica) -> None: ...
-    def has_news(self, replica: Replica) -> None: ...
-    def changed(self, replica: Replica) -> None: ...
     def replica_failed(self, replica: Replica, error: Exception) -> None: ...
     def storage_failed(self, failure: StorageError) -> None: ...
 
@@ -54,6 +54,20 @@ class ReplicaHost(Protocol):
     def request_flush(self, replica: Replica) -> None: ...
     def maybe_flush(self, replica: Replica) -> None: ...
     def directory_thread(self, log_dir: str) -> DirectoryThread: ...
+
+
+class IdleReader(Protocol):
+    """A fetch session that skips the replica until it is told of a change."""
+
+    def wake(self, has_records: bool = False) -> None:
+        """Includes the replica in the next fetch, and in the one that is waiting now."""
+
+    def wake_if_outdated(self) -> None: ...
+
+    def on_high_watermark(self) -> None: ...
+
+    def note_fetches(self) -> None:
+        """Records the fetches that have skipped the replica since the last call."""
 
 
 class FetcherManager(Protocol):

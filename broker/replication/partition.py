@@ -65,7 +65,7 @@ class FollowerState:
         # A follower is caught up as of this fetch if it reads from the leader's end, and as of the fetch before if it
         # reads from where the leader ended then: else a follower of a busy leader would never count as caught up.
         if fetch_offset >= leader_end_offset:
-            self.last_caught_up_s = max(self.last_caught_up_s, now_s)
+            self.last_caught_up_s = now_s
         elif fetch_offset >= self.last_fetch_leader_end_offset:
             self.last_caught_up_s = max(self.last_caught_up_s, self.last_fetch_s)
         self.log_start_offset = log_start_offset

@@ -90,5 +90,4 @@ async def advance_log_start(replica: Replica, leader_epoch: int, offset: int) ->
             replica.log.advance_log_start_offset(min(offset, replica.log.high_watermark))
 
     await replica.change_log(advance)
-    replica.wake_followers()
     replica.low_watermark_may_have_moved()

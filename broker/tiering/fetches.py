@@ -197,7 +197,7 @@ class PendingFetches:
         read.result, read.asked_s = result, now_s
         self._hold(read, 0 if isinstance(result, ErrorCode) else len(result.ranges) * self._cache.settings.block_bytes)
         self._start_waiting()
-        self._context.replicas.has_news(replica)
+        self._context.replicas.purgatory.recheck_soon(replica)
 
     async def _wait_for_batch(self) -> None:
         count, now_s = len(self._waiting) + len(self._running), self._context.clock.monotonic()

@@ -1,28 +1,42 @@
-/* The fast path for consumer fetches: `read_fetch` parses the request, `skip_batches` finds the requested offset,
- * and `write_fetched` encodes the response.
+/* The fast paths for fetches: `read_fetch` parses the request, `skip_batches` finds the requested offset, and
+ * `write_fetched` encodes the response. A follower checks its records with `read_replicated`.
  */
 
 static const Versions FETCH_VERSIONS = {.lowest = 11, .highest = 18, .flexible_from = 12, .topic_ids_from = 13};
 
-enum { REPLICA_STATE_FROM = 15, CONSUMER = -1 };
+enum { REPLICA_STATE_FROM = 15, REPLICA_STATE_TAG = 1, REPLICA_STATE_BYTES = 13, CONSUMER = -1 };
 
 /* Reads one requested partition. */
 static int take_asked(Request *request, PyObject *topic, void *asked)
 {
     int64_t partition, leader_epoch, offset, last_epoch = -1, log_start_offset, max_bytes;
     Cursor *rest = &request->rest;
-    /* A client that sends its last fetched epoch needs the check for log divergence. */
     if (!take_int(rest, 4, &partition) || !take_int(rest, 4, &leader_epoch) || !take_int(rest, 8, &offset) ||
-        (request->is_flexible && !take_int(rest, 4, &last_epoch)) || last_epoch != -1 ||
+        (request->is_flexible && !take_int(rest, 4, &last_epoch)) ||
         !take_int(rest, 8, &log_start_offset) || !take_int(rest, 4, &max_bytes) || !take_no_tags(request))
         return 0;
-    int64_t numbers[] = {partition, leader_epoch, offset, log_start_offset, max_bytes};
-    return add_item(asked, pack(topic, numbers, 5, NULL));
+    int64_t numbers[] = {leader_epoch, offset, log_start_offset, max_bytes, last_epoch};
+    PyObject *key = pack(topic, &partition, 1, NULL);
+    int is_good = key != NULL && add_item(asked, pack(key, numbers, 5, NULL));
+    Py_XDECREF(key);
+    return is_good;
 }
 
-PyDoc_STRVAR(read_fetch_doc,
-             "read_fetch(frame) -> (longest wait in ms, fewest and most bytes, isolation level, session id and epoch, asked), None if\n"
-             "anything is unusual. Asked is (topic, partition, leader epoch, offset, log start offset, most bytes) of partitions.");
+/* Reads the request's tagged fields: none, or only the id and broker epoch of a follower. */
+static int take_replica_state(Request *request, int64_t *id, int64_t *epoch)
+{
+    int64_t count, tag, size;
+    Cursor *rest = &request->rest;
+    if (request->version < REPLICA_STATE_FROM)
+        return take_no_tags(request);
+    if (!take_int(rest, 1, &count))
+        return 0;
+    return count == 0 || (count == 1 && take_int(rest, 1, &tag) && tag == REPLICA_STATE_TAG &&
+                          take_int(rest, 1, &size) && size == REPLICA_STATE_BYTES && take_int(rest, 4, id) &&
+                          *id >= 0 && take_int(rest, 8, epoch) && take_no_tags(request));
+}
+
+PyDoc_STRVAR(read_fetch_doc, "read_fetch(frame) -> Fetch, as in _native.pyi; None if anything is unusual.");
 
 static PyObject *read_fetch(PyObject *Py_UNUSED(module), PyObject *object)
 {
@@ -33,16 +47,19 @@ static PyObject *read_fetch(PyObject *Py_UNUSED(module), PyObject *object)
     PyObject *asked = PyList_New(0), *result = NULL;
     Cursor *rest = &request.rest;
     int64_t replica_id = CONSUMER, max_wait_ms, min_bytes, max_bytes, isolation_level, session_id, epoch, topics;
-    int64_t forgotten, rack;
+    int64_t forgotten, rack_size, replica_epoch = -1;
+    const uint8_t *rack;
     if (asked != NULL && open_request(&frame, &FETCH_VERSIONS, &request) &&
         (request.version >= REPLICA_STATE_FROM || take_int(rest, 4, &replica_id)) && replica_id == CONSUMER &&
         take_int(rest, 4, &max_wait_ms) && take_int(rest, 4, &min_bytes) && take_int(rest, 4, &max_bytes) &&
         take_int(rest, 1, &isolation_level) && take_int(rest, 4, &session_id) && take_int(rest, 4, &epoch) &&
         take_length(&request, 4, &topics) && take_topics(&request, topics, NULL, take_asked, asked) &&
-        take_length(&request, 4, &forgotten) && forgotten == 0 && take_length(&request, 2, &rack) && rack == 0 &&
-        take_no_tags(&request))
-        result = Py_BuildValue("(iiiiiiO)", (int)max_wait_ms, (int)min_bytes, (int)max_bytes, (int)isolation_level,
-                               (int)session_id, (int)epoch, asked);
+        take_length(&request, 4, &forgotten) && forgotten == 0 && take_length(&request, 2, &rack_size) &&
+        rack_size <= INT16_MAX && (rack = take(rest, rack_size)) != NULL &&
+        take_replica_state(&request, &replica_id, &replica_epoch))
+        result = Py_BuildValue("(iiiiiiOiLN)", (int)max_wait_ms, (int)min_bytes, (int)max_bytes, (int)isolation_level,
+                               (int)session_id, (int)epoch, asked, (int)replica_id, (long long)replica_epoch,
+                               PyUnicode_DecodeUTF8((const char *)rack, (Py_ssize_t)rack_size, NULL));
     Py_XDECREF(asked);
     PyBuffer_Release(&frame);
     return result == NULL ? not_plain() : result;
@@ -76,6 +93,44 @@ static PyObject *skip_batches(PyObject *Py_UNUSED(module), PyObject *args)
     }
     PyBuffer_Release(&data);
     return PyLong_FromLongLong(skipped);
+}
+
+PyDoc_STRVAR(read_replicated_doc,
+             "read_replicated(records, offset, leader_epoch, crc32c) -> a NextBatch for each batch, whose last field has the\n"
+             "transactional and control flags. None unless all are whole, sound, of that epoch, and follow from the offset on.");
+
+static PyObject *read_replicated(PyObject *Py_UNUSED(module), PyObject *args)
+{
+    Py_buffer data;
+    long long offset;
+    int leader_epoch;
+    PyObject *crc32c;
+    if (!PyArg_ParseTuple(args, "y*LiO", &data, &offset, &leader_epoch, &crc32c))
+        return NULL;
+    Cursor rest = {data.buf, (const uint8_t *)data.buf + data.len};
+    PyObject *batches = PyList_New(0);
+    int is_good = batches != NULL;
+    while (is_good && rest.at < rest.end) {
+        Batch batch;
+        is_good = take_batch(&rest, &batch) && batch.magic == 2 && batch.base_offset == offset &&
+                  (int32_t)read_big(batch.header + BATCH_PREFIX_BYTES, 4) == leader_epoch && batch.count > 0 &&
+                  batch.last_offset_delta == batch.count - 1 &&
+                  (!(batch.attributes & CONTROL) || (batch.attributes == (CONTROL | TRANSACTIONAL) && batch.count == 1 &&
+                                                     batch.base_timestamp == batch.max_timestamp)) &&
+                  is_sound(crc32c, &batch) == 1;
+        if (!is_good)
+            break;
+        int64_t numbers[] = {batch.header - (const uint8_t *)data.buf, rest.at - batch.header, batch.count,
+                             batch.producer_id, batch.producer_epoch, batch.base_sequence, batch.max_timestamp,
+                             batch.attributes & (CONTROL | TRANSACTIONAL)};
+        is_good = add_item(batches, pack(NULL, numbers, 8, NULL));
+        offset = offset_at(&batch, batch.count);
+    }
+    PyBuffer_Release(&data);
+    if (is_good)
+        return batches;
+    Py_XDECREF(batches);
+    return not_plain();
 }
 
 /* A response under construction. Small records are copied into it. Larger ones become separate parts, which is

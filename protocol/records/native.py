@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
-EDITION: Final = 10
+EDITION: Final = 11
 """Increase this, here and in _native.c, when a function of the extension is changed or added."""
 
 MISSING: Final = (

@@ -112,7 +112,9 @@ def fetches() -> list[bytes]:
         for topic in range(2)
     ]
     request = FetchRequest(max_wait_ms=1, min_bytes=1, max_bytes=99, session_epoch=-1, topics=topics)
-    return [frame(request, version)[4:] for version in range(11, 19)]
+    frames = [frame(request, version)[4:] for version in range(11, 19)]
+    request.rack_id, request.replica_state = "rack", FetchRequest.ReplicaState(replica_id=2, replica_epoch=7)
+    return frames + [frame(request, version)[4:] for version in range(15, 19)]
 
 
 def decoded(cls: Any, data: bytes) -> Any:
@@ -152,14 +154,15 @@ def read_fetch(native: Any, data: array[int]) -> None:
     request, version = decoded(FetchRequest, bytes(data))
     assert found[:3] == (request.max_wait_ms, request.min_bytes, request.max_bytes)
     assert found[3:6] == (request.isolation_level, request.session_id, request.session_epoch)
+    assert found[7:] == (request.replica_state.replica_id, request.replica_state.replica_epoch, request.rack_id)
     assert found[6] == [
         (
-            topic.topic_id if version >= 13 else topic.topic,
-            each.partition,
+            (topic.topic_id if version >= 13 else topic.topic, each.partition),
             each.current_leader_epoch,
             each.fetch_offset,
             each.log_start_offset,
             each.partition_max_bytes,
+            each.last_fetched_epoch,
         )
         for topic in request.topics
         for each in topic.partitions
@@ -169,6 +172,9 @@ def read_fetch(native: Any, data: array[int]) -> None:
 def read_batches(native: Any, data: array[int]) -> None:
     """Reads batches as fetches, compaction and coordinators do."""
     assert -1 <= native.skip_batches(data, 5, len(data)) <= len(data) or data
+    offset, epoch = (int.from_bytes(field, "big", signed=True) for field in (data[:8], data[12:16]))
+    if replicated := native.read_replicated(data, offset, epoch, any_crc):
+        assert sum(size for _, size, *_ in replicated) == len(data)
     key_map, output, places = bytearray(64 + 24 * 64), bytearray(2 * len(data) + 999), bytearray(24 * 9)
     native.new_key_map(key_map, bytes(16), 64, 40)
     native.map_batches(key_map, data, 0, 0, any_crc)

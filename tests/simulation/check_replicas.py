@@ -18,6 +18,7 @@ from storage.log import Log
 from storage.segment_replacement import SegmentReplacement
 from tests.simulation.check import Check, LogReader, replicas_of, running
 from tests.simulation.check_tables import COMPACTED
+from tests.simulation.idle_partitions import IdlePartitions
 
 if TYPE_CHECKING:
     from tests.simulation.world import World
@@ -37,6 +38,7 @@ class ReplicaCheck(Check):
         self._committed: dict[tuple[TopicPartition, int], object] = {}
         self._reader = LogReader()
         self._leads: dict[TopicPartition, int] = {}
+        self._idle_partitions = IdlePartitions()
         self._reigns: dict[tuple[Uuid, int, int], ReplicaHost] = {}
         """The leader's process, by topic id, partition and leader epoch."""
 
@@ -80,10 +82,8 @@ class ReplicaCheck(Check):
                     continue
                 if replica.state.is_leader:
                     self._check_leader(machine.id, replica)
-                for caught_up in replica.resting:
-                    if not caught_up.knows_all:
-                        partition, follower = replica.topic_partition.partition, caught_up.follower.broker_id
-                        self.violation(f"{machine.id} does not look at {follower}, which has to hear of {partition}")
+                for problem in self._idle_partitions.problems(replica):
+                    self.violation(f"{machine.id} skips {replica.topic_partition} in a fetch session, but {problem}")
                 self._check_committed(machine.life.name, replica)
 
     def _check_leader(self, node_id: int, replica: Replica) -> None:

@@ -3,16 +3,30 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import TYPE_CHECKING
+from operator import attrgetter
+from typing import Final
 
 from broker.api.handlers.context import RequestContext
-from broker.replication.leader.fetch_reader import error_partition_data
-from broker.replication.leader.fetch_sessions import FetchContext, FetchPartition, PartitionResponses
+from broker.replication.leader.fetch_reader import FetchParams, error_partition_data
+from broker.replication.leader.fetch_sessions import FetchContext
+from broker.replication.leader.session_state import FetchPartition, FetchSession, PartitionResponses
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 
-if TYPE_CHECKING:
-    from broker.replication.leader.delayed import DelayedFetch
+_WAY_OF_READING: Final = attrgetter(
+    "replica_id", "replica_epoch", "is_read_committed", "has_client_metadata", "rack", "listener_name"
+)
+
+
+def identify_reader(session: FetchSession, params: FetchParams, context: RequestContext) -> None:
+    """Wakes the idle partitions if the sender, the ACLs or the way of reading have changed. So only active partitions
+    have to be authorized."""
+    authorizer = context.node.authorizer
+    grants = None if authorizer is None else (authorizer.generation, context.principal, context.client_host)
+    reader = _WAY_OF_READING(params), grants
+    if reader != session.reader:
+        session.reader = reader
+        session.wake_all()
 
 
 def authorize_session(session: FetchContext, context: RequestContext, *, is_follower: bool) -> FetchContext:
@@ -20,7 +34,6 @@ def authorize_session(session: FetchContext, context: RequestContext, *, is_foll
     if is_follower:
         if context.authorize(Operation.CLUSTER_ACTION, ResourceType.CLUSTER):
             return session
-        session.wake_all()
         return _AuthorizedFetchContext(session, session.partitions)
     named = [each for each in session.partitions if each.topic is not None]
     refused = context.refused(Operation.READ, ResourceType.TOPIC, named, lambda each: each.topic or "")
@@ -30,29 +43,23 @@ def authorize_session(session: FetchContext, context: RequestContext, *, is_foll
 class _AuthorizedFetchContext(FetchContext):
     """The authorized partitions. The others get an error and stay in the session."""
 
-    __slots__ = ("_refused", "_session")
+    __slots__ = ("_refused", "_whole")
 
     def __init__(self, session: FetchContext, refused: Collection[FetchPartition]) -> None:
         self.error = session.error
-        self._session = session
+        self.session = session.session
+        self._whole = session
         self._refused = {each.key: each for each in refused}
 
     @property
     def partitions(self) -> list[FetchPartition]:
-        return [each for each in self._session.partitions if each.key not in self._refused]
+        return [each for each in self._whole.partitions if each.key not in self._refused]
 
-    @property
-    def has_resting(self) -> bool:
-        return self._session.has_resting
-
-    def wake_all(self) -> None:
-        self._session.wake_all()
-
-    def wait(self, fetch: DelayedFetch) -> None:
-        self._session.wait(fetch)
+    def begin_read(self) -> list[FetchPartition]:
+        return [each for each in self._whole.begin_read() if each.key not in self._refused]
 
     def finish(self, responses: PartitionResponses) -> tuple[ErrorCode, int, PartitionResponses]:
         refusals = [
             (each, error_partition_data(each, ErrorCode.TOPIC_AUTHORIZATION_FAILED)) for each in self._refused.values()
         ]
-        return self._session.finish([*responses, *refusals])
+        return self._whole.finish([*responses, *refusals])

@@ -121,7 +121,7 @@ class LogMaintenance:
         """Shrinks the ISRs that have lagging replicas. Runs twice per replica.lag.time.max.ms, as in Kafka."""
         for count, replica in enumerate(list(self._manager), 1):
             state = replica.state
-            if state.is_leader and len(replica.resting) < len(state.followers) and not replica.is_stopped:
+            if state.is_leader and len(replica.idle_followers) < len(state.followers) and not replica.is_stopped:
                 self._manager.maybe_shrink_isr(replica)
             if count % SLICE == 0:
                 await asyncio.sleep(0)
@@ -210,7 +210,6 @@ async def delete_log_segments(
         total += count
     except StorageError as error:
         replica.storage_failed(error)
-    replica.wake_followers()
     log = replica.log
     if log.config.is_tiered and not replica.is_stopped:
         manager.maybe_flush(replica)  # Retention may have rolled a segment, which must be synced to go.

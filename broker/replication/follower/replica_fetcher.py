@@ -5,9 +5,11 @@ Each iteration truncates diverged logs, looks up offsets if needed, waits for re
 metadata each time, so a leader that returns at another address is found.
 
 A fetch may wait half a second at the leader, but newly added partitions must not: they come with an election, so
-producers may be waiting. Such a fetch is abandoned, with its connection and session, unless its response is due very
-soon. The next fetch must list all partitions again, and new partitions tend to arrive in bursts, so the wait starts
-short and grows while none are added.
+producers may be waiting. So an empty fetch is sent behind the waiting one, which makes a Barnabas leader respond to
+both. Kafka does not, and new partitions tend to arrive in bursts, so the wait starts short and grows while none are
+added.
+
+While all partitions are in sync, `fast_path.py` runs the iterations without this module's task.
 
 Counterpart: ReplicaFetcherThread, RemoteLeaderEndPoint.
 """
@@ -17,10 +19,13 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from broker.environment.time_slicing import TimeSlicer, group_by
 from broker.metadata.registrations import Endpoint
+from broker.replication.follower.fast_path import FastFetchLoop
+from broker.replication.follower.host import FollowerHost
+from broker.replication.follower.leader_connection import LeaderAccess, LeaderConnection
 from broker.replication.follower.state_machine import (
     FetchAction,
     FetcherStateMachine,
@@ -35,22 +40,18 @@ from protocol.errors import ApiError, ErrorCode, StorageError, error_code
 from protocol.ids import TopicPartition
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
+from protocol.records.walk import NATIVE
 from protocol.schema import UnsupportedVersionError
 from storage.failures import DiskFullError, TransientStorageError
 from storage.log import AppendInfo
 from storage.validation import UnexpectedAppendOffsetError
-
-if TYPE_CHECKING:
-    from broker.replication.follower.fetchers import LeaderConnection, ReplicaFetchers
 
 logger = logging.getLogger(__name__)
 
 LATEST: Final = -1
 EARLIEST: Final = -2
 GRACE_S: Final = 0.005
-"""How long to wait for a response before abandoning the fetch in favor of new partitions."""
-PATIENCE_S: Final = 0.05
-"""A response that is due within this time is waited for anyway."""
+"""How long to wait for a response before interrupting the fetch in favor of new partitions."""
 SHORTEST_WAIT_S: Final = 0.01
 WAIT_GROWTH: Final = 0.1
 """How long a fetch may wait at the leader, as a part of the time since partitions were last added."""
@@ -60,23 +61,25 @@ SYNC_WAIT_S: Final = 1.0
 
 
 class ReplicaFetcher:
-    def __init__(self, fetchers: ReplicaFetchers, leader_id: int, number: int) -> None:
+    def __init__(self, manager: FollowerHost, fetchers: LeaderAccess, leader_id: int, number: int) -> None:
         self._fetchers = fetchers
-        self._manager = fetchers.manager
-        self._clock = fetchers.manager.clock
+        self._manager = manager
+        self._clock = manager.clock
         self._settings = fetchers.settings
         self.leader_id = leader_id
         self.number = number
-        self._quota = fetchers.manager.quotas.follower
+        self._quota = manager.quotas.follower
         self.machine = FetcherStateMachine(self._settings.max_bytes, self._settings.backoff_max_s, self._quota)
         self._loop = asyncio.get_running_loop()
         self._connection: LeaderConnection | None = None
         self._endpoint: Endpoint | None = None
         self._failures = 0
         self._peer_errors = PeerErrorLog(logger, self._clock.monotonic)
-        self.fetches = 0
+        self._fetches = 0
+        self._fast = FastFetchLoop(
+            self.machine, self._clock, self._manager.timeouts, self._manager.slow_directories, self._quota
+        )
         self._last_came_s = self._clock.monotonic()
-        self._response_due_s = 0.0
         self._asking: FetchRequest | None = None
         self._is_interrupted = False
         self._is_closing = False
@@ -87,6 +90,10 @@ class ReplicaFetcher:
 
     def __str__(self) -> str:
         return f"ReplicaFetcher-{self.number}-{self.leader_id}"
+
+    @property
+    def fetches(self) -> int:
+        return self._fetches + self._fast.fetches
 
     # Which partitions.
 
@@ -99,9 +106,10 @@ class ReplicaFetcher:
 
     def remove(self, replica: Replica) -> None:
         self.machine.remove((replica.topic_id, replica.topic_partition.partition))
+        self._fast.on_changed()
 
     def has_synced(self, replica: Replica) -> None:
-        if self.machine.synced((replica.topic_id, replica.topic_partition.partition)):
+        if self.machine.synced((replica.topic_id, replica.topic_partition.partition)) and not self._fast.on_synced():
             self._wake()
 
     def has_stored_start(self, replica: Replica) -> None:
@@ -109,15 +117,19 @@ class ReplicaFetcher:
             self._wake()
 
     def _wake(self) -> None:
+        self._fast.on_changed()
         if self._idle is not None and not self._idle.done():
             self._idle.set_result(None)
-        elif self._asking is not None and self._response_due_s > self._clock.monotonic() + PATIENCE_S:
-            self._loop.call_later(GRACE_S, self._interrupt, self._asking)
-
-    def _interrupt(self, asking: FetchRequest) -> None:
-        if asking is self._asking and not self._is_interrupted and self.machine.has_news:
+        elif self._asking is not None and not self._is_interrupted:
             self._is_interrupted = True
-            self._task.cancel()
+            self._loop.call_later(GRACE_S, self._interrupt, self._asking, GRACE_S)
+
+    def _interrupt(self, asking: FetchRequest, waited_s: float) -> None:
+        if asking is not self._asking or self._connection is None:
+            return
+        empty = FetchRequest(replica_state=asking.replica_state)
+        if not self._connection.send_now(empty, lambda _: None):  # It is still connecting.
+            self._loop.call_later(waited_s, self._interrupt, asking, 2 * waited_s)
 
     def close(self) -> asyncio.Task[None]:
         self._is_closing = True
@@ -222,27 +234,22 @@ class ReplicaFetcher:
         return self._connection
 
     async def _fetch(self, request: FetchRequest) -> FetchResponse | None:
-        """Sends the fetch. Returns None if it was abandoned in favor of new partitions."""
+        """Sends the fetch. Returns None if the fast path has left no response to handle."""
         settings = self._settings
         request.replica_state = FetchRequest.ReplicaState(
             replica_id=settings.broker_id, replica_epoch=self._fetchers.broker_epoch()
         )
-        now_s = self._clock.monotonic()
-        request.max_wait_ms = self._wait_ms(now_s)
-        self._response_due_s = now_s + request.max_wait_ms / 1000
+        request.max_wait_ms = self._wait_ms(self._clock.monotonic())
         request.min_bytes = settings.min_bytes
         request.max_bytes = settings.response_max_bytes
         link = self._connect()
         self._asking, self._is_interrupted = request, False
-        self.fetches += 1
+        self._fetches += 1
         try:
+            is_ordinary = NATIVE and request.session_epoch != INITIAL_EPOCH and self.machine.is_steady
+            if is_ordinary and (ended := self._fast.start(link, request)) is not None:
+                return await ended
             response = await link.send(request)
-        except asyncio.CancelledError:
-            if not self._is_interrupted or self._is_closing:
-                raise
-            self._task.uncancel()
-            self.machine.failed()
-            return None
         finally:
             self._asking = None
         assert isinstance(response, FetchResponse)

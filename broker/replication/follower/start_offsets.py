@@ -8,18 +8,26 @@ Kafka's followers report immediately and checkpoint within a minute (log.flush.s
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable
+from typing import Final
 
-if TYPE_CHECKING:
-    from broker.replication.replica import Replica
-    from broker.replication.replica_manager import ReplicaManager
+from broker.replication.replica import Replica
+from storage.directory import LogDirectories
+from storage.log import Log
 
 DISK_FULL_RETRY_S: Final = 1.0
 
 
 class FollowerStartOffsets:
-    def __init__(self, manager: ReplicaManager) -> None:
-        self._manager = manager
+    def __init__(
+        self,
+        directories: LogDirectories,
+        write_checkpoint: Callable[[str, list[Log]], asyncio.Future[None]],
+        on_stored: Callable[[Replica], None],
+    ) -> None:
+        self._directories = directories
+        self._write_checkpoint = write_checkpoint
+        self._on_stored = on_stored
         self._reported: dict[Replica, int] = {}
         """The old offset that is still reported, for logs whose new start offset is not on disk yet."""
 
@@ -35,7 +43,7 @@ class FollowerStartOffsets:
 
     def _write(self, replica: Replica) -> None:
         offset = replica.log.log_start_offset
-        written = self._manager.checkpoints.write(replica.log.log_dir, [replica.log])
+        written = self._write_checkpoint(replica.log.log_dir, [replica.log])
         written.add_done_callback(lambda _: self._on_written(replica, offset))
 
     def _on_written(self, replica: Replica, offset: int) -> None:
@@ -44,7 +52,7 @@ class FollowerStartOffsets:
             self._reported.pop(replica, None)
         elif log.log_start_offset != offset:
             return  # The offset has advanced again, and that write is in progress.
-        elif self._manager.directories.of(log).is_checkpoint_due:
+        elif self._directories.of(log).is_checkpoint_due:
             asyncio.get_running_loop().call_later(DISK_FULL_RETRY_S, self._write, replica)
         elif self._reported.pop(replica, None) is not None:
-            self._manager.fetchers.has_stored_start(replica)
+            self._on_stored(replica)

@@ -25,6 +25,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from enum import Enum
 from typing import Final, NamedTuple, Protocol
 
+import msgspec
+
 from broker.environment.time_slicing import group_by
 from broker.replication.leader.fetch_sessions import INITIAL_EPOCH, NO_SESSION, next_epoch
 from broker.replication.partition import DISK_FULL_MAX_BYTES
@@ -48,7 +50,7 @@ FetchKey = tuple[Uuid, int]
 _FORGOTTEN_BY_LEADER: Final = frozenset({ErrorCode.FETCH_SESSION_ID_NOT_FOUND})
 
 
-class PartitionRequest(NamedTuple):
+class PartitionRequest(msgspec.Struct, gc=False):
     """The fetch parameters last sent for a partition."""
 
     offset: int
@@ -115,6 +117,26 @@ class FollowerSession:
         self.is_refused = response.session_id == NO_SESSION
         self._epoch = INITIAL_EPOCH if self.is_refused else next_epoch(self._epoch)
         return code
+
+    def accept(self) -> None:
+        """Like `finish`, for a response whose partitions were all `in_sync`."""
+        self._epoch = next_epoch(self._epoch)
+
+    def continue_with(self, request: FetchRequest, states: Iterable[FetchState]) -> None:
+        """Like `begin`, if only the offsets of these partitions have changed. It updates the last request."""
+        topics: dict[Uuid, FetchRequest.FetchTopic] = {}
+        for state in states:
+            topic_id, _ = key = state.key
+            asked = self.asked[key]
+            asked.offset = state.offset
+            asked.last_fetched_epoch = state.last_fetched_epoch
+            if topic_id in topics:
+                topics[topic_id].partitions.append(_partition(key, asked))
+            else:
+                topics[topic_id] = FetchRequest.FetchTopic(topic_id=topic_id, partitions=[_partition(key, asked)])
+        request.session_epoch = self._epoch
+        request.topics = [*topics.values()]
+        request.forgotten_topics_data = []
 
     def _fits(self, response: FetchResponse) -> bool:
         named = [
@@ -353,6 +375,10 @@ class FetcherStateMachine:
         """The partitions whose last records have to be on disk before they are fetched again."""
         return [self._states[key] for key in self._unsynced]
 
+    @property
+    def is_syncing(self) -> bool:
+        return bool(self._unsynced)
+
     def synced(self, key: FetchKey) -> bool:
         """Records that more of the partition is on disk. Returns whether it is now to be fetched again."""
         state = self._states.get(key)
@@ -442,6 +468,51 @@ class FetcherStateMachine:
         max_bytes = DISK_FULL_MAX_BYTES if state.is_disk_full else min(self._max_bytes, log.config.segment_bytes) or 1
         start_offset = state.replica.reported_log_start_offset
         return PartitionRequest(state.offset, state.leader_epoch, state.last_fetched_epoch, start_offset, max_bytes)
+
+    # The fast path. The general one can take over after each of these steps.
+
+    @property
+    def is_steady(self) -> bool:
+        """Whether all partitions are in sync, and the leader knows all about them."""
+        return not (self._changed or self._pausing or self._unsynced or self._needing_recovery or self._lagging)
+
+    def in_sync(self, key: FetchKey, data: FetchResponse.PartitionData) -> FetchState | None:
+        """Like `judge` in a steady state. Returns the partition if the data is to be appended, and leaves no lag."""
+        state = self._states.get(key)
+        if (
+            state is None
+            or data.error_code
+            or data.diverging_epoch.epoch >= 0
+            or data.high_watermark > state.offset
+            or state.failures
+            or state.lag != 0
+            or key not in self.session.asked
+        ):
+            return None
+        return state
+
+    def advance(self, state: FetchState, end_offset: int) -> None:
+        """Like `appended`, for records of the leader's epoch in a partition that is `in_sync`."""
+        key = state.key
+        state.offset = end_offset
+        state.last_fetched_epoch = state.leader_epoch
+        self._states[key] = self._states.pop(key)
+        self._changed[key] = None
+        if state.replica.own_end_offset < end_offset:
+            self._unsynced[key] = None
+
+    def continue_with(self, request: FetchRequest, advanced: list[FetchState]) -> bool:
+        """Like `next_fetch`, but updates the last request. Returns False if the records have to be synced first, or if
+        other partitions have changed too."""
+        if self._unsynced or len(self._changed) != len(advanced):
+            return False
+        self._changed.clear()
+        self.session.continue_with(request, advanced)
+        return True
+
+    def take_back(self, advanced: list[FetchState]) -> None:
+        """Records that the request of `continue_with` was not sent. The session can go on over a new connection."""
+        self._changed.update(dict.fromkeys(state.key for state in advanced))
 
     # Results.
 

@@ -16,61 +16,72 @@ import asyncio
 from bisect import insort
 from collections import deque
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final, Protocol
+
+import msgspec
 
 from broker.environment.deferred import Deferred
+from broker.environment.timeouts import Timeouts
 from protocol.errors import ErrorCode
 
-if TYPE_CHECKING:
-    from broker.replication.leader.fetch_sessions import FetchPartition
-    from broker.replication.replica import Replica
+FETCHES_COMPLETED_PER_SLICE: Final = 32
 
 OnOutcome = Callable[[ErrorCode], None]
 """Called with the outcome for one partition."""
 
 
-class DelayedProduce:
-    """Waits until an offset is reached at each of several partitions. Then `future` is done."""
+class OffsetWait:
+    """Waits until an offset is reached at each of several partitions. Subclasses have the timeout and the result."""
 
-    __slots__ = ("_open", "_timer", "future")
+    __slots__ = ("_open",)
 
-    def __init__(self, loop: asyncio.AbstractEventLoop, timeout_s: float) -> None:
-        self.future: asyncio.Future[None] = loop.create_future()
-        self._open: dict[OffsetWaiter, None] = {}
-        self._timer = loop.call_later(timeout_s, self._expire)
+    def __init__(self) -> None:
+        self._open: dict[OffsetWaiter, OffsetQueue] = {}
 
     def wait_for(self, queue: OffsetQueue, offset: int, on_outcome: OnOutcome) -> None:
-        waiter = OffsetWaiter(self, queue, offset, on_outcome)
-        self._open[waiter] = None
+        waiter = OffsetWaiter(self, offset, on_outcome)
+        self._open[waiter] = queue
         queue.add(waiter)
 
-    def finished(self, waiter: OffsetWaiter) -> None:
-        self._open.pop(waiter, None)
-        if not self._open and not self.future.done():
-            self._timer.cancel()
+    def finish(self, waiter: OffsetWaiter, code: ErrorCode) -> None:
+        if not waiter.is_finished:
+            waiter.is_finished = True
+            waiter.on_outcome(code)
+            del self._open[waiter]
+            if not self._open:
+                self._on_finished()
+
+    def expire(self) -> None:
+        for waiter, queue in list(self._open.items()):
+            self.finish(waiter, ErrorCode.REQUEST_TIMED_OUT)
+            queue.drop_finished()
+
+    def _on_finished(self) -> None:
+        """Called when every partition has its outcome, in the middle of the last one's state change."""
+        raise NotImplementedError
+
+
+class DelayedProduce(OffsetWait):
+    """An `OffsetWait` that completes `future`."""
+
+    __slots__ = ("_timer", "future")
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, timeout_s: float) -> None:
+        super().__init__()
+        self.future: asyncio.Future[None] = loop.create_future()
+        self._timer = loop.call_later(timeout_s, self.expire)
+
+    def _on_finished(self) -> None:
+        self._timer.cancel()
+        if not self.future.done():
             self.future.set_result(None)
 
-    def _expire(self) -> None:
-        for waiter in list(self._open):
-            waiter.finish(ErrorCode.REQUEST_TIMED_OUT)
-            waiter.queue.drop_finished()
 
-
-class OffsetWaiter:
-    __slots__ = ("_on_outcome", "_produce", "is_finished", "offset", "queue")
-
-    def __init__(self, produce: DelayedProduce, queue: OffsetQueue, offset: int, on_outcome: OnOutcome) -> None:
-        self._produce = produce
-        self._on_outcome = on_outcome
-        self.queue = queue
-        self.offset = offset
-        self.is_finished = False
-
-    def finish(self, code: ErrorCode) -> None:
-        if not self.is_finished:
-            self.is_finished = True
-            self._on_outcome(code)
-            self._produce.finished(self)
+class OffsetWaiter(msgspec.Struct, eq=False):
+    wait: OffsetWait
+    offset: int
+    on_outcome: OnOutcome
+    is_finished: bool = False
 
 
 _NO_WAITERS: Final[deque[OffsetWaiter]] = deque()
@@ -100,13 +111,14 @@ class OffsetQueue:
     def reached(self, offset: int, code: ErrorCode = ErrorCode.NONE) -> None:
         waiters = self.waiters
         while waiters and waiters[0].offset <= offset:
-            waiters.popleft().finish(code)
+            waiter = waiters.popleft()
+            waiter.wait.finish(waiter, code)
 
     def fail(self, code: ErrorCode) -> None:
         """Fails all waiters with `code`, because their offsets will never be reached."""
         waiters, self.waiters = self.waiters, _NO_WAITERS
         for waiter in waiters:
-            waiter.finish(code)
+            waiter.wait.finish(waiter, code)
 
     def drop_finished(self) -> None:
         waiters = self.waiters
@@ -114,77 +126,115 @@ class OffsetQueue:
             waiters.popleft()
 
 
+class WatchedReplica(Protocol):
+    fetches: dict[DelayedFetch, None]
+
+
 class DelayedFetch(Deferred[Any]):
     """Waits until its partitions together have `min_bytes` to read, the time is up, or something changes at one of
-    them. The manager then completes it, once, in a slice of the loop."""
+    them. The purgatory then completes it, once, in a slice of the loop."""
 
-    __slots__ = (
-        "_available",
-        "_min_bytes",
-        "_on_complete",
-        "_probe",
-        "_requested",
-        "_size",
-        "_timer",
-        "has_news",
-        "is_complete",
-    )
+    __slots__ = ("_deadlines", "_probe", "_purgatory", "_read", "is_waiting", "missing_bytes", "watched")
 
     def __init__(
         self,
-        loop: asyncio.AbstractEventLoop,
-        timeout_s: float,
+        purgatory: FetchPurgatory,
+        max_wait_ms: int,
         min_bytes: int,
-        requested: dict[Replica, Any],
-        available: dict[Replica, int],
-        probe: Callable[[Replica, Any], int],
-        on_ready: Callable[[DelayedFetch], None],
-        on_complete: Callable[[DelayedFetch], None],
+        probe: Callable[[Any, Any], int],
+        read: Callable[[], Any],
     ) -> None:
-        """`on_ready` is called on timeout, and `on_complete` must set the result.
-
-        `requested` has the request for each partition, and `available` its readable bytes. `probe` returns the current
-        number.
-        """
-        super().__init__()
-        self._min_bytes = min_bytes
-        self._requested = requested
-        self._available = available
-        self._size = sum(available.values())
+        """`probe` returns the readable bytes for a replica and its request. `read` returns the result, or a future."""
+        Deferred.__init__(self)
+        self._purgatory = purgatory
         self._probe = probe
-        self._timer = loop.call_later(timeout_s, on_ready, self)
-        self._on_complete = on_complete
-        self.is_complete = False
-        self.has_news = False
-        """Whether anything has changed at one of the partitions since the fetch began to wait."""
-        for replica in available:
+        self._read = read
+        self._deadlines = purgatory.timeouts.add(self, max_wait_ms)
+        self.missing_bytes = min_bytes
+        self.watched: dict[WatchedReplica, tuple[object, int]] = {}
+        """The request for each partition, and its readable bytes."""
+        self.is_waiting = True
+
+    def watch(self, replica: WatchedReplica, requested: object, size: int = 0) -> None:
+        if self.is_waiting and replica not in self.watched:
+            self.watched[replica] = requested, size
+            self.missing_bytes -= size
             replica.fetches[self] = None
 
-    def watch(self, replica: Replica, requested: FetchPartition) -> None:
-        """Waits for one partition more, which had nothing to read until now."""
-        if not self.is_complete:
-            self._requested[replica], self._available[replica] = requested, 0
-            replica.fetches[self] = None
+    def recheck(self, replica: WatchedReplica) -> None:
+        requested, before = self.watched[replica]
+        size = self._probe(replica, requested)
+        self.watched[replica] = requested, size
+        self.missing_bytes -= size - before
+        if self.missing_bytes <= 0:
+            self.expire()
 
-    def is_satisfied_by(self, replica: Replica) -> bool:
-        """Rechecks a partition that has new data."""
-        self.has_news = True
-        size = self._probe(replica, self._requested[replica])
-        self._size += size - self._available[replica]
-        self._available[replica] = size
-        return self._size >= self._min_bytes
-
-    def complete(self) -> None:
-        self._on_complete(self)
+    def expire(self) -> None:
+        """Ends the wait. The fetch is completed after the current callback, which may append to more partitions."""
+        if self.is_waiting:
+            self.is_waiting = False
+            self._deadlines.pop(self, None)
+            for replica in self.watched:
+                del replica.fetches[self]
+            self._purgatory.complete_soon(self)
 
     def cancel(self) -> bool:
-        self.finish()
+        self.expire()
         return super().cancel()
 
-    def finish(self) -> None:
-        """Stops waiting, without completing."""
-        if not self.is_complete:
-            self.is_complete = True
-            self._timer.cancel()
-            for replica in self._available:
-                replica.fetches.pop(self, None)
+    def complete(self) -> None:
+        if self._is_done:
+            return
+        try:
+            result = self._read()
+        except Exception as error:
+            self.set_exception(error)  # The client gets a response after any error.
+            return
+        if isinstance(result, _FUTURES):
+            result.add_done_callback(self.take_over)
+        else:
+            self.set_result(result)
+
+
+_FUTURES: Final = (asyncio.Future, Deferred)
+
+
+class FetchPurgatory:
+    """Rechecks and completes delayed fetches, in slices, because one append can wake a thousand."""
+
+    def __init__(self, loop: asyncio.AbstractEventLoop, timeouts: Timeouts) -> None:
+        self._loop = loop
+        self.timeouts = timeouts
+        self._to_recheck: dict[WatchedReplica, None] = {}
+        self._ready: deque[DelayedFetch] = deque()
+        self._is_scheduled = False
+
+    def recheck_soon(self, replica: WatchedReplica) -> None:
+        """Signals that the replica may have new data."""
+        self._to_recheck[replica] = None
+        if not self._is_scheduled:
+            self._schedule()
+
+    def complete_soon(self, fetch: DelayedFetch) -> None:
+        self._ready.append(fetch)
+        if not self._is_scheduled:
+            self._schedule()
+
+    def _schedule(self) -> None:
+        self._is_scheduled = True
+        self._loop.call_soon(self._run)
+
+    def _run(self) -> None:
+        ready = self._ready
+        try:
+            if self._to_recheck:
+                replicas, self._to_recheck = self._to_recheck, {}
+                for replica in replicas:
+                    for fetch in list(replica.fetches):
+                        fetch.recheck(replica)
+            for _ in range(min(FETCHES_COMPLETED_PER_SLICE, len(ready))):
+                ready.popleft().complete()
+        finally:
+            self._is_scheduled = False
+            if ready or self._to_recheck:
+                self._schedule()

@@ -13,18 +13,17 @@ is too old or too new (KIP-320). Only indexes are read here; responses hold file
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 import msgspec
 
 from broker.environment.file_range import FileRange
-from broker.replication.leader.caught_up import CaughtUpFollower
-from broker.replication.leader.fetch_sessions import FetchPartition, PartitionResponses
-from broker.replication.partition import NO_EPOCH
+from broker.replication.leader.session_state import FetchPartition, PartitionResponses
+from broker.replication.partition import NO_EPOCH, FollowerState
 from broker.replication.replica import Replica
 from protocol.compiler import shared_default
 from protocol.errors import ApiError, ErrorCode, StorageError
-from protocol.ids import ZERO_UUID
+from protocol.ids import ZERO_UUID, Uuid
 from protocol.messages.fetch import FetchResponse
 from protocol.records.builder import build_batch
 from protocol.records.record import NO_TIMESTAMP
@@ -36,7 +35,7 @@ from storage.readable_log import RemoteOffsetError
 from storage.transaction_index import AbortedTransaction
 
 if TYPE_CHECKING:
-    from broker.replication.replica_manager import ReplicaManager
+    from broker.replication.remote_tier import RemoteTier
 
 PartitionData = FetchResponse.PartitionData
 
@@ -75,6 +74,24 @@ class FetchParams(msgspec.Struct, frozen=True, gc=False):
     @property
     def leader_only(self) -> bool:
         return self.replica_id >= 0 or (self.replica_id == CONSUMER_ID and not self.has_client_metadata)
+
+
+class FetchHost(Protocol):
+    """The part of the replica manager that a fetch uses."""
+
+    by_name: dict[tuple[str, int], Replica]
+    by_id: dict[tuple[Uuid, int], Replica]
+    remote_tier: RemoteTier | None
+    selects_by_rack: bool
+
+    def find(self, topic: str, partition: int) -> Replica | None: ...
+    def replica_to_read(self, requested: FetchPartition) -> Replica: ...
+    def preferred_read_replica(self, replica: Replica, params: FetchParams, fetch_offset: int) -> int | None: ...
+    def is_stale(self, params: FetchParams) -> bool: ...
+    def is_held_back(self, replica: Replica, follower_id: int, fetch_offset: int) -> bool: ...
+    def follower_fetched(
+        self, replica: Replica, follower: FollowerState, params: FetchParams, requested: FetchPartition, end_offset: int
+    ) -> None: ...
 
 
 class DiskLookup(NamedTuple):
@@ -118,7 +135,7 @@ class FetchResult:
 
 
 def read_all(
-    manager: ReplicaManager,
+    manager: FetchHost,
     params: FetchParams,
     partitions: Iterable[FetchPartition],
     *,
@@ -190,7 +207,7 @@ def read_all(
     return result
 
 
-def available_bytes(manager: ReplicaManager, replica: Replica, params: FetchParams, requested: FetchPartition) -> int:
+def available_bytes(manager: FetchHost, params: FetchParams, replica: Replica, requested: FetchPartition) -> int:
     """Returns the bytes that a waiting fetch would now get from this partition, or a huge number to make it read
     again."""
     try:
@@ -256,7 +273,7 @@ def _end_offset(log: Log, params: FetchParams) -> int:
 
 
 def _read(
-    manager: ReplicaManager,
+    manager: FetchHost,
     replica: Replica,
     params: FetchParams,
     requested: FetchPartition,
@@ -280,8 +297,7 @@ def _read(
             return _redirect_to_replica(log, requested, preferred), 0
     # Taken before the read, so that concurrent appends do not make a follower appear to lag.
     high_watermark, log_end_offset = log.high_watermark, log.log_end_offset
-    if params.replica_id >= 0:
-        replica.state.follower(params.replica_id, requested.current_leader_epoch)
+    follower = state.follower(params.replica_id, requested.current_leader_epoch) if params.replica_id >= 0 else None
     divergence = None if requested.last_fetched_epoch < 0 else _divergence(replica, requested)
     is_plain = params.replica_id < 0 and not params.is_read_committed
     end_offset = high_watermark if is_plain else _end_offset(log, params)
@@ -320,13 +336,10 @@ def _read(
                 aborted = _as_response(log.aborted_in(found, requested.fetch_offset))
         elif params.is_read_committed:
             aborted = []
-    if divergence is None and params.replica_id >= 0:
-        if is_first_read:
-            manager.follower_fetched(replica, params, requested, log_end_offset)
-        is_caught_up = requested.fetch_offset == log_end_offset and params.replica_id in replica.state.maximal_isr
-        requested.caught_up = (
-            CaughtUpFollower(requested, replica, replica.state.followers[params.replica_id]) if is_caught_up else None
-        )
+    if follower is not None and divergence is None and is_first_read:
+        if manager.is_stale(params):
+            raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER, f"broker {params.replica_id} has restarted since")
+        manager.follower_fetched(replica, follower, params, requested, log_end_offset)
     data = PartitionData(
         partition_index=requested.partition,
         high_watermark=high_watermark,
@@ -342,7 +355,7 @@ def _read(
 
 
 def _read_remote(
-    manager: ReplicaManager,
+    manager: FetchHost,
     replica: Replica,
     params: FetchParams,
     requested: FetchPartition,
@@ -445,6 +458,13 @@ def _divergence(replica: Replica, requested: FetchPartition) -> FetchResponse.Ep
     if end.epoch < requested.last_fetched_epoch or end.offset < requested.fetch_offset:
         return FetchResponse.EpochEndOffset(epoch=end.epoch, end_offset=end.offset)
     return None
+
+
+def may_diverge(replica: Replica, requested: FetchPartition) -> bool:
+    try:
+        return _divergence(replica, requested) is not None
+    except ApiError:
+        return True
 
 
 def _as_response(aborted: Iterable[AbortedTransaction]) -> list[FetchResponse.AbortedTransaction]:

@@ -21,15 +21,13 @@ batch that they still have. So a producer that repeatedly starts with a later ba
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
 from protocol.errors import ApiError, DecodeError, ErrorCode
-from protocol.ids import Uuid
+from protocol.ids import TopicPartition, Uuid
 from protocol.records.batch import RecordBatch, read_batch
 from protocol.records.record import SEQUENCE_MAX, decrement_sequence, increment_sequence
-
-if TYPE_CHECKING:
-    from broker.replication.replica import Replica
+from storage.log import Log
 
 PASSING: Final = frozenset(
     {
@@ -86,13 +84,19 @@ class _Rejection:
         self._latest = sequence
 
 
+class LeaderReplica(Protocol):
+    topic_partition: TopicPartition
+    topic_id: Uuid
+    log: Log
+
+
 class RejectedBatches:
     def __init__(self, monotonic: Callable[[], float]) -> None:
         self._monotonic = monotonic
         self.refusals: dict[_Key, _Rejection] = {}
         """Ordered by last update. While this is empty, appends need no check."""
 
-    def check_first(self, replica: Replica, batch: RecordBatch) -> None:
+    def check_first(self, replica: LeaderReplica, batch: RecordBatch) -> None:
         """Raises ApiError if the log would accept this as a producer's first batch although an earlier one was
         rejected."""
         self._forget_old()
@@ -103,7 +107,7 @@ class RejectedBatches:
             message = f"producer {batch.producer_id} has to send sequence {refusal.first} first"
             raise ApiError(ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER, message)
 
-    def reason(self, replica: Replica, records: memoryview | None, code: ErrorCode) -> ErrorCode:
+    def reason(self, replica: LeaderReplica, records: memoryview | None, code: ErrorCode) -> ErrorCode:
         """Returns the error to send to the producer for records that were rejected with `code`."""
         if code != ErrorCode.OUT_OF_ORDER_SEQUENCE_NUMBER and code not in PASSING:
             return code
@@ -120,7 +124,7 @@ class RejectedBatches:
         refusal.came(batch.base_sequence)
         return refusal.code
 
-    def remember(self, replica: Replica, batch: RecordBatch, code: ErrorCode) -> None:
+    def remember(self, replica: LeaderReplica, batch: RecordBatch, code: ErrorCode) -> None:
         if code in PASSING and _is_idempotent(batch):
             key = _key(replica.topic_partition.topic, replica.topic_partition.partition, batch)
             if self._pending_rejection(replica, batch) is None:
@@ -146,7 +150,7 @@ class RejectedBatches:
         if len(self.refusals) > REFUSALS_MAX:
             del self.refusals[next(iter(self.refusals))]
 
-    def _pending_rejection(self, replica: Replica, batch: RecordBatch) -> _Rejection | None:
+    def _pending_rejection(self, replica: LeaderReplica, batch: RecordBatch) -> _Rejection | None:
         """Returns the rejection for the batch's producer, if the log still waits for those sequences."""
         topic, partition = replica.topic_partition
         expected = _next_sequence(replica, batch)
@@ -177,7 +181,7 @@ def _is_idempotent(batch: RecordBatch) -> bool:
     return batch.has_producer_id and batch.base_sequence >= 0
 
 
-def _next_sequence(replica: Replica, batch: RecordBatch) -> int | None:
+def _next_sequence(replica: LeaderReplica, batch: RecordBatch) -> int | None:
     """Returns the next sequence that the log expects from the batch's producer, or None for an unknown producer."""
     known = replica.log.producer_state.producers.get(batch.producer_id)
     if known is None:

@@ -24,7 +24,7 @@ from broker.api.handlers.list_offsets import CONSUMER_ID, LATEST, PARTITIONS_AT_
 from broker.environment.environment import Clock
 from broker.metadata.image import MetadataImage
 from broker.metadata.registrations import Endpoint
-from broker.replication.follower.fetchers import LeaderConnection
+from broker.replication.follower.leader_connection import LeaderConnection
 from broker.web.metrics.page import Slices
 from common.log_throttle import LogThrottle
 from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse

@@ -75,7 +75,7 @@ _REPLICA_COUNTS: Final = (
 
 
 async def topic_samples(node: Node, samples: Samples, slices: Slices) -> None:
-    for replica in [each for each in node.broker.replicas if each.resting]:
+    for replica in [each for each in node.broker.replicas if each.idle_followers or each.idle_consumers]:
         replica.note_fetches()
         await slices.pause()
     topics_stats = node.broker.replicas.topics_stats

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 
 from broker.metadata.registrations import Endpoint
-from broker.replication.follower.fetchers import LeaderConnection
+from broker.replication.follower.leader_connection import LeaderConnection
 from broker.replication.replica import Replica
 from protocol.ids import Uuid
 from protocol.metadata.configs import ConfigRecord
@@ -161,12 +161,22 @@ class _Link:
         self._check()
         return response
 
+    def send_now(self, request: Message, on_response: Callable[[Message | OSError], None]) -> bool:
+        def deliver(response: Message | OSError) -> None:
+            on_response(ConnectionError("cut off") if self._is_cut_off else response)
+
+        return not self._is_cut_off and self._link.send_now(request, deliver)
+
     def close(self) -> None:
         self._link.close()
 
-    def _check(self) -> None:
+    @property
+    def _is_cut_off(self) -> bool:
         leaders = [node_id for node_id, node in self._cluster.nodes.items() if node.port == self._endpoint.port]
-        if self._cluster.cut_off & {self._own_id, *leaders}:
+        return bool(self._cluster.cut_off & {self._own_id, *leaders})
+
+    def _check(self) -> None:
+        if self._is_cut_off:
             raise ConnectionError("cut off")
 
 

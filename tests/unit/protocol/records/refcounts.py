@@ -48,6 +48,8 @@ def collect_calls(native, file, sender):
     key_map = bytearray(64 + 24 * 64)
     native.new_key_map(key_map, bytes(16), 64, 40)
     calls = [*recorder.calls, ("key_map_size", (key_map,))]
+    calls += [("mark_reachable", ([ring := []], {}, 1)), ("freeze_young", (gc.get_objects, gc.freeze))]
+    ring.extend([each] for each in range(2 * REPEATS))
     for batch in compiled.batches()[:3]:
         for records in batch[61:], batch[61:-3]:
             calls.append(("map_records", (key_map, batch[:61], records, 0)))

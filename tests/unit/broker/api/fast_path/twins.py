@@ -7,6 +7,7 @@ import os
 import random
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager
+from dataclasses import astuple
 from pathlib import Path
 from typing import Any, Final
 
@@ -14,6 +15,7 @@ import pytest
 
 from broker.environment.environment import SystemClock, ThreadExecutor
 from broker.network.server.connection import Connection
+from broker.replication.leader.delayed import DelayedFetch
 from broker.security.authorizer import Authorizer
 from protocol.acls import Operation, PatternType, Permission, ResourceType
 from protocol.apis import FETCH, PRODUCE
@@ -174,9 +176,11 @@ class Twin:
 
     def _end_waits(self) -> bool:
         """Expires the waiting fetches, as their timers would. Returns whether any was waiting."""
-        fetches = {fetch for replica in self._replicas if replica.fetches for fetch in replica.fetches}
+        awaited = [each for line in self._lines for each in line.connection.awaited]
+        fetches = {each for each in awaited if isinstance(each, DelayedFetch) and each.is_waiting}
+        fetches.update(fetch for replica in self._replicas for fetch in replica.fetches)
         for fetch in fetches:
-            self.node.replicas._make_ready(fetch)
+            fetch.expire()
         return bool(fetches)
 
     async def _answer(self, index: int) -> bytes:
@@ -197,6 +201,8 @@ class Twin:
     def state(self) -> Iterator[Any]:
         """Yields all state that requests change, except the files."""
         for replica in self.node.replicas:
+            replica.note_fetches()
+        for replica in self.node.replicas:
             log, segment = replica.log, replica.log.active
             yield replica.topic_partition, log.log_end_offset, log.high_watermark, log.log_start_offset
             yield [each.base_offset for each in log.segments], segment.size, segment.max_timestamp_and_offset()
@@ -211,14 +217,16 @@ class Twin:
                     entry.current_txn_first_offset,
                 )
             yield log.producer_state.map_end_offset, log.last_stable_offset
+            yield [astuple(each) for each in replica.state.followers.values()], replica.state.proposed_isr
             yield [getattr(replica.stats, name) for name in replica.stats.__slots__]
         for key in (PRODUCE, FETCH):
-            stats = self.node.dispatcher.served[key].stats
-            yield key, stats.by_version, dict(stats.errors)
+            served = self.node.dispatcher.served[key]
+            for stats in filter(None, (served.stats, served.follower_stats)):
+                yield key, stats.by_version, dict(stats.errors)
         for session in self.node.services.fetch_sessions:
-            yield session.id, session.epoch, list(session.awake), session.fetches
+            yield session.id, session.epoch, set(session.active), set(session.unsent), session.reads
             for each in session.partitions.values():
-                yield each.fetch_offset, each.high_watermark, each.leader_log_start_offset, each.max_bytes
+                yield each.fetch_offset, each.high_watermark, each.leader_log_start_offset, each.max_bytes, each.rank
         quotas, authorizer = self.node.client_quotas, self.node.services.authorizer
         for quota in (quotas.produce, quotas.fetch):
             yield [(share, usage.rate.of(quota.now_ms)) for share, usage in quota.usages()]
@@ -268,7 +276,11 @@ async def twins(
                 if name == "general":
                     served.handle_fast_path = None
             nodes.append(node)
-        yield Twin(nodes[0]), Twin(nodes[1])
+        try:
+            yield Twin(nodes[0]), Twin(nodes[1])
+        finally:  # The clock stands still, so a node would wait for its pending requests forever.
+            for connection in [each for node in nodes for each in node.server._connections]:
+                connection.connection_lost(None)
 
 
 async def _secure(node: MiniNode) -> None:

@@ -564,7 +564,7 @@ async def test_followers_of_idle_partitions_stay_in_sync(brisk: MiniCluster) -> 
             leader.note_fetches()
             before_s = max(each.last_caught_up_s for each in followers)
             await until(partial(_all_caught_up_since, leader, before_s), "they have fetched again")
-        await until(lambda: len(leader.resting) == 2, "nobody looks at them")
+        await until(lambda: len(leader.idle_followers) == 2, "nobody looks at them")
         assert leader.stats.total_fetch_requests >= 6
         await write(client, "t", b"y")
         await brisk.change("t", leader=2, isr=[1, 2, 3])

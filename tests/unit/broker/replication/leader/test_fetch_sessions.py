@@ -9,9 +9,9 @@ from broker.replication.leader.fetch_sessions import (
     EVICTION_S,
     FetchContext,
     FetchSessions,
-    PartitionResponses,
     next_epoch,
 )
+from broker.replication.leader.session_state import PartitionResponses
 from protocol.errors import ErrorCode
 from protocol.ids import ZERO_UUID, Uuid
 from protocol.messages.fetch import FetchRequest, FetchResponse
@@ -73,7 +73,7 @@ def answers(context: FetchContext, **fields: object) -> PartitionResponses:
     values = {"high_watermark": 10, "log_start_offset": 0, "records": b"", **fields}
     return [
         (asked, FetchResponse.PartitionData(partition_index=asked.partition, **values))  # type: ignore[arg-type]
-        for asked in context.partitions
+        for asked in context.begin_read()
     ]
 
 
@@ -86,7 +86,7 @@ def start(made: FetchSessions, partitions: dict[tuple[str, int], int], *, follow
 
 
 def asked_of(context: FetchContext) -> dict[tuple[str | None, int], int]:
-    return {(each.topic, each.partition): each.fetch_offset for each in context.partitions}
+    return {(each.topic, each.partition): each.fetch_offset for each in context.begin_read()}
 
 
 def test_an_incremental_request_needs_no_partitions() -> None:
@@ -157,7 +157,7 @@ def test_partitions_with_records_go_to_the_end() -> None:
     first[1].records = b"records"
     context.finish([first, *rest])
     context = open_session(made, request(session_id, 2))
-    assert [each.partition for each in context.partitions] == [1, 2, 0]
+    assert [each.partition for each in context.begin_read()] == [1, 2, 0]
 
 
 def test_a_wrong_session_epoch_is_refused() -> None:
@@ -194,7 +194,7 @@ def test_a_session_that_forgets_everything_ends() -> None:
     session_id = start(made, {("a", 0): 0})
     context = open_session(made, request(session_id, 1, forgotten=[("a", 0)]))
     assert context.error == ErrorCode.NONE
-    assert context.partitions == []
+    assert context.begin_read() == []
     assert len(made) == 0
 
 
@@ -209,13 +209,13 @@ def test_topic_ids() -> None:
     )
     known: set[Uuid] = {ID}
     context = made.open(asked, VERSION_WITH_IDS, lambda each: each.hex() if each in known else None, is_follower=False)
-    assert [each.topic for each in context.partitions] == [ID.hex(), None]
+    assert [each.topic for each in context.begin_read()] == [ID.hex(), None]
     _, session_id, _ = context.finish(answers(context))
     known.add(Uuid(b"u" * 16))
     by_name = made.open(request(session_id, 1), VERSION_WITH_NAMES, lambda _: None, is_follower=False)
     assert by_name.error == ErrorCode.FETCH_SESSION_TOPIC_ID_ERROR
     context = made.open(request(session_id, 1), VERSION_WITH_IDS, lambda each: each.hex(), is_follower=False)
-    assert None not in [each.topic for each in context.partitions], "an id is resolved as soon as it is known"
+    assert None not in [each.topic for each in context.begin_read()], "an id is resolved as soon as it is known"
 
 
 def test_the_cache_is_bounded_and_consumers_give_way_to_followers() -> None:

@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 import pytest
 
-from broker.replication.leader import fetch_reader
+from broker.replication.leader.session_state import FetchSession
 from broker.replication.replica import Replica
 from protocol.errors import ErrorCode
 from protocol.messages.delete_records import DeleteRecordsRequest, DeleteRecordsResponse
@@ -27,7 +27,7 @@ async def cluster(tmp_path: Path) -> AsyncIterator[MiniCluster]:
     """Node 1 leads all partitions, and all of them are idle."""
     async with mini_cluster(tmp_path, properties={"replica.fetch.wait.max.ms": "100"}) as running:
         await running.create_topic("t", PARTITIONS)
-        await until(lambda: all_rest(running), "nobody looks anywhere")
+        await until(lambda: all_idle(running), "nobody looks anywhere")
         yield running
 
 
@@ -35,36 +35,36 @@ def led(cluster: MiniCluster) -> list[Replica]:
     return [cluster.replica(1, "t", partition) for partition in range(PARTITIONS)]
 
 
-def all_rest(cluster: MiniCluster) -> bool:
-    return all(len(replica.resting) == FOLLOWERS for replica in led(cluster))
+def all_idle(cluster: MiniCluster) -> bool:
+    return all(len(replica.idle_followers) == FOLLOWERS for replica in led(cluster))
 
 
 async def test_only_changed_partitions_are_checked(cluster: MiniCluster) -> None:
     looked_at: set[int] = set()
-    read = fetch_reader._read
+    to_read = FetchSession.to_read
 
-    def reading(manager: Any, replica: Replica, *arguments: Any) -> Any:
-        looked_at.add(replica.topic_partition.partition)
-        return read(manager, replica, *arguments)
+    def reading(session: FetchSession) -> Any:
+        looked_at.update(each.partition for each in to_read(session))
+        return to_read(session)
 
     sessions = list(cluster.nodes[1].services.fetch_sessions)
-    before = [session.fetches for session in sessions]
-    with patch.object(fetch_reader, "_read", reading):
+    before = [session.epoch for session in sessions]
+    with patch.object(FetchSession, "to_read", reading):
         async with connected(cluster.nodes[1]) as client:
             assert (await produce(client, "t", batch(b"x"), partition=7)).error_code == ErrorCode.NONE
         await until(
-            lambda: all(session.fetches > count + 3 for session, count in zip(sessions, before, strict=True)),
+            lambda: all(session.epoch > count + 3 for session, count in zip(sessions, before, strict=True)),
             "they go on fetching",
         )
     assert looked_at == {7}
-    await until(lambda: all_rest(cluster), "that one rests again")
+    await until(lambda: all_idle(cluster), "that one rests again")
     assert cluster.ends("t", 7) == {1: 1, 2: 1, 3: 1}
 
 
 async def test_followers_hear_of_deleted_records(cluster: MiniCluster) -> None:
     async with connected(cluster.nodes[1]) as client:
         await produce(client, "t", batch(b"a", b"b"), partition=3)
-        await until(lambda: all_rest(cluster), "all have it")
+        await until(lambda: all_idle(cluster), "all have it")
         partition = DeleteRecordsRequest.DeleteRecordsPartition(partition_index=3, offset=1)
         topic = DeleteRecordsRequest.DeleteRecordsTopic(name="t", partitions=[partition])
         answer = await client.ask(DeleteRecordsRequest(topics=[topic], timeout_ms=20_000), 2, DeleteRecordsResponse)
@@ -80,17 +80,17 @@ async def test_a_reregistered_broker_is_checked_until_it_sends_its_new_epoch(clu
     epochs = {replica.state.followers[2].broker_epoch for replica in led(cluster)}
     assert epochs == {0}, "as of its last fetch"
     await until(lambda: {replica.state.followers[2].broker_epoch for replica in led(cluster)} == {1000}, "it is known")
-    await until(lambda: all_rest(cluster), "it fetches as before")
+    await until(lambda: all_idle(cluster), "it fetches as before")
 
 
 async def test_sessions_that_end_leave_nothing_behind(cluster: MiniCluster) -> None:
     await cluster.stop_node(2)
     await cluster.restart(2)
-    await until(lambda: all_rest(cluster), "both follow as before")
+    await until(lambda: all_idle(cluster), "both follow as before")
     assert len(cluster.nodes[1].services.fetch_sessions) <= FOLLOWERS + 1
     for session in list(cluster.nodes[1].services.fetch_sessions):
         cluster.nodes[1].services.fetch_sessions._end(session)
-    assert not any(replica.resting for replica in led(cluster))
+    assert not any(replica.idle_followers for replica in led(cluster))
 
 
 async def test_a_session_of_which_the_follower_never_heard_does_not_count(cluster: MiniCluster) -> None:
@@ -106,22 +106,21 @@ async def test_a_session_of_which_the_follower_never_heard_does_not_count(cluste
     followers = [replica.state.followers[2] for replica in led(cluster)]
     async with connected(cluster.nodes[1]) as client:
         answer = await client.ask(request, 17, FetchResponse)
+        request.session_id, request.session_epoch = answer.session_id, 1
+        await client.ask(request, 17, FetchResponse)
     assert answer.session_id
-    assert all_rest(cluster), "each of the followers once"
+    assert all_idle(cluster), "each of the followers once"
     before = [follower.last_caught_up_s for follower in followers]
     for replica in led(cluster):
-        replica.wake_followers()
+        replica.wake_idle()
     assert all(follower.last_caught_up_s >= then for follower, then in zip(followers, before, strict=True))
 
 
 async def test_a_follower_that_the_controller_refuses_is_checked(cluster: MiniCluster) -> None:
     """Nobody else would propose it again. The refusal may come while a fetch of it waits."""
     replica = led(cluster)[0]
-    caught_up = next(each for each in replica.resting if each.follower.broker_id == 2)
-    state, in_sync = replica.state, replica.state.isr
-    state.isr = (1, 3)
-    state.propose_isr((1, 3, 2))
-    assert caught_up.knows_all
-    state.isr_proposal_failed()
-    assert not caught_up.knows_all
-    state.isr = in_sync
+    cluster.commits_proposals = False
+    await cluster.change("t", isr=[1, 3])
+    for _ in range(2):
+        await until(lambda: replica.state.proposed_isr == (1, 3, 2) and all_idle(cluster), "it is proposed")
+        replica.isr_proposal_failed()

@@ -1,0 +1,133 @@
+"""The follower's fast path: it appends a response and sends the next fetch in the socket's callback.
+
+It runs while all partitions are in sync, and handles no errors. It returns the first unusual response to the fetcher's
+task, whose state machine leaves out the partitions that were appended here. A fetch acknowledges the records before its
+offset, so with flush.messages=1 it is sent from the callback of their sync instead.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from typing import Any, Final
+
+from broker.environment.environment import Clock
+from broker.environment.timeouts import Deadlines, Timeouts
+from broker.replication.directories.slow_directories import SlowDirectories
+from broker.replication.follower.leader_connection import LeaderConnection
+from broker.replication.follower.state_machine import FetcherStateMachine, FetchState
+from broker.replication.replica import Replica
+from broker.replication.throttles import ReplicationQuota
+from protocol.messages.fetch import FetchRequest, FetchResponse
+
+RUN_S: Final = 0.5
+"""After this time at most, the task takes a response, and updates the address, the broker epoch and the wait."""
+CALLBACK_S: Final = 0.005
+"""The task appends the rest of a response that takes longer, in time slices."""
+SYNC_WAIT_MS: Final = 100
+"""The task waits for a sync that takes longer."""
+
+
+class FastFetchLoop:
+    def __init__(
+        self,
+        machine: FetcherStateMachine,
+        clock: Clock,
+        timeouts: Timeouts,
+        slow: SlowDirectories,
+        quota: ReplicationQuota,
+    ) -> None:
+        self._machine = machine
+        self._monotonic = clock.monotonic
+        self._timeouts = timeouts
+        self._slow = slow
+        self._quota = quota
+        self._sync_deadlines: Deadlines = {}
+        """Has this loop while it waits for a sync."""
+        self._advanced: list[FetchState] = []
+        self.fetches = 0
+        """The number of requests after the first of each run."""
+
+    def start(self, connection: LeaderConnection, request: FetchRequest) -> asyncio.Future[FetchResponse | None] | None:
+        """Sends an incremental fetch, unless the connection is not open. The future has the response that is left for
+        the caller, or None if the caller is to send the next request."""
+        if not connection.send_now(request, self._on_response):
+            return None
+        self._connection, self._request = connection, request
+        self._end_s = self._monotonic() + min(RUN_S, request.max_wait_ms / 1000)
+        self._ended: asyncio.Future[FetchResponse | None] = asyncio.get_running_loop().create_future()
+        return self._ended
+
+    def _on_response(self, response: Any) -> None:
+        if self._ended.done():
+            return  # The fetcher is closing.
+        try:
+            if isinstance(response, OSError):
+                self._ended.set_exception(response)
+            elif self._append_all(response):
+                self._machine.session.accept()
+                self._fetch_next()
+            else:
+                self._ended.set_result(response)
+        except Exception as error:
+            self._ended.set_exception(error)
+
+    def _append_all(self, response: FetchResponse) -> bool:
+        machine, now_s = self._machine, self._monotonic()
+        if (
+            now_s >= self._end_s
+            or response.error_code
+            or response.session_id != self._request.session_id
+            or not machine.is_steady
+        ):
+            return False
+        advanced = self._advanced = []
+        for topic in response.responses:
+            for data in topic.partitions:
+                state = machine.in_sync((topic.topic_id, data.partition_index), data)
+                if state is None or (advanced and self._monotonic() > now_s + CALLBACK_S):
+                    return False
+                replica: Replica = state.replica  # type: ignore[assignment]
+                records: Any = data.records
+                if self._slow.slow and self._slow.is_slow(replica.log.log_dir):
+                    return False
+                is_taken = replica.follow(records, state.leader_epoch, data.high_watermark, data.log_start_offset)
+                if not is_taken:
+                    if replica.log.log_end_offset != state.offset and not (
+                        replica.is_writing or replica.state.is_leader
+                    ):
+                        machine.appended(state, data.high_watermark, now_s)  # The batches before a failed write.
+                    return False
+                if records:
+                    machine.advance(state, replica.log.log_end_offset)
+                    advanced.append(state)
+                    self._quota.record_of(replica.topic_partition, len(records))
+        return True
+
+    def _fetch_next(self) -> None:
+        if self._machine.continue_with(self._request, self._advanced):
+            self.fetches += 1
+            if not self._connection.send_now(self._request, self._on_response):
+                self._machine.take_back(self._advanced)
+                self._ended.set_result(None)
+        elif self._machine.is_syncing:
+            self._sync_deadlines = self._timeouts.add(self, SYNC_WAIT_MS)
+        else:
+            self._ended.set_result(None)
+
+    def on_synced(self) -> bool:
+        """Fetches again if this was the last sync. Returns whether the loop was waiting for one."""
+        if self not in self._sync_deadlines:
+            return False
+        if not (self._machine.is_syncing or self._ended.done()):
+            del self._sync_deadlines[self]
+            self._fetch_next()
+        return True
+
+    def on_changed(self) -> None:
+        """Ends a wait for a sync, because the next request needs more than new offsets."""
+        if self._sync_deadlines.pop(self, None) is not None:
+            self.expire()
+
+    def expire(self) -> None:
+        if not self._ended.done():
+            self._ended.set_result(None)

@@ -1,0 +1,75 @@
+"""The first step of every incremental fetch, on the fast and the general path: it takes the reader's positions.
+
+The offsets of an in-sync follower are recorded, and partitions with nothing to read become idle (`session_state.py`).
+Nothing is refused here. Any other partition is left to `fetch_reader.py`, which finds its error.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from broker.replication.leader.fetch_reader import FetchHost, FetchParams, may_diverge
+from broker.replication.leader.session_state import FetchPartition, FetchSession
+from broker.replication.partition import DISK_FULL_MAX_BYTES, NO_EPOCH, UNKNOWN_OFFSET
+from broker.replication.replica import Replica
+
+TAKEN_AT_ONCE: Final = 1000
+"""The partitions of a larger new session become idle over several requests, so that none blocks the event loop."""
+
+
+def take_positions(
+    host: FetchHost, session: FetchSession, params: FetchParams, partitions: list[FetchPartition]
+) -> bool:
+    """`partitions` are the active ones that the sender may read. Returns whether none needs the general path."""
+    follower_id, is_committed = params.replica_id, params.is_read_committed
+    if follower_id >= 0 and host.is_stale(params):
+        session.wake_all()  # Each of them has to refuse it.
+        return False
+    hosted: Mapping[Any, Replica] = host.by_id if session.uses_topic_ids else host.by_name
+    is_ordinary = len(partitions) <= TAKEN_AT_ONCE
+    for partition in partitions[:TAKEN_AT_ONCE]:
+        replica = hosted.get(partition.key)
+        if replica is None or partition.topic is None:
+            is_ordinary = False
+            continue
+        state, log, offset = replica.state, replica.log, partition.fetch_offset
+        knows_start = partition.leader_log_start_offset == log.log_start_offset
+        if (
+            partition.current_leader_epoch not in (state.leader_epoch, NO_EPOCH)
+            or not log.log_start_offset <= offset <= log.log_end_offset
+            or (
+                partition.last_fetched_epoch not in (log.leader_epochs.latest, NO_EPOCH)
+                and may_diverge(replica, partition)
+            )
+        ):
+            is_ordinary = False
+        elif follower_id < 0:
+            is_at_end = offset == (log.last_stable_offset if is_committed else log.high_watermark)
+            if is_at_end and knows_start and _keeps_consumer(host, replica, params, offset):
+                session.set_idle(partition, replica, None, is_committed)
+        elif (
+            (follower_id in state.isr or follower_id in state.maximal_isr)  # Only a leader has them.
+            and (follower := state.followers.get(follower_id))
+            and partition.max_bytes != DISK_FULL_MAX_BYTES
+        ):
+            # In this order, because a higher high watermark can make a coordinator append, which must wake it.
+            if offset == log.log_end_offset and knows_start:
+                session.set_idle(partition, replica, follower, False)
+            host.follower_fetched(replica, follower, params, partition, log.log_end_offset)
+        else:
+            is_ordinary = False
+    return is_ordinary
+
+
+def _keeps_consumer(host: FetchHost, replica: Replica, params: FetchParams, offset: int) -> bool:
+    """Whether the consumer is not sent to another broker until the replica changes."""
+    state = replica.state
+    if not state.is_leader:
+        return state.is_follower_in_isr and not params.leader_only
+    if not (params.rack and host.selects_by_rack):
+        return True
+    # A follower can become the preferred replica by its first fetch, which wakes nothing.
+    return host.preferred_read_replica(replica, params, offset) is None and not any(
+        each.log_end_offset == UNKNOWN_OFFSET and each.broker_id in state.isr for each in state.followers.values()
+    )

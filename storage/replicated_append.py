@@ -1,0 +1,32 @@
+"""The fast path for a follower's appends. Each batch takes the leader's, `Log.append_next`, with its producer rules."""
+
+from __future__ import annotations
+
+from protocol.records.batch import CONTROL_FLAG, HEADER_BYTES
+from protocol.records.control import decode_usual_marker
+from protocol.records.crc import crc32c
+from protocol.records.native import native
+from protocol.wire import Buffer
+from storage.log import Log
+from storage.producer_entry import TRANSACTION_VERSION_UNKNOWN, VERIFIED_BY_LEADER, CommitMarker, TransactionBoundary
+
+
+def append_replicated(log: Log, records: Buffer, leader_epoch: int) -> int | None:
+    """Appends batches until one needs `Log.append_as_follower`, and returns their bytes. Returns None without any
+    effect if one is damaged, incomplete, or does not continue the log in this epoch. Needs the C extension."""
+    batches = native.read_replicated(records, log.log_end_offset, leader_epoch, crc32c)
+    if batches is None:
+        return None
+    for batch in batches:
+        start, size, _, producer_id, producer_epoch, _, _, flags = batch
+        boundary: TransactionBoundary | None = None
+        if flags & CONTROL_FLAG:
+            marker = decode_usual_marker(bytes(records[start + HEADER_BYTES : start + size]))
+            if marker is None or not marker.is_commit:
+                return start
+            boundary = CommitMarker(marker.coordinator_epoch, TRANSACTION_VERSION_UNKNOWN)
+        elif flags and not log.producer_state.has_ongoing_transaction(producer_id, producer_epoch):
+            boundary = VERIFIED_BY_LEADER
+        if log.append_next(records, batch, leader_epoch, boundary) < 0:
+            return start
+    return len(records)
