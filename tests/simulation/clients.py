@@ -13,6 +13,8 @@ from contextlib import suppress
 from itertools import takewhile
 from typing import Any, Final, NamedTuple, TypeAlias, TypeVar, cast
 
+import msgspec
+
 from broker.network.peer import Peer, PeerSettings
 from protocol.errors import DecodeError, ErrorCode
 from protocol.messages.fetch import FetchRequest, FetchResponse
@@ -83,6 +85,8 @@ class Client:
         self._peers: dict[tuple[str, int], Peer] = {}
         self._brokers: dict[int, tuple[str, int]] = {}
         self._leaders: dict[int, int] = {}
+        self._fetch_sessions: dict[int, tuple[int, int, FetchRequest.FetchPartition, FetchedData]] = {}
+        """By partition: the id, the next epoch, the last request, and what an empty response stands for."""
         self._epochs: dict[int, int] = {}
         """The highest leader epoch seen, by partition."""
         self.is_stopping = False
@@ -157,19 +161,26 @@ class Client:
             partition_max_bytes=max_bytes,
         )
         topic = FetchRequest.FetchTopic(topic=self.topic, partitions=[part])
+        # Every other partition is read in a session.
+        session_id, epoch, asked, answer = self._fetch_sessions.pop(partition, (0, -(partition % 2), None, None))
         request = FetchRequest(
             max_wait_ms=max_wait_ms,
             min_bytes=1,
             max_bytes=1 << 20,
             isolation_level=int(is_stable),
-            session_epoch=-1,
-            topics=[topic],
+            session_id=session_id,
+            session_epoch=epoch,
+            topics=[] if part == asked else [topic],
         )
         response = cast(FetchResponse | None, await self.ask_leader(partition, request, BY_NAME_FETCH))
-        if response is None or response.error_code or not response.responses:
+        if response is None or response.error_code or not (response.responses or answer):
             self.forget(partition)
             return None
-        answer = response.responses[0].partitions[0]
+        answer = response.responses[0].partitions[0] if response.responses else answer
+        assert answer is not None
+        if response.session_id and not answer.error_code:
+            unchanged = msgspec.structs.replace(answer, records=b"", aborted_transactions=None)
+            self._fetch_sessions[partition] = response.session_id, epoch + 1, part, unchanged
         if answer.error_code:
             self.forget(partition)
             return answer if answer.error_code == ErrorCode.OFFSET_OUT_OF_RANGE else None
