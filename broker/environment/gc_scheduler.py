@@ -3,7 +3,8 @@
 A full collection scans all old objects at once: with 10,000 partitions it blocks the event loop for 180 ms. So after
 each collection of young objects, the survivors are scanned once more in a separate loop iteration and, if there are
 many, frozen (`gc.freeze`). Reference counting still frees most frozen objects. Only cycles would leak, so a full
-collection runs when memory use has doubled or, at most every ten minutes, when it has grown by 2 %.
+collection runs when memory use has doubled or, at most every ten minutes, when it has grown by 2 %. It runs in steps
+(`gc_marking.py`).
 """
 
 from __future__ import annotations
@@ -11,7 +12,10 @@ from __future__ import annotations
 import asyncio
 import gc
 import sys
+from collections.abc import Iterator
 from typing import Final
+
+from broker.environment.gc_marking import collect_in_steps
 
 NEW: Final = 3_000
 """The threshold for collecting young objects. With the default, a request for 100 partitions triggers two collections,
@@ -35,6 +39,7 @@ class GcScheduler:
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
         self._is_due = False
+        self.is_collecting_all = False
         self._known = blocks_in_use()
         """Memory in use after the last full collection."""
 
@@ -51,6 +56,8 @@ class GcScheduler:
 
     def _collect_old(self) -> None:
         self._is_due = False
+        if self.is_collecting_all:
+            return
         if count_objects() < MANY:
             gc.collect()
         if count_objects() > OLD:
@@ -62,11 +69,16 @@ class GcScheduler:
         self._loop.call_later(FULL_COLLECTION_S, self._collect_periodically)
 
     def _collect_all_above(self, growth: int) -> None:
-        if blocks_in_use() > self._known + growth:
-            gc.unfreeze()
-            gc.collect()
-            gc.freeze()
-            self._known = blocks_in_use()
+        if blocks_in_use() > self._known + growth and not self.is_collecting_all:
+            self.is_collecting_all = True
+            self._take_step(collect_in_steps([sys.modules, self._loop, asyncio.all_tasks(self._loop)]))
+
+    def _take_step(self, steps: Iterator[None]) -> None:
+        for _ in steps:
+            self._loop.call_soon(self._take_step, steps)
+            return
+        self.is_collecting_all = False
+        self._known = blocks_in_use()
 
 
 def count_objects() -> int:

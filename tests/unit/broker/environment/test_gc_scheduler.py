@@ -10,7 +10,10 @@ from collections.abc import AsyncIterator
 import pytest
 
 from broker.environment import gc_scheduler
+from broker.environment.gc_marking import collect_in_steps
 from broker.environment.gc_scheduler import GcScheduler
+from protocol.records.walk import NATIVE
+from tests.support.needs import needs
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.extended
@@ -83,9 +86,10 @@ async def test_a_full_collection_finds_the_rest_once_memory_has_grown(
     collection._known = 0
     monkeypatch.setattr(gc_scheduler, name, 2 * gc_scheduler.blocks_in_use())
     look()
-    assert frozen() is not None
+    assert frozen() is not None and not collection.is_collecting_all
     monkeypatch.setattr(gc_scheduler, name, 10)
     look()
+    await until(lambda: not collection.is_collecting_all)
     assert frozen() is None
 
 
@@ -100,7 +104,27 @@ async def test_short_lived_objects_trigger_no_full_collection(
         collection._collect_old()
         assert gc.get_freeze_count() > len(some)
         del some
-    assert frozen() is not None
+    assert frozen() is not None and not collection.is_collecting_all
+
+
+@pytest.mark.usefixtures("collection")
+async def test_a_full_collection_scans_only_what_its_steps_have_not_reached(monkeypatch: pytest.MonkeyPatch) -> None:
+    needs(NATIVE, "the C extension (ops/build_native.py)")
+    reached, missed = [[[]] for _ in range(30_000)], ring()
+    garbage = weakref.ref(ring())
+    scanned: set[int] = set()
+    collect = gc.collect
+
+    def collecting() -> None:
+        scanned.update(map(id, gc.get_objects()))
+        collect()
+
+    monkeypatch.setattr(gc, "collect", collecting)
+    moved = [reached.pop() for _ in collect_in_steps([reached])]
+    assert len(moved) > 3 and gc.isenabled()
+    assert garbage() is None
+    assert id(missed) in scanned and scanned.isdisjoint(map(id, reached))
+    assert missed.other.other is missed and all(each == [[]] for each in (*moved, *reached))
 
 
 def test_no_other_code_runs_while_objects_are_listed() -> None:

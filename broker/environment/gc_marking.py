@@ -1,0 +1,37 @@
+"""A full garbage collection in short steps.
+
+Python's collector cannot pause, and its time goes to the live objects. So those are found first, in steps, by following
+references from some roots, and are frozen. The collector then scans only the rest. It alone decides what is garbage, so
+the program may change anything between the steps: a live object that was missed only costs time, and one that has died
+since stays until the next collection.
+"""
+
+from __future__ import annotations
+
+import gc
+from collections.abc import Iterator
+from typing import Final
+
+from protocol.records.native import native
+
+REFERENCES_PER_STEP: Final = 20_000
+"""About two milliseconds."""
+
+
+def collect_in_steps(roots: list[object]) -> Iterator[None]:
+    """Frees all garbage, also if it is frozen, and freezes the survivors. No other collection may run meanwhile.
+    Without the C extension it takes one step."""
+    gc.disable()  # The youngest generation holds the objects found so far.
+    try:
+        gc.freeze()
+        gc.unfreeze()  # Now all objects are old.
+        if native is not None:
+            seen: dict[int, bytearray] = {}
+            while roots:
+                native.mark_reachable(roots, seen, REFERENCES_PER_STEP)
+                yield
+            native.freeze_young(gc.get_objects, gc.freeze)
+        gc.collect()
+    finally:
+        gc.freeze()
+        gc.enable()
