@@ -12,7 +12,7 @@ NATIVE_SOURCES := hatch_build.py ops/build_native.py $(wildcard protocol/records
 PACKAGES := admin barnabas broker client commands common config credentials fsck gateway protocol raft restore schemas storage zookeeper
 
 .PHONY: help setup run cluster check format test test-all long unit conformance conformance-table secured-table tools-table crash sim
-.PHONY: kafka-tests bench stalls soak soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
+.PHONY: kafka-tests bench stalls soak soak-kills soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
 .PHONY: bench-backup tiering-kafka bench-tiering
 .PHONY: ci ci-long test-macos lock release publish-containers
 .PHONY: bench-capacity bench-groups churn directories zookeeper discovery pythons fuzz mutants
@@ -160,8 +160,11 @@ bench-groups: setup
 stalls: setup
 	$(BIN)/python -m bench.stalls --write $(STALLS)
 
-KILLS ?= 200
 soak: setup
+	$(BIN)/python -m tests.soak $(SOAK)
+
+KILLS ?= 200
+soak-kills: setup
 	$(BIN)/python -m tests.cluster.soak --kills $(KILLS)
 
 soak-secured: setup

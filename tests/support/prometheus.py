@@ -10,7 +10,7 @@ import time
 import urllib.parse
 import urllib.request
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager
 from pathlib import Path
 from typing import Any
 
@@ -51,12 +51,16 @@ class Prometheus:
         return [(each["metric"], float(each["value"][1])) for each in found["result"]]
 
 
-@contextmanager
-def prometheus_of(metrics_port: int, directory: Path, rules: Path) -> Iterator[Prometheus]:
+def prometheus_of(metrics_port: int, directory: Path, rules: Path) -> AbstractContextManager[Prometheus]:
     """Runs a Prometheus that scrapes the port twice per second."""
+    return running_prometheus(CONFIGURATION.format(rules=rules, port=metrics_port), directory)
+
+
+@contextmanager
+def running_prometheus(settings: str, directory: Path) -> Iterator[Prometheus]:
     needs_tool(shutil.which("prometheus") is not None, "prometheus is not installed (Debian package prometheus)")
     configuration, log_file = directory / "prometheus.yml", directory / "prometheus.log"
-    configuration.write_text(CONFIGURATION.format(rules=rules, port=metrics_port))
+    configuration.write_text(settings)
     with log_file.open("wb") as log:
         process = subprocess.Popen(
             [
