@@ -20,6 +20,7 @@ class WorkQueue(Generic[K]):
         self._concurrency = concurrency
         self._waiting: dict[K, None] = {}
         self._running: dict[K, asyncio.Task[None]] = {}
+        self._is_closed = False
 
     def add(self, key: K) -> None:
         if key not in self._running:
@@ -31,7 +32,7 @@ class WorkQueue(Generic[K]):
         return max(0.0, 1 - len(self._running) / self._concurrency())
 
     def _start_steps(self) -> None:
-        while self._waiting and len(self._running) < self._concurrency():
+        while self._waiting and not self._is_closed and len(self._running) < self._concurrency():
             key = next(iter(self._waiting))
             del self._waiting[key]
             assert key not in self._running, "a key has one step at a time"
@@ -50,7 +51,7 @@ class WorkQueue(Generic[K]):
 
     async def close(self) -> None:
         self._waiting.clear()
-        self._concurrency = lambda: 0  # No further step starts.
+        self._is_closed = True
         tasks = list(self._running.values())
         for task in tasks:
             task.cancel()
