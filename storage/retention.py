@@ -21,6 +21,7 @@ logger = logging.getLogger(__name__)
 
 _CLOCKS_APART_MS: Final = 3_600_000
 """Timestamps further ahead than this are logged; less is an ordinary difference of clocks."""
+EXPIRY_PERIODS: Final = 10
 
 Rule = Callable[[Segment, "Segment | None"], bool]
 
@@ -58,6 +59,16 @@ def count_deletable(
     if retention_ms >= 0:
         count += count_prefix(segments[count:], _older_than(retention_ms, now_ms, tiered_end_offset is not None))
     return count
+
+
+def expiry_period(segment: Segment, config: LogConfig) -> int:
+    """Returns a number that is equal for segments which expire within a tenth of retention.ms.
+
+    A merged segment expires with its newest record. If each compaction merged a newer segment into the oldest one, as
+    Kafka's does, the old keys of a small `compact,delete` topic would never expire."""
+    if not config.deletes_old_segments or config.retention_ms < 0:
+        return 0
+    return segment.largest_timestamp() // max(1, config.retention_ms // EXPIRY_PERIODS)
 
 
 def _count_prefix(segments: Sequence[Segment], rule: Rule, high_watermark: int, log_end_offset: int) -> int:

@@ -184,6 +184,7 @@ def group_segments(files: Files, job: CompactionJob, segments: list[SourceSegmen
         time_entries += more_time_entries
         if (
             groups
+            and segment.expiry_period == groups[-1][0].expiry_period
             and size <= job.segment_bytes
             and offset_entries <= job.offset_index_entries_max
             and time_entries <= job.time_index_entries_max

@@ -15,6 +15,8 @@ class SourceSegment(msgspec.Struct, frozen=True, gc=False):
     """The base offset of the next segment."""
     size: int
     last_modified_ms: int
+    expiry_period: int = 0
+    """Only segments of the same period are merged: see `storage.retention.expiry_period`."""
 
 
 class CompactionJob(msgspec.Struct, frozen=True, kw_only=True):

@@ -26,6 +26,7 @@ from storage.leftovers import remove_cleaned
 from storage.log import Log
 from storage.log_verification import LogVerifier
 from storage.offset_index import CorruptIndexError
+from storage.retention import expiry_period
 from storage.segment import Segment
 from storage.segment_replacement import SegmentReplacement, load_cleaned
 
@@ -215,7 +216,9 @@ def _job(
     return CompactionJob(
         directory=log.directory,
         segments=[
-            SourceSegment(base, following, segment.size, log.files.modified_ms(segment.path()))
+            SourceSegment(
+                base, following, segment.size, log.files.modified_ms(segment.path()), expiry_period(segment, config)
+            )
             for (base, following), segment in zip(pairwise(bases), segments, strict=True)
         ],
         first_dirty_offset=cleanable.first_dirty_offset,
