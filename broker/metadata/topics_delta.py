@@ -49,12 +49,14 @@ class TopicDelta:
     not name are gone then.
     """
 
-    __slots__ = ("image", "is_replaced_by_snapshot", "partition_changes")
+    __slots__ = ("image", "is_replaced_by_snapshot", "partition_changes", "removed_replicas")
 
     def __init__(self, image: TopicImage, *, is_replaced_by_snapshot: bool = False) -> None:
         self.image = image
         self.is_replaced_by_snapshot = is_replaced_by_snapshot
         self.partition_changes: dict[int, PartitionRegistration] = {}
+        self.removed_replicas: set[tuple[int, int]] = set()
+        """The partition and the broker of each replica that a record has removed."""
 
     @property
     def name(self) -> str:
@@ -81,6 +83,10 @@ class TopicDelta:
         if previous is None:
             raise ValueError(f"change of the unknown partition {self.name}-{record.partition_id}")
         self.partition_changes[record.partition_id] = previous.merge(record)
+        if record.replicas is not None:
+            self.removed_replicas.update(
+                (record.partition_id, each) for each in {*previous.replicas} - {*record.replicas}
+            )
 
     def clear_elr(self) -> None:
         for partition_id in {**self.image.partitions, **self.partition_changes}:
@@ -124,13 +130,19 @@ class TopicDelta:
 
 
 class TopicsDelta:
-    __slots__ = ("_created", "changed", "deleted_topic_ids", "image")
+    __slots__ = ("_created", "_removed", "changed", "deleted_topic_ids", "image")
 
     def __init__(self, image: TopicsImage) -> None:
         self.image = image
         self.changed: dict[Uuid, TopicDelta] = {}
         self.deleted_topic_ids: dict[Uuid, None] = {}  # This is a set that keeps its order.
         self._created: dict[str, Uuid] = {}
+        self._removed: set[Uuid] = set()
+
+    def has_removed(self, topic_id: Uuid, partition: int, broker_id: int) -> bool:
+        """Whether a record has removed this replica or its topic, even one that the base image does not have."""
+        topic = self.changed.get(topic_id)
+        return topic_id in self._removed or (topic is not None and (partition, broker_id) in topic.removed_replicas)
 
     def replay_topic(self, record: TopicRecord) -> None:
         if record.topic_id in self.image.by_id and record.topic_id not in self.deleted_topic_ids:
@@ -150,6 +162,7 @@ class TopicsDelta:
     def replay_remove_topic(self, record: RemoveTopicRecord) -> str:
         """Removes the topic, and returns its name so that its configuration can be removed."""
         topic_id = record.topic_id
+        self._removed.add(topic_id)
         changed = self.changed.pop(topic_id, None)
         base = self.image.by_id.get(topic_id)
         if base is not None and topic_id not in self.deleted_topic_ids:

@@ -4,7 +4,7 @@ followers.
 This is a publisher. Deletions come first, so that a recreated topic can reuse its name. Existing replicas then take
 their new roles, and missing logs are created in batches on executors, while later publishers wait. A log whose topic id
 differs from the metadata is renamed as stray. So are, with the first image, all logs of partitions not assigned to this
-broker.
+broker, unless the replayed metadata log has the record that removed them.
 
 On a full disk, creating a log is retried every second (`retry_creation`), and clients get KAFKA_STORAGE_ERROR
 meanwhile. Kafka treats a full disk as a failed directory. The same retry applies while a user's folder has the log's
@@ -208,7 +208,16 @@ class ReplicaPublisher:
             changes = LocalReplicaChanges()
             for _ in () if topics is None else topics.collect_local_changes(self._node_id, changes):
                 await slicer.pause()
+            if is_first and topics is not None:
+                changes.deletes.update(self._removed_while_stopped(topics))
             await self._apply(changes, is_first=is_first)
+
+    def _removed_while_stopped(self, topics: TopicsDelta) -> Iterator[tuple[TopicPartition, Uuid]]:
+        for name, log in self._directories.logs.items():
+            if log.topic_id is not None and topics.has_removed(log.topic_id, name.partition, self._node_id):
+                now = self._image.topics.partition(log.topic_id, name.partition)
+                if now is None or self._node_id not in now.replicas:
+                    yield name, log.topic_id
 
     async def _apply(self, changes: LocalReplicaChanges, *, is_first: bool) -> None:
         if is_first:
