@@ -1,8 +1,8 @@
-"""uvicorn's HTTP/1.1 protocol on httptools (llhttp), with the two things that it lacks.
+"""uvicorn's HTTP/1.1 protocol on httptools (llhttp), with the three things that it lacks.
 
-It has no limit on the size of headers. And it drops the body of a request that offers an upgrade, as Java's HttpClient
-does for HTTP/2 by default. uvicorn's protocol on h11 has neither problem, but costs a REST write half as much CPU time
-again.
+It has no limit on the size of headers, nor on the time until they are complete. And it drops the body of a request that
+offers an upgrade, as Java's HttpClient does for HTTP/2 by default. uvicorn's protocol on h11 costs a REST write half as
+much CPU time again.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 from gateway.http.api import HAS_WHOLE_BODY
 
 HEAD_BYTES_MAX: Final = 64 << 10
+FIRST_REQUEST_S: Final = 30.0
 
 
 class _ResponseTransport:
@@ -55,8 +56,11 @@ class HttpProtocol(HttpToolsProtocol):
     _unfinished_bytes = 0
     """The bytes that have arrived since the parser last delivered a head or a piece of a body. Trailers count too."""
 
+    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
+        super().connection_made(transport)
+        self.timeout_keep_alive_task = self.loop.call_later(FIRST_REQUEST_S, self.timeout_keep_alive_handler)
+
     def data_received(self, data: bytes) -> None:
-        self._unset_keepalive_if_required()
         self._unfinished_bytes += len(data)
         while data:
             try:
@@ -79,6 +83,7 @@ class HttpProtocol(HttpToolsProtocol):
         return start + b"".join(b"%b: %b\r\n" % each for each in self.headers if each[0] != b"upgrade") + b"\r\n"
 
     def on_headers_complete(self) -> None:
+        self._unset_keepalive_if_required()
         self._unfinished_bytes = 0
         if not self.parser.should_upgrade():
             super().on_headers_complete()

@@ -7,6 +7,7 @@ from contextlib import suppress
 
 import pytest
 
+from gateway.http import protocol
 from gateway.http.api import Api
 from gateway.http.protocol import HEAD_BYTES_MAX
 from gateway.http.server import Listener, Server, listen
@@ -107,3 +108,9 @@ def test_an_interim_response_does_not_wait_for_a_body(port):
         assert connection.recv(1 << 16).startswith(b"HTTP/1.1 100 Continue")
         connection.sendall(b"abc" + LAST)
         assert bodies(connection.makefile("rb").read()) == [b"abc", b""]
+
+
+@pytest.mark.parametrize("sent", [b"", b"GET /a HT"])
+def test_a_connection_without_a_whole_request_is_closed(port, monkeypatch, sent):
+    monkeypatch.setattr(protocol, "FIRST_REQUEST_S", 0.05)
+    assert exchange(port, sent) == b""
