@@ -13,6 +13,12 @@ from typing import Final
 from client.addresses import Address
 
 _OVERRIDES: Final[ContextVar[Mapping[Address, Address] | None]] = ContextVar("overrides", default=None)
+_PROCESS_OVERRIDES: Final[dict[Address, Address]] = {}
+
+
+def override_for_process(advertised: Address, reachable: Address) -> None:
+    """For a node's gateway: the port that a container publishes does not exist inside it."""
+    _PROCESS_OVERRIDES[advertised] = reachable
 
 
 @contextmanager
@@ -26,4 +32,4 @@ def overriding_addresses(overrides: Mapping[Address, Address]) -> Iterator[None]
 
 
 def resolve_override(address: Address) -> Address:
-    return (_OVERRIDES.get() or {}).get(address, address)
+    return (_OVERRIDES.get() or _PROCESS_OVERRIDES).get(address, address)

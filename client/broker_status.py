@@ -6,17 +6,19 @@ from typing import TypeVar
 
 import msgspec
 
-from client.client import Client
+from client.client import ANYONE, Client
 from client.configs import BROKER
-from client.errors import ClientError, check
+from client.errors import ClientError, RefusedError, UnsupportedApiError, check
+from protocol.extensions.apply_status import APPLY_STATUS_KEY, ApplyStatus
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
 
 T = TypeVar("T")
 
 
 def ask_status(client: Client, broker: int, key: str, kind: type[T]) -> list[T]:
+    """`broker` may be ANYONE for a key that does not need its id."""
     resource = DescribeConfigsRequest.DescribeConfigsResource(
-        resource_type=BROKER, resource_name=str(broker), configuration_keys=[key]
+        resource_type=BROKER, resource_name="" if broker == ANYONE else str(broker), configuration_keys=[key]
     )
     found = []
     for result in client.ask(DescribeConfigsRequest(resources=[resource]), DescribeConfigsResponse, broker).results:
@@ -28,3 +30,11 @@ def ask_status(client: Client, broker: int, key: str, kind: type[T]) -> list[T]:
         except msgspec.DecodeError as error:
             raise ClientError(f"broker {broker} reports an invalid {key}: {error}") from None
     return found
+
+
+def describe_apply_status(client: Client, broker: int) -> ApplyStatus | None:
+    """Returns None if the broker has no cluster file, or is of a kind that reports none."""
+    try:
+        return next(iter(client.retry(lambda: ask_status(client, broker, APPLY_STATUS_KEY, ApplyStatus))), None)
+    except (RefusedError, UnsupportedApiError):
+        return None  # A broker that knows the key refuses nobody.

@@ -52,7 +52,8 @@ class Membership:
         group = self._options.group
         try:
             request = DescribeGroupsRequest(groups=[group])
-            address = self._client.coordinator(group).address
+            # Looking for the offsets topic first is faster on a new cluster, but an authorizer would log a denial.
+            address = self._client.coordinator(group, is_new=self._client.is_secured).address
             (found,) = self._client.ask_at(address, request, DescribeGroupsResponse).groups
             check(found.error_code, found.error_message, "describe", group=group)
         except RefusedError as error:
@@ -117,7 +118,9 @@ class Membership:
         options = self._options
         member = LeaveGroupRequest.MemberIdentity(member_id=self.member_id, group_instance_id=options.instance_id)
         request = LeaveGroupRequest(group_id=options.group, members=[member])
-        client.ask_at(client.coordinator(options.group).address, request, LeaveGroupResponse, oldest=3)
+        client.ask_at(
+            client.coordinator(options.group, is_new=client.is_secured).address, request, LeaveGroupResponse, oldest=3
+        )
 
     def _ask(
         self, client: Client, request: JoinGroupRequest | SyncGroupRequest | HeartbeatRequest, response_type: type[R]

@@ -58,7 +58,7 @@ def process_settings(config: NodeConfig, number: int, count: int, host_name: str
         # One gateway serves the whole cluster.
         settings |= {key: NO_PORT for key in GATEWAY_PORTS if key in config.original}
         if config.barnabas_apply_file:
-            settings["barnabas.apply.file"] = ""  # Its schemas need the first node's registry.
+            settings["barnabas.apply.enable"] = "false"  # Its schemas need the first node's registry.
     return settings
 
 

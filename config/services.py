@@ -43,3 +43,5 @@ REGISTRY: Final = ServiceSpec(
 )
 REST: Final = ServiceSpec("rest", "REST proxy", 8082, "KAFKA_REST_", "KAFKAREST_OPTS", "client.")
 APIS: Final = {api.name: api for api in (REGISTRY, REST)}
+DRY_RUN_HEADER: Final = "barnabas-dry-run"
+"""A node's registry does not create its topic for a request with this header."""

@@ -8,7 +8,9 @@ uses the new one.
 
 from __future__ import annotations
 
+import logging
 import socket
+import sys
 import time
 from collections.abc import Callable, Sequence
 from functools import partial
@@ -17,10 +19,12 @@ from typing import Final
 
 import msgspec
 
-from client.addresses import parse_addresses
+from client.address_overrides import override_for_process
+from client.addresses import Address, parse_addresses
 from client.advice import advising_for
 from client.settings import REGISTRY_URL
-from common.channel import CHANNEL, receive_from_node
+from common import audit
+from common.channel import CHANNEL, receive_from_node, send_to_node
 from config.services import APIS, CONSOLE, REGISTRY, REST
 from credentials.outgoing import OVER_SASL, read_file
 from gateway.apis import RenewalMonitor, api_of, listening_with, settings_without_login
@@ -47,10 +51,23 @@ class LaunchSpec(msgspec.Struct):
     is_read_only: bool
     base_path: str
     key: str
+    advertised: list[tuple[str, int]] = []
+    """The address that the node advertises for that client's listener."""
 
     @property
     def scheme(self) -> str:
         return self.url.partition(":")[0]
+
+
+class _LogForwarder(logging.Handler):
+    """The node writes this process's log, with its own format and levels."""
+
+    def emit(self, record: logging.LogRecord) -> None:
+        try:
+            send_to_node((record.name, record.levelno, self.format(record)))
+        except OSError:
+            if record.levelno != logging.WARNING:  # Warnings now only say that the node has gone.
+                sys.stderr.write(f"{record.name} {self.format(record)}\n")
 
 
 def main() -> int:
@@ -58,10 +75,14 @@ def main() -> int:
         specs = msgspec.convert(receive_from_node()[0], list[LaunchSpec])
     except EOFError:
         return 0  # The node stopped while this process was starting.
+    logging.getLogger().addHandler(_LogForwarder())
+    audit.logger.setLevel(logging.INFO)
     registry = next((spec for spec in specs if spec.name == REGISTRY.name), None)
     key_stores = [RenewalMonitor(spec.properties) for spec in specs if spec.scheme == "https"]
     listeners, services = [], []
     for spec in specs:
+        for advertised in spec.advertised:
+            override_for_process(Address(*advertised), parse_addresses(spec.client["bootstrap.servers"])[0])
         sockets = [socket.socket(fileno=each) for each in spec.descriptors]
         if spec.name == CONSOLE:
             service = LazyService(partial(_console, spec, registry))

@@ -38,7 +38,7 @@ from admin.diagnosis.snapshot import (
 )
 from admin.diagnosis.unstable_groups import collect_unstable_groups
 from client.addresses import Address
-from client.broker_status import ask_status
+from client.broker_status import ask_status, describe_apply_status
 from client.client import Client
 from client.cluster import describe_brokers, describe_quorum, observers_of
 from client.configs import BROKER, DEFAULT, TOPIC, Resource, describe_configs
@@ -52,6 +52,7 @@ from client.tiered_storage import tiered_partitions_of
 from client.topics import describe_topics, find_hidden_topics
 from common.quantities import pluralize
 from protocol.errors import ErrorCode
+from protocol.extensions.controllers_status import CONTROLLERS_KEY
 from protocol.extensions.log_recovery import RECOVERY_STATUS_KEY, RecoveryStatus
 from protocol.extensions.safeguards import SAFEGUARDS_KEY, Safeguard
 from protocol.extensions.scrub_status import SCRUB_STATUS_KEY, ScrubStatus
@@ -72,6 +73,8 @@ CONFIGS: Final = frozenset(
         "share.coordinator.state.topic.replication.factor",
         "share.coordinator.state.topic.min.isr",
         "min.insync.replicas",
+        "auto.leader.rebalance.enable",
+        "process.roles",
         "metrics.port",
         "metrics.host",
         STORE_ERROR_KEY,
@@ -102,7 +105,7 @@ class SnapshotCollector:
         self.snapshot = Snapshot(taken_ms=now_ms(), security_protocol=settings.security.protocol)
         self.node_pages: list[NodePage] = []
 
-    STEPS: Final = 16
+    STEPS: Final = 17
 
     def run(self) -> Snapshot:
         snapshot = self.snapshot
@@ -119,6 +122,7 @@ class SnapshotCollector:
                 ("fenced brokers", self._ask_fenced),
                 ("features", self._ask_features),
                 ("settings of brokers", self._ask_configs),
+                ("cluster file", self._ask_cluster_file),
                 ("log directories", self._ask_log_dirs),
                 ("logs", self._ask_logs),
                 ("tiered storage", self._ask_tiering),
@@ -197,6 +201,12 @@ class SnapshotCollector:
                 broker.recovery = msgspec.json.decode(recovery or "{}", type=RecoveryStatus)
             except msgspec.DecodeError as error:
                 self.snapshot.unknown[f"safeguards of broker {broker.id}"] = str(error)
+            for controllers in ask_status(client, broker.id, CONTROLLERS_KEY, list[int]):
+                self.snapshot.controllers = controllers
+
+    def _ask_cluster_file(self, client: Client) -> None:
+        for broker in reachable(self.snapshot):
+            broker.cluster_file = describe_apply_status(client, broker.id)
 
     def _ask_log_dirs(self, client: Client) -> None:
         brokers = {broker.id: broker for broker in reachable(self.snapshot)}
@@ -345,8 +355,8 @@ class SnapshotCollector:
                 for each in page.facts.get("uncleanable", [])
             ]
             for group in self.snapshot.groups:
-                found = page.facts.get("rebalances", {}).get(group.id)
-                group.why = group.why if found is None else found["reason"]
+                if last := page.facts.get("rebalances", {}).get(group.id):
+                    group.why, group.rebalancing_s = last["reason"], (page.facts["now_ms"] - last["at_ms"]) // 1000
         known = {each.of for each in self.snapshot.descriptors}
         here = {each.port: each for each in reachable(self.snapshot) if is_local_host(each.host)}
         for port, descriptors in descriptors_by_port(here).items():

@@ -14,6 +14,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Final, NamedTuple
 
 from admin.diagnosis.snapshot import Outcome, Probe
+from client.address_overrides import resolve_override
 from client.addresses import Address
 from client.connection import Connection
 from client.settings import Settings
@@ -39,6 +40,7 @@ def probe_all(addresses: Sequence[Address], settings: Settings) -> dict[Address,
 
 def probe(address: Address, settings: Settings) -> Probe:
     result = Probe(host=address.host, port=address.port, outcome=Outcome.ANSWERS)
+    address = resolve_override(address)
     try:
         found = socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError) as error:

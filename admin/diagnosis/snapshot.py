@@ -11,6 +11,7 @@ from typing import Final
 
 import msgspec
 
+from protocol.extensions.apply_status import ApplyStatus
 from protocol.extensions.log_recovery import RecoveryStatus
 from protocol.extensions.safeguards import Safeguard
 from protocol.extensions.scrub_status import ScrubStatus
@@ -110,6 +111,7 @@ class Broker(Struct):
     safeguards: list[Safeguard] = []
     recovery: RecoveryStatus = RecoveryStatus()
     scrub: ScrubStatus | None = None
+    cluster_file: ApplyStatus | None = None
 
 
 class Partition(Struct):
@@ -187,6 +189,10 @@ class Group(Struct):
     generations: int = 0
     """The number of new generations in the last `minutes`."""
     minutes: float = 0.0
+    quiet_s: float = 0.0
+    """The time since the last of them."""
+    rebalancing_s: float | None = None
+    """The time since its last rebalance began, if the coordinator reports it."""
     states: list[str] = []
     """Its states, sampled over `seconds`."""
     seconds: float = 0.0
@@ -206,6 +212,8 @@ class Snapshot(Struct):
     topics: list[Topic] = []
     finalized: dict[str, int] = {}
     quorum: Quorum | None = None
+    controllers: list[int] = []
+    """The registered controllers. Only Barnabas reports them."""
     no_quorum: str = ""
     """The error of DescribeQuorum, if the cause is that the quorum has no leader."""
     clocks: list[Clock] = []

@@ -41,7 +41,11 @@ def collect_unstable_groups(client: Client, snapshot: Snapshot) -> None:
             continue  # Its consumers have simply all stopped.
         minutes = (snapshot.taken_ms - min(each.timestamp_ms for each in recent)) / 60_000
         groups[group] = Group(
-            id=group, generations=len(recent), minutes=round(max(minutes, 0.0), 1), why=_why(recent[-1])
+            id=group,
+            generations=len(recent),
+            minutes=round(max(minutes, 0.0), 1),
+            quiet_s=max(snapshot.taken_ms - recent[-1].timestamp_ms, 0) // 1000,
+            why=_why(recent[-1]),
         )
     brokers = [each.id for each in snapshot.brokers if each.probe and each.probe.outcome is Outcome.ANSWERS]
     listed = client.retry(lambda: _list_groups(client, brokers))

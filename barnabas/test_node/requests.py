@@ -54,6 +54,7 @@ class InternalRequests:
         self._peer = Peer(host, port, settings, environment.clock, environment.random)
         self._metadata = node.quorum.cache
         self._replicas = node.broker.replicas
+        self._cluster_file = node.cluster_file
 
     async def create_topic(self, requested: CreateTopic) -> None:
         """Raises ApiError."""
@@ -66,6 +67,9 @@ class InternalRequests:
                 for key, value in requested.settings.items()
             ],
         )
+        await self._create(topic)
+
+    async def _create(self, topic: CreateTopicsRequest.CreatableTopic) -> None:
         [result] = (await self._ask(CreateTopicsRequest(topics=[topic]))).topics
         if result.error_code:
             raise ApiError(ErrorCode(result.error_code), result.error_message)
@@ -76,8 +80,9 @@ class InternalRequests:
     async def leaders(self, requested: Leaders) -> dict[int, tuple[int, int]]:
         topics = self._metadata.image.topics.by_name
         if requested.creates and requested.topic not in topics:
+            default = CreateTopicsRequest.CreatableTopic(name=requested.topic, num_partitions=-1, replication_factor=-1)
             try:
-                await self.create_topic(CreateTopic(requested.topic, -1, -1, {}))
+                await self._create(self._cluster_file.topics.get(requested.topic, default))
             except ApiError as error:
                 if error.code != ErrorCode.TOPIC_ALREADY_EXISTS:
                     raise

@@ -3,7 +3,7 @@ groups.
 
 One request goes to the controller, however many clients ask. Their responses wait for the topic, because creation takes
 milliseconds while a client's retry takes up to a second. Internal topics always get the settings that their
-coordinators rely on.
+coordinators rely on, and topics of the cluster file those that it declares.
 
 Counterpart: AutoTopicCreationManager, which does not wait.
 """
@@ -16,6 +16,7 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
 from broker.cluster.channel import ForwardingChannel
+from broker.cluster.cluster_file_state import ClusterFileState
 from broker.environment.change_notifier import ChangeNotifier
 from broker.environment.environment import Clock
 from broker.metadata.delta import MetadataDelta
@@ -107,11 +108,18 @@ def _configured_topic(name: str, config: NodeConfig) -> InternalTopic:
 
 
 class AutoTopics:
-    def __init__(self, config: Callable[[], NodeConfig], controller: ForwardingChannel, clock: Clock) -> None:
+    def __init__(
+        self,
+        config: Callable[[], NodeConfig],
+        controller: ForwardingChannel,
+        clock: Clock,
+        cluster_file: ClusterFileState | None = None,
+    ) -> None:
         """`config` returns the current configuration."""
         self._config = config
         self._controller = controller
         self._clock = clock
+        self._cluster_file = cluster_file or ClusterFileState(clock)
         self._log_throttle = LogThrottle(WARNING_INTERVAL_S)
         self._in_flight: set[str] = set()
         self._made: dict[str, float] = {}
@@ -150,7 +158,10 @@ class AutoTopics:
     def _begin(
         self, topics: list[CreateTopicsRequest.CreatableTopic], origin: Origin | None, pause_s: float = 0.0
     ) -> None:
-        new = [topic for topic in topics if topic.name not in self._in_flight]
+        if self._cluster_file.defers_auto_creation:
+            topics = [topic for topic in topics if topic.name in COORDINATOR_TOPICS]  # Clients ask again.
+        declared = self._cluster_file.topics
+        new = [declared.get(topic.name, topic) for topic in topics if topic.name not in self._in_flight]
         if not new:
             return
         self._in_flight.update(topic.name for topic in new)

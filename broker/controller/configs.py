@@ -26,6 +26,7 @@ from broker.controller.view import (
 from broker.metadata.dynamic_config import MIN_INSYNC_REPLICAS
 from broker.metadata.image import ConfigResource, ResourceType
 from broker.metadata.image_records import VersionedRecord
+from config.apply_messages import HISTORY_KEY
 from config.restore_keys import RESTORE_KEYS
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.alter_configs import AlterConfigsRequest, AlterConfigsResponse
@@ -128,7 +129,8 @@ def _replaced_records(
     view: ControllerView, resource: ConfigResource, config: Mapping[str, str | None]
 ) -> list[VersionedRecord]:
     current = view.image.configs.of(resource)
-    new_values = {**config, **{key: None for key in current if key not in config and key not in RESTORE_KEYS}}
+    kept = {*config, *RESTORE_KEYS, HISTORY_KEY}
+    new_values = {**config, **{key: None for key in current if key not in kept}}
     records = _change_records(resource, current, new_values)
     _validate(view, resource, current, new_values)
     _check_exists(view, resource)

@@ -34,7 +34,7 @@ SUBSYSTEMS: Final = {
     "kafka.authorizer.logger": ("kafka.authorizer.logger",),
     REQUEST_LOGGER: (REQUEST_LOGGER,),
     "metadata": ("broker.metadata",),
-    "node": ("broker", "barnabas", "client", "credentials", "fsck", "restore", "zookeeper"),
+    "node": ("broker", "barnabas", "client", "credentials", "fsck", "gateway", "restore", "zookeeper"),
     "protocol": ("protocol",),
     "raft": ("raft",),
     "replication": ("broker.replication",),

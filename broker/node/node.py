@@ -29,6 +29,7 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 from broker.api.api import ListenerKind
 from broker.api.dispatch import Dispatcher
 from broker.api.handlers.context import ControllerServices
+from broker.cluster.cluster_file_state import ClusterFileState
 from broker.cluster.registration import BrokerIdentity, BrokerState, RegistrationError
 from broker.environment.environment import Environment, thread_cpu_s
 from broker.environment.errors import StartupError
@@ -108,6 +109,7 @@ class Node:
         self.election_counts = ElectionCounts(config.node_id)
         self.loop_monitor = LoopMonitor(environment.clock, thread_cpu_s)
         self.page = None if new_page is None else new_page(self)
+        self.cluster_file = ClusterFileState(environment.clock)
         self.pending_startup: str | None = None
         """Why a node that has started does not report ready yet."""
         self._down = AsyncExitStack()
@@ -415,6 +417,7 @@ class Node:
             identity,
             self._on_fault,
             self.security.to_brokers,
+            self.cluster_file,
         )
         self.broker.follow_configuration()
         self.dynamic_config.add_listener(self.security.reconfigure)

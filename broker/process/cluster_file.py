@@ -5,6 +5,9 @@ libraries. Every broker applies the file, because any may be the first to start.
 
 A broker without records reports ready only afterwards. One with records never waits, so that a bad file cannot keep
 data offline. A formatted directory is not data: a restart must not make a new cluster ready without its file.
+
+Afterwards the broker changes nothing more. It only compares again when the file is edited, or when `barnabas apply` may
+have made what was missing, so that the state which it reports stays true.
 """
 
 from __future__ import annotations
@@ -12,19 +15,24 @@ from __future__ import annotations
 import asyncio
 import logging
 import socket
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Awaitable, Callable
+from contextlib import closing, suppress
 from typing import TYPE_CHECKING, Final
+
+from msgspec.structs import replace
 
 from broker.environment.child_process import ChildProcess, start_child_process
 from broker.environment.environment import Environment
 from broker.environment.errors import StartupError
 from common.backoff import Backoff
 from common.listing import some_of
-from config.apply_messages import ApplyReport, ApplyRequest
+from config.apply_messages import HISTORY_KEY, Action, ApplyReport, ApplyRequest, FileContent, PeerRequest
 from config.node_config import NodeConfig
+from protocol.errors import ApiError, DecodeError
+from protocol.extensions.apply_status import ApplyState, ApplyStatus
 from protocol.ids import METADATA_TOPIC_NAME
 from protocol.internal_topics import INTERNAL_TOPICS
+from protocol.schema import Message
 
 if TYPE_CHECKING:
     from broker.node.node import Node
@@ -37,6 +45,10 @@ DELAYS_READINESS: Final = "BARNABAS_DELAYS_READINESS"
 RETRY_S: Final = 0.25
 RETRY_NEW_MAX_S: Final = 2.0
 RETRY_MAX_S: Final = 60.0
+WATCH_S: Final = 1.0
+COMPARE_PAUSE_FACTOR: Final = 5
+"""A comparison is followed by a pause this many times as long, because the metadata may change all the time."""
+PEER_TIMEOUT_S: Final = 5.0
 _NO_RECORDS: Final = frozenset({*INTERNAL_TOPICS, METADATA_TOPIC_NAME})
 
 
@@ -52,8 +64,18 @@ class ClusterFile:
         self._child: ChildProcess | None = None
         self._task: asyncio.Task[None] | None = None
         self._logged: list[str] = []
-        if not _has_records(config, environment):
+        self._is_enabled = config.barnabas_apply_enable
+        self._state = node.cluster_file
+        self._state.defers_auto_creation = True
+        self._modified: dict[str, int | None] = {self._file: None}
+        """The modification times of the file and its schemas at the last attempt."""
+        self._compared: object = None
+        """The metadata at the last attempt."""
+        self._is_new = self._is_enabled and not _has_records(config, environment)
+        """Whether an empty cluster is waiting for the file. Until `start`, an empty broker has to assume so."""
+        if self._is_new:
             node.pending_startup = f"{self._file} is not applied yet"
+        self._publish(ApplyReport(problems=["the broker is starting"], is_temporary=True))
 
     async def prepare(self) -> None:
         """Starts the child process, which loads its code while the node starts."""
@@ -69,6 +91,8 @@ class ClusterFile:
         self._request = ApplyRequest(
             self._node_id, self._file, registry_url, self._reads_environment, is_new, expects_brokers
         )
+        self._is_new &= is_new
+        report = None
         if self._node.pending_startup:
             # An empty broker that joins a cluster with topics waits for one attempt only.
             report = await self._apply_until(lambda report: not (is_new and report.is_temporary), RETRY_NEW_MAX_S)
@@ -77,15 +101,21 @@ class ClusterFile:
             self._node.pending_startup = None
             if not keeps_process:
                 await self._end_process()
-            if not report.is_temporary:
+            elif not report.is_temporary:
                 return
-        self._task = asyncio.create_task(self._apply_in_background())
+        self._task = asyncio.create_task(self._continue(report))
 
-    async def apply_again(self) -> None:
-        """For a test node after a reset. Raises StartupError."""
+    async def apply_after(self, reset: Callable[[], Awaitable[None]]) -> None:
+        """Empties a test node, and creates everything again. Raises StartupError."""
         await self._cancel()
-        if problems := (await self._attempt()).problems:
-            raise StartupError(f"the file cannot be applied: {some_of(problems)}")
+        self._is_new = self._state.defers_auto_creation = True
+        try:
+            await reset()
+            report = await self._attempt(Action.APPLY, uses_history=False)
+        finally:
+            self._is_new = self._state.defers_auto_creation = False
+        if report.problems:
+            raise StartupError(f"the file cannot be applied: {some_of(report.problems)}")
 
     async def close(self) -> None:
         await self._cancel()
@@ -96,52 +126,140 @@ class ClusterFile:
             await asyncio.wait([self._task])
             await self._end_process()  # Its report would be taken for the next one.
 
-    async def _apply_in_background(self) -> None:
-        await self._apply_until(lambda report: not report.is_temporary, RETRY_MAX_S)
-        await self._end_process()
+    async def _continue(self, report: ApplyReport | None) -> None:
+        if report is None or report.is_temporary:
+            report = await self._apply_until(lambda report: not report.is_temporary, RETRY_MAX_S)
+        clock, pause_s = self._environment.clock, 0.0
+        while True:
+            await self._end_process()
+            await asyncio.sleep(pause_s)
+            await self._until_outdated(report)
+            begun_s = clock.monotonic()
+            report = await self._attempt(Action.COMPARE)
+            pause_s = min(COMPARE_PAUSE_FACTOR * (clock.monotonic() - begun_s), RETRY_MAX_S)
+
+    async def _until_outdated(self, report: ApplyReport) -> None:
+        """The metadata does not show a new schema, so a report of differences also expires."""
+        clock = self._environment.clock
+        differs, expiry_s = _state_of(report) is not ApplyState.APPLIED, clock.monotonic() + RETRY_MAX_S
+        while await self._modification_times(list(self._modified)) == self._modified:
+            if differs and (clock.monotonic() > expiry_s or self._declarable_metadata() != self._compared):
+                return
+            await asyncio.sleep(WATCH_S)
+
+    def _declarable_metadata(self) -> object:
+        image = self._node.quorum.cache.image
+        replicas = {
+            name: sum(len(each.replicas) for each in topic.partitions.values())
+            for name, topic in image.topics.by_name.items()
+        }
+        return image.cluster, image.configs, image.acls, image.scram, image.client_quotas, replicas
+
+    async def _modification_times(self, paths: list[str]) -> dict[str, int | None]:
+        def read() -> dict[str, int | None]:
+            times: dict[str, int | None] = dict.fromkeys(paths)
+            for path in paths:
+                with suppress(OSError):  # The next attempt reports it.
+                    times[path] = self._environment.files.modified_ms(path)
+            return times
+
+        return await self._environment.executor.run(read)
 
     async def _apply_until(self, is_final: Callable[[ApplyReport], bool], pause_max_s: float) -> ApplyReport:
         backoff = Backoff(RETRY_S, pause_max_s)
-        while not is_final(report := await self._attempt()):
+        while not is_final(report := await self._attempt(Action.APPLY)):
             await asyncio.sleep(backoff.next_delay())
         return report
 
-    async def _attempt(self) -> ApplyReport:
+    async def _attempt(self, action: Action, *, uses_history: bool = True) -> ApplyReport:
+        self._modified = await self._modification_times(list(self._modified))
+        self._compared = self._declarable_metadata()
+        cache = self._node.quorum.cache
+        brokers, configs = cache.image.cluster.brokers, cache.image.configs
+        request = replace(
+            self._request,
+            action=action if self._is_enabled else Action.READ,
+            running_brokers=[each for each in brokers if each == self._node_id or cache.is_alive(each)],
+            histories={each: configs.of_broker(each).get(HISTORY_KEY, "") for each in brokers if uses_history},
+        )
         try:
             await self.prepare()
-            report = await self._ask()
+            report = await self._ask(request)
         except OSError as error:
             await self._end_process()
             report = ApplyReport(problems=[f"the process that applies it has failed: {error}"], is_temporary=True)
+        self._is_new &= bool(report.problems)
+        self._state.defers_auto_creation = self._is_new
+        self._publish(report)
+        if self._is_enabled:
+            self._log(report, is_repeated=action is Action.COMPARE)
+        if report.problems and self._node.pending_startup:
+            self._node.pending_startup = f"{self._file} is not applied yet: {report.problems[0]}"
+        return report
+
+    def _publish(self, report: ApplyReport) -> None:
+        if self._is_enabled:
+            status = ApplyStatus(
+                broker=self._node_id,
+                state=_state_of(report),
+                is_new_cluster=self._is_new,
+                file=self._file,
+                reason=some_of(report.problems + report.withheld),
+            )
+            self._state.update(status)
+
+    def _log(self, report: ApplyReport, *, is_repeated: bool) -> None:
         for change in report.changes:
             logger.info("applied: %s", change)
-        lines = report.warnings + report.problems
-        if lines != self._logged:
-            for warning in report.warnings:
+        warnings = report.warnings + [f"{each}; `barnabas apply` makes it" for each in report.withheld]
+        lines = warnings + report.problems
+        has_changed, self._logged = lines != self._logged, lines
+        if has_changed:
+            for warning in warnings:
                 logger.warning("%s: %s", self._file, warning)
             for problem in report.problems:
                 level, when = (logging.WARNING, " yet") if report.is_temporary else (logging.ERROR, "")
                 logger.log(level, "%s is not applied%s: %s", self._file, when, problem)
-        self._logged = lines
-        if not report.problems:
-            logger.info("%s is applied", self._file)
-        elif self._node.pending_startup:
-            self._node.pending_startup = f"{self._file} is not applied yet: {report.problems[0]}"
-        return report
+        if not report.problems and (has_changed or not is_repeated):
+            logger.info("%s is applied%s", self._file, " only in part" if report.withheld else "")
 
-    async def _ask(self) -> ApplyReport:
-        assert self._child is not None
+    async def _ask(self, request: ApplyRequest) -> ApplyReport:
+        child = self._child
+        assert child is not None
         ours, theirs = socket.socketpair()
         with theirs:
             await self._node.broker.server.serve_own(ours)
-            self._child.send(self._request, [theirs])
-        report: ApplyReport = await self._child.receive()
-        return report
+            child.send(request, [theirs])
+        while not isinstance(message := await child.receive(), ApplyReport):
+            if isinstance(message, FileContent):
+                await self._take_content(message)
+            else:
+                child.send(await self._ask_peer(message))
+        return message
+
+    async def _take_content(self, content: FileContent) -> None:
+        self._state.topics = {topic.name: topic for topic in content.topics}
+        self._state.defers_auto_creation = self._is_new
+        now = await self._modification_times([self._file, *content.schema_files])
+        self._modified = {path: self._modified.get(path, time) for path, time in now.items()}
+
+    async def _ask_peer(self, wanted: PeerRequest) -> Message | str:
+        try:
+            with closing(self._node.broker.cluster_file_connections()) as connections:
+                return await connections.to(wanted.broker).send(wanted.request, timeout_s=PEER_TIMEOUT_S)
+        except (OSError, ApiError, DecodeError) as error:
+            return str(error)
 
     async def _end_process(self) -> None:
         child, self._child = self._child, None
         if child is not None:
             await child.kill()
+
+
+def _state_of(report: ApplyReport) -> ApplyState:
+    if report.problems:
+        return ApplyState.PENDING if report.is_temporary else ApplyState.FAILED
+    return ApplyState.WITHHELD if report.withheld else ApplyState.APPLIED
 
 
 def _has_records(config: NodeConfig, environment: Environment) -> bool:

@@ -2,37 +2,27 @@
 
     principal=User:alice address=10.0.0.7 client_id=deploy action=delete-topic topic=orders topic_id=...
 
-A value is a JSON string unless it is a plain word, so a client cannot forge a field. The node that makes a change logs
-it: the active controller for metadata (`broker/controller/audited_changes.py`), and the coordinator or the partition's
-leader for the rest. Apache Kafka has no such log.
+The node that makes a change logs it: the active controller for metadata (`broker/controller/audited_changes.py`), and
+the coordinator or the partition's leader for the rest. Apache Kafka has no such log.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from itertools import islice
-from typing import Final, NamedTuple, TypeAlias
-
-import msgspec
+from typing import Final, NamedTuple
 
 from broker.security.origin import Origin
+from common.audit import Fields, format_fields, logger
 
-logger = logging.getLogger("audit")
-
-VALUE_CHARACTERS_MAX: Final = 2000
 LINES_AT_ONCE: Final = 64
 DELETE_RECORDS_INTERVAL_S: Final = 60.0
 DELETE_RECORDS_KEYS_MAX: Final = 1000
 OWN_PRINCIPAL: Final = "this-node"
 """Stands for the node itself, for example when it creates an internal topic. Every real principal has a colon."""
-
-_PLAIN: Final = re.compile(r"[\w.,:/@*+-]+", re.ASCII)
-
-Fields: TypeAlias = Iterable[tuple[str, object]]
 
 
 class Change(NamedTuple):
@@ -49,28 +39,18 @@ def log_changes(origin: Origin, changes: Iterable[Change]) -> None:
     """Writes a line for each change. Beyond the first few it continues in later loop iterations."""
     if logger.isEnabledFor(logging.INFO):
         principal = OWN_PRINCIPAL if origin.is_own else origin.principal
-        sender = _format((("principal", principal), ("address", origin.client_host), ("client_id", origin.client_id)))
+        sender = format_fields(
+            (("principal", principal), ("address", origin.client_host), ("client_id", origin.client_id))
+        )
         _log_some(sender, iter(changes))
 
 
 def _log_some(sender: str, changes: Iterator[Change]) -> None:
     some = list(islice(changes, LINES_AT_ONCE))
     for action, fields in some:
-        logger.info("%s %s", sender, _format((("action", action), *fields)))
+        logger.info("%s %s", sender, format_fields((("action", action), *fields)))
     if len(some) == LINES_AT_ONCE:
         asyncio.get_running_loop().call_soon(_log_some, sender, changes)
-
-
-def _format(fields: Fields) -> str:
-    return " ".join(f"{_quote(name)}={_quote('' if value is None else str(value))}" for name, value in fields)
-
-
-def _quote(text: str) -> str:
-    if len(text) > VALUE_CHARACTERS_MAX:
-        text = f"{text[:VALUE_CHARACTERS_MAX]}... ({len(text)} characters)"
-    if _PLAIN.fullmatch(text):
-        return text
-    return msgspec.json.encode(text.encode(errors="backslashreplace").decode()).decode()
 
 
 def join_numbers(numbers: Iterable[int]) -> str:

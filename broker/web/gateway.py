@@ -102,7 +102,9 @@ class GatewayLauncher:
     def _launch_message_for(self, bound: socket.socket, binding: ServiceBinding, listener: Endpoint) -> dict[str, Any]:
         host, port = bound.getsockname()[:2]
         ip = ip_address(host)
-        needs_key = binding.name == CONSOLE and _is_open_to_others(bound, listener)
+        needs_key = (
+            binding.name == CONSOLE and self._config.console_access_key_enable and _is_open_to_others(bound, listener)
+        )
         key = uuid_to_string(self._environment.random.uuid()) if needs_key else ""
         scheme = "https" if any(each.startswith("ssl.keystore.") for each in binding.properties) else "http"
         url = self.urls[binding.name] = f"{scheme}://{HostPort('127.0.0.1' if ip.is_unspecified else host, port)}"
@@ -113,6 +115,11 @@ class GatewayLauncher:
             "url": url,
             "host": (ip.is_unspecified and advertised_host(self._config, listener)) or binding.host,
             "client": client_properties(self._config, listener),
+            "advertised": [
+                (each.host, each.port)
+                for each in self._config.advertised_listeners
+                if each.listener_name == listener.listener_name and each.host
+            ],
             "properties": binding.properties,
             "is_read_only": self._config.console_read_only,
             "base_path": self._config.console_base_path,
@@ -189,6 +196,7 @@ class GatewayLauncher:
             self._refuse_for_a_while(f"the gateway cannot be started: {error}")
             return
         self._child.on_broken = self._on_exit
+        self._child.on_message = _log_for_child
         self._child.send(self._launch_message)
 
     def _on_exit(self) -> None:
@@ -204,6 +212,11 @@ class GatewayLauncher:
         else:
             self._backoff.reset()
             self._watch()
+
+
+def _log_for_child(message: tuple[str, int, str]) -> None:
+    name, level, text = message
+    logging.getLogger(name).log(level, "%s", text)
 
 
 def _refuse(bound: socket.socket) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Final
 
@@ -17,10 +17,14 @@ from client.quotas import alter_quotas, describe_quotas
 from client.users import NewPassword, alter_passwords, describe_passwords
 from commands.cluster_file.changes import Change, Plan
 from commands.cluster_file.declarations import Acls, Quotas, User
-from protocol.acls import WILDCARD, Operation
+from commands.cluster_file.history import acls_digest, user_digest
+from common.listing import some_of
+from protocol.acls import WILDCARD, Operation, Permission, ResourceType
 from protocol.errors import ErrorCode
 from protocol.sasl.scram import MECHANISMS, MIN_ITERATIONS
 
+ACLS_PER_REQUEST: Final = 10_000
+"""A controller accepts no more."""
 _FIRST, _SECOND = sorted(MECHANISMS)
 HALF_CREATED: Final = {_FIRST: MIN_ITERATIONS + 1}
 """Each mechanism takes a request. The unusual iteration count tells a user whose creation was interrupted from one who
@@ -34,10 +38,11 @@ def plan_users(client: Client, users: Mapping[str, User], plan: Plan, *, updates
         iterations = {each: MIN_ITERATIONS for each in user.mechanisms if each not in present}
         if not user.mechanisms and present in ({}, HALF_CREATED):
             iterations = {**({} if present else HALF_CREATED), _SECOND: MIN_ITERATIONS}
-        if not present:
-            plan.add(Change("user", name, "create", new=", ".join(iterations)))
-        elif iterations:
-            plan.add(Change("user", name, "mechanisms", ", ".join(present), ", ".join(sorted(present | iterations))))
+        change = Change("user", name, "create", new=", ".join(iterations))
+        if present:
+            change = Change("user", name, "mechanisms", ", ".join(present), ", ".join(sorted(present | iterations)))
+        if iterations and not plan.add_missing(user_digest(name, user), change):
+            continue
         if present and updates_passwords:
             plan.add(Change("user", name, "password"))
             iterations |= present
@@ -77,27 +82,58 @@ def existing_acls(client: Client) -> dict[Pattern, list[Entry]] | None:
         return None
 
 
-def plan_acls(client: Client, wanted: Sequence[Acls], plan: Plan) -> None:
-    """All ACLs go into one request: an allow must not be stored without its deny, and one may lock this client out."""
-    if not wanted:
+def plan_acls(client: Client, wanted: Sequence[Acls], users: Collection[str], plan: Plan) -> None:
+    if not (wanted or users):
         return
     if (existing := existing_acls(client)) is None:
-        plan.warnings.append("the ACLs are not stored: the cluster has no authorizer, so everybody may do everything")
+        if wanted:
+            plan.missing.update(map(acls_digest, wanted))
+            plan.warnings.append(
+                "the ACLs are not stored: the cluster has no authorizer, so everybody may do everything"
+            )
         return
-    known = {(pattern, entry) for pattern, entries in existing.items() for entry in entries}
-    missing: dict[Pattern, list[Entry]] = {}
-    for place, acls in wanted:
-        for pattern, entries in acls.items():
-            if new := [each for each in entries if (pattern, each) not in known]:
-                known.update((pattern, each) for each in new)
-                missing.setdefault(pattern, []).extend(new)
-                plan.add(_acl_change(pattern, new))
-                with plan.checking(place, "ACL"):
+    known = set(_pairs(existing))
+    plan.undeclared += _further_acls(known, wanted, users)
+    missing: list[tuple[Pattern, Entry]] = []
+    for line in wanted:
+        for pattern, entries in line.entries.items():
+            new = [each for each in entries if (pattern, each) not in known]
+            if new and plan.add_missing(acls_digest(line), _acl_change(pattern, new)):
+                known.update(_pairs({pattern: new}))
+                missing += _pairs({pattern: new})
+                with plan.checking(line.place, "ACL"):
                     check_acls(client, {pattern: new})
     if missing:
         with plan.checking(wanted[0].place, "ACLs"):
             check_cluster_permission(client, Operation.ALTER)
-        plan.steps.append(partial(create_all_acls, client, missing))
+        plan.steps += [partial(create_all_acls, client, each) for each in acl_batches(missing)]
+
+
+def acl_batches(acls: Sequence[tuple[Pattern, Entry]]) -> Iterator[dict[Pattern, list[Entry]]]:
+    """No allow is stored before its deny. ACLs of the cluster can lock this client out, so they come last."""
+    ordered = sorted(acls, key=lambda acl: (acl[0].type is ResourceType.CLUSTER, acl[1].permission is Permission.ALLOW))
+    for end in reversed(range(len(ordered), 0, -ACLS_PER_REQUEST)):
+        batch: dict[Pattern, list[Entry]] = {}
+        for pattern, entry in ordered[max(0, end - ACLS_PER_REQUEST) : end]:
+            batch.setdefault(pattern, []).append(entry)
+        yield batch
+
+
+def _further_acls(existing: set[tuple[Pattern, Entry]], wanted: Sequence[Acls], users: Collection[str]) -> list[str]:
+    declared = {pair for line in wanted for pair in _pairs(line.entries)}
+    principals = {f"User:{name}" for name in users} | {entry.principal for _, entry in declared}
+    further: dict[str, list[object]] = {}
+    for pattern, entry in sorted(existing - declared):
+        if entry.principal in principals:
+            further.setdefault(entry.principal, []).append(_acl_change(pattern, [entry]).new)
+    return [
+        f"{principal} keeps ACLs that are not in the file: {some_of(acls)}; `barnabas acl remove` deletes them"
+        for principal, acls in further.items()
+    ]
+
+
+def _pairs(acls: Mapping[Pattern, Sequence[Entry]]) -> list[tuple[Pattern, Entry]]:
+    return [(pattern, entry) for pattern, entries in acls.items() for entry in entries]
 
 
 def _acl_change(pattern: Pattern, entries: Sequence[Entry]) -> Change:

@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from client.errors import ClientError, LoginRefusedError, RefusedError, UnreachableError, with_remedy
 from client.schemas.errors import RegistryRefusedError, RegistryUnavailableError
 from protocol.errors import ErrorCode
+
+UNDOES_DELETION: Final = "undoes a deletion"
 
 
 class Change(NamedTuple):
@@ -32,11 +34,17 @@ class Change(NamedTuple):
 class Plan:
     withholds: bool = False
     """Whether changes that need a confirmation are left out."""
+    existed: frozenset[str] = frozenset()
+    """The digests of the entries that the cluster has had before (`history.py`)."""
+    missing: set[str] = field(default_factory=set)
+    """The digests of those that it lacks now."""
     changes: list[Change] = field(default_factory=list)
     withheld: list[Change] = field(default_factory=list)
     steps: list[Callable[[], object]] = field(default_factory=list)
     """In an order that is safe to interrupt."""
     warnings: list[str] = field(default_factory=list)
+    undeclared: list[str] = field(default_factory=list)
+    """What the cluster has beyond the file, about things that the file names."""
     problems: list[str] = field(default_factory=list)
     """What cannot be done. No step may run if there are any."""
     lacks_brokers: bool = False
@@ -47,6 +55,11 @@ class Plan:
         is_withheld = self.withholds and change.risk is not None
         (self.withheld if is_withheld else self.changes).append(change)
         return not is_withheld
+
+    def add_missing(self, digest: str, change: Change) -> bool:
+        """Like `add`, for a change that creates a user, an ACL or a schema."""
+        self.missing.add(digest)
+        return self.add(change._replace(risk=UNDOES_DELETION) if digest in self.existed else change)
 
     @contextmanager
     def checking(self, place: str, subject: str) -> Iterator[None]:

@@ -20,10 +20,12 @@ from client.errors import ClientError
 from client.name_matching import did_you_mean
 from client.schemas.languages import language_of
 from client.schemas.registry import AVRO, JSON, PROTOBUF, Definition
-from commands.cluster_file.document import FileError, Value, read_document
+from commands.cluster_file.document import FileError, Value, find_variables, read_document
 from commands.clusters.user import password_in
 from commands.schemas.files import read_schema
+from config.apply_messages import HISTORY_KEY
 from config.definition import ConfigError, Type, parse_type
+from config.restore_keys import GENERATION, READ_ONLY, RESTORE_EPOCH
 from protocol.acls import WILDCARD, Permission
 from protocol.internal_topics import INTERNAL_TOPICS
 from protocol.sasl.scram import MECHANISMS
@@ -39,8 +41,8 @@ USER_KEYS: Final = ("password-env", "password-file", "mechanisms")
 ACL_KEYS: Final = ("allow", "deny", "from")
 STATE_KEYS: Final = frozenset(
     {
-        *("barnabas.backup.generation", "barnabas.compatible.release"),
-        *("barnabas.read.only", "barnabas.retention.paused", "barnabas.tiered.accept.store"),
+        *(GENERATION, READ_ONLY, HISTORY_KEY),
+        *("barnabas.compatible.release", "barnabas.retention.paused", "barnabas.tiered.accept.store"),
         *("leader.replication.throttled.replicas", "follower.replication.throttled.replicas"),
     }
 )
@@ -69,6 +71,11 @@ class Subject(NamedTuple):
     references: dict[str, Subject]
     rank: float
     """Orders the schemas of one subject: a reference's `version`, or 0 without one. A topic's own schema is last."""
+    file: str | None = None
+
+    @property
+    def is_of_topic(self) -> bool:
+        return self.rank == math.inf
 
 
 class User(NamedTuple):
@@ -113,6 +120,14 @@ class Declarations:
     users: dict[str, User] = field(default_factory=dict)
     acls: list[Acls] = field(default_factory=list)
     quotas: list[Quotas] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
+
+    def all_subjects(self) -> Iterator[Subject]:
+        """Includes the references."""
+        left = list(self.subjects)
+        while left:
+            yield (subject := left.pop())
+            left += subject.references.values()
 
 
 def read_declarations(file: str) -> Declarations:
@@ -123,6 +138,9 @@ def read_declarations(file: str) -> Declarations:
     empty = Value("", document.place, is_plain=True)
     sections = dict.fromkeys(SECTIONS, empty) | document._replace(content=used).entries("the file", SECTIONS)
     found.cluster = _settings("cluster", sections["cluster"])
+    found.warnings = list(dict.fromkeys(find_variables(document._replace(content=used))))
+    if found.cluster.values.pop(RESTORE_EPOCH, None):  # Release 0.2.0 exported it.
+        found.warnings.append(f"{found.cluster.place}: {RESTORE_EPOCH} is ignored: only `barnabas restore` sets it")
     similar: dict[str, str] = {}
     for name, value in sections["topics"].entries("topics").items():
         if problem := topic_name_problem(name) or (name in INTERNAL_TOPICS and f"{name} is an internal topic"):
@@ -206,9 +224,10 @@ def _subject(name: str, value: Value, folder: Path, *, is_reference: bool = Fals
     if "version" in keys and not is_reference:
         raise keys["version"].error("only a reference has a version; a topic's own schema is registered last")
     language = _choice(keys["type"], "type", (AVRO, JSON, PROTOBUF)) if "type" in keys else None
-    if "file" in keys:
+    file = str((folder / keys["file"].text("a schema's file")).absolute()) if "file" in keys else None
+    if file is not None:
         with _at(keys["file"]):
-            definition = read_schema(str((folder / keys["file"].text("a schema's file")).absolute()), language)
+            definition = read_schema(file, language)
     else:
         text = keys["text"].text("text (write it as a block, after |)")
         definition = Definition(text, language or language_of(text) or AVRO)
@@ -221,6 +240,7 @@ def _subject(name: str, value: Value, folder: Path, *, is_reference: bool = Fals
         level,
         {key: _subject(key, each, folder, is_reference=True) for key, each in references.items()},
         (_count(keys, "version", 2**31 - 1) or 0) if is_reference else math.inf,
+        file,
     )
 
 

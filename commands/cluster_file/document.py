@@ -6,6 +6,7 @@ without a limit. No message quotes a line of the file, because it might hold a p
 
 from __future__ import annotations
 
+import re
 import sys
 from collections.abc import Collection, Iterator
 from pathlib import Path
@@ -24,6 +25,9 @@ VALUES_MAX: Final = 2_000_000
 """An alias counts with all the values that it stands for."""
 STANDARD_INPUT: Final = "-"
 _NULLS: Final = ("", "~", "null", "Null", "NULL")
+_VARIABLE: Final = re.compile(r"\$\{[A-Za-z_]\w*[^}]*\}")
+NOT_EXPANDED: Final = "variables such as ${NAME} are not expanded"
+COMMA_HINT: Final = "inside {...} a comma ends the value, so put quotes around a value with commas"
 
 
 class FileError(ClientError):
@@ -37,9 +41,11 @@ class Value(NamedTuple):
     is_plain: bool = False
     """Whether it is text without quotes."""
     size: int = 1
+    hint: str = ""
+    """The likely cause of any error in this value, or in its key."""
 
     def error(self, problem: str) -> FileError:
-        return FileError(f"{self.place}: {problem}")
+        return FileError(f"{self.place}: {problem}{f' ({self.hint})' if self.hint else ''}")
 
     @property
     def is_null(self) -> bool:
@@ -93,13 +99,31 @@ def parse_document(text: str, file: str, *, is_ascii_only: bool = False) -> Valu
         return _Composer(text, file, is_ascii_only).document()
     except yaml.MarkedYAMLError as error:
         line = error.problem_mark.line if error.problem_mark else 0
-        has_tab = any("\t" in each for each in text.splitlines()[line : line + 1])
+        written = "".join(text.splitlines()[line : line + 1])
+        has_tab = "\t" in written
         problem = "YAML allows no tab here: use spaces" if has_tab else f"this is not valid YAML: {error.problem}"
-        raise FileError(f"{file}:{line + 1}: {problem}") from None
+        raise Value("", f"{file}:{line + 1}", hint=_variable_hint(written)).error(problem) from None
     except yaml.reader.ReaderError:
         found = yaml.reader.Reader.NON_PRINTABLE.search(text)
         line = text.count("\n", 0, found.start() if found else 0)
         raise FileError(f"{file}:{line + 1}: YAML allows no control characters") from None
+
+
+def find_variables(value: Value) -> Iterator[str]:
+    """Yields a warning for each place that seems to expect a variable's value. A schema may have any text."""
+    if value.hint == NOT_EXPANDED:
+        yield f"{value.place}: {NOT_EXPANDED}, so this is used as it is written"
+    if isinstance(value.content, dict):
+        for key, each in value.content.items():
+            if key != "text" or not isinstance(each.content, str):
+                yield from find_variables(each)
+    elif isinstance(value.content, list):
+        for each in value.content:
+            yield from find_variables(each)
+
+
+def _variable_hint(text: str) -> str:
+    return NOT_EXPANDED if _VARIABLE.search(text) else ""
 
 
 class _Composer:
@@ -134,10 +158,10 @@ class _Composer:
         if isinstance(event, yaml.ScalarEvent):
             if self._is_ascii_only and not event.value.isascii():
                 raise FileError(f"{place}: this is not UTF-8 text; save the file as UTF-8")
-            value = Value(event.value, place, not event.style)
+            value = Value(event.value, place, not event.style, hint=_variable_hint(event.value))
         else:
             children = list(self._children(depth + 1))
-            content = children if isinstance(event, yaml.SequenceStartEvent) else _mapping(children)
+            content = children if isinstance(event, yaml.SequenceStartEvent) else _mapping(children, event.flow_style)
             value = Value(content, place, size=self._count - before)
         if event.anchor is not None:
             self._anchors[event.anchor] = value
@@ -148,7 +172,7 @@ class _Composer:
             yield self._value(event, depth)
 
 
-def _mapping(children: list[Value]) -> dict[str, Value]:
+def _mapping(children: list[Value], has_braces: bool) -> dict[str, Value]:
     entries: dict[str, Value] = {}
     merged: dict[str, Value] = {}
     for key, value in zip(children[::2], children[1::2], strict=True):
@@ -159,5 +183,7 @@ def _mapping(children: list[Value]) -> dict[str, Value]:
         elif name in entries:
             raise key.error(f"the key {name} is repeated; it is also at {entries[name].place}")
         else:
-            entries[name] = value._replace(place=key.place)
+            follows_comma = has_braces and entries and value.is_plain and not value.content
+            hint = key.hint or (COMMA_HINT if follows_comma else value.hint)
+            entries[name] = value._replace(place=key.place, hint=hint)
     return merged | entries

@@ -29,8 +29,10 @@ from client.users import describe_passwords
 from commands.cluster_file.access import HALF_CREATED, existing_acls
 from commands.cluster_file.declarations import SCHEMA_KEYS, STATE_KEYS, parse_acls, parse_quotas, parse_setting
 from commands.cluster_file.document import FileError, Value
+from commands.cluster_file.inherited import InheritedSettings
 from commands.cluster_file.topics import CLUSTER, replica_counts
 from common.listing import some_of
+from config.restore_keys import RESTORE_KEYS, TAKE_OVER
 from protocol.acls import WILDCARD, ResourceType
 from protocol.internal_topics import INTERNAL_TOPICS
 from protocol.sasl.scram import MECHANISMS, MIN_ITERATIONS
@@ -59,6 +61,11 @@ class Exporter:
         }
         self._number_references()
         self._warn_of_other_settings()
+        if self._versions:
+            self._warn(
+                "left out: schema ids and older versions. Another registry assigns other ids, so records that are "
+                "copied there unchanged are decoded with the wrong schema"
+            )
         return yaml.dump(_filled(content), Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=2**30)
 
     def _has_higher_static_minimum(self) -> bool:
@@ -74,7 +81,8 @@ class Exporter:
         for node in sorted(self._client.retry(self._client.view).nodes):
             broker = Resource(BROKER, str(node))
             entries = describe_configs(self._client, [broker])[broker]
-            if names := sorted(each.name for each in entries if SOURCES.get(each.config_source) == "broker"):
+            own = {each.name for each in entries if SOURCES.get(each.config_source) == "broker"}
+            if names := sorted(own - STATE_KEYS):
                 self._warn(f"left out: the settings of broker {node}: {some_of(names)}")
         with suppress(UnsupportedApiError):
             if names := config_resources(self._client):
@@ -85,21 +93,23 @@ class Exporter:
     def _config(self, kind: str, owner: str, entries: Iterable[Entry]) -> dict[str, object]:
         found: dict[str, object] = {}
         for each in sorted(entries, key=lambda each: each.name):
-            if SOURCES.get(each.config_source) == kind and each.name not in STATE_KEYS:
+            if SOURCES.get(each.config_source) == kind and each.name not in (*STATE_KEYS, *RESTORE_KEYS, TAKE_OVER):
                 try:
                     text = parse_setting(kind, each.name, Value(each.value or "", owner))
                 except FileError as error:
                     self._warn(f"left out: {error}")
                 else:
-                    is_number = re.fullmatch(r"0|-?[1-9][0-9]{0,14}", text)
-                    found[each.name] = int(text) if is_number else {"true": True, "false": False}.get(text, text)
+                    found[each.name] = _scalar(text)
         return found
 
     def _topics(self) -> Iterator[tuple[str, object]]:
         topics = [each for each in all_topics(self._client) if not (each.is_internal or each.name in INTERNAL_TOPICS)]
-        configs = describe_configs(self._client, [Resource(TOPIC, each.name) for each in topics])
+        resources = [Resource(TOPIC, each.name) for each in topics]
+        brokers = sorted(self._client.retry(self._client.view).nodes)
+        by_broker = {each: describe_configs(self._client, resources, to=each) for each in brokers}
+        configs, inherited = by_broker[brokers[0]], InheritedSettings(by_broker)
         replicas = replica_counts(self._client, topics)
-        broker = Resource(BROKER, str(min(self._client.retry(self._client.view).nodes)))
+        broker = Resource(BROKER, str(brokers[0]))
         default = describe_configs(self._client, [broker], keys=["default.replication.factor"])[broker]
         subjects = set(self._registry.subjects()) if self._registry is not None else set()
         for topic in topics:
@@ -108,8 +118,9 @@ class Exporter:
                 self._warn(f"left out: the replicas of topic {topic.name}, whose partitions have different numbers")
             content = {
                 "partitions": len(topic.partitions),
-                "replicas": None if others or any(each.value == str(count) for each in default) else count,
-                "config": self._config("topic", f"topic {topic.name}", configs[Resource(TOPIC, topic.name)]),
+                "replicas": None if others or (count == 1 and all(each.value == "1" for each in default)) else count,
+                "config": self._config("topic", f"topic {topic.name}", configs[Resource(TOPIC, topic.name)])
+                | {key: _scalar(text) for key, text in inherited.retention_of(topic).items()},
                 **{
                     key: self._schema(topic.name + end, LATEST, 0)
                     for key, end in SCHEMA_KEYS.items()
@@ -117,6 +128,8 @@ class Exporter:
                 },
             }
             yield topic.name, _filled(content)
+        for warning in inherited.warnings():
+            self._warn(warning)
 
     def _schema(self, subject: str, version: int | str, depth: int) -> dict[str, object]:
         assert self._registry is not None
@@ -201,6 +214,11 @@ def _acl(pattern: Pattern, entries: list[AclEntry]) -> dict[str, str]:
     words = [principal, ",".join(operation_word(each.operation) for each in entries), kind_word(pattern)]
     words += [] if pattern.type is ResourceType.CLUSTER else [name_word(pattern)]
     return {permission.name.lower(): " ".join(map(_quote, words)), **({} if host == WILDCARD else {"from": host})}
+
+
+def _scalar(text: str) -> object:
+    is_number = re.fullmatch(r"0|-?[1-9][0-9]{0,14}", text)
+    return int(text) if is_number else {"true": True, "false": False}.get(text, text)
 
 
 def _quote(word: str) -> str:

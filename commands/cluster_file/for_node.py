@@ -8,27 +8,34 @@ from __future__ import annotations
 
 import os
 import socket
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import TypeVar
 
+from msgspec.structs import replace
+
 from client.addresses import Address
 from client.client import ANYONE, Client
+from client.configs import BROKER, Resource, alter_configs
 from client.connection import Connection
 from client.errors import ClientError, RefusedError
 from client.schemas.access import access_of
 from client.schemas.registry import Registry
 from client.settings import REGISTRY_URL
-from commands.cluster_file.changes import is_temporary
+from client.topics import CLUSTER_DEFAULT
+from commands.cluster_file.changes import Change, Plan, is_temporary
 from commands.cluster_file.declarations import Declarations, read_declarations
 from commands.cluster_file.document import STANDARD_INPUT
+from commands.cluster_file.history import History
 from commands.cluster_file.plan import Applier, UnsettledError
+from commands.cluster_file.topics import MAY_DELETE, BrokerUnavailableError, retention_part
 from commands.clusters.arguments import COMMAND_CONFIG
 from commands.connecting.connection import read_properties
 from commands.schemas.locator import VARIABLE
 from common.channel import receive_from_node, send_to_node
-from config.apply_messages import ApplyReport, ApplyRequest
+from config.apply_messages import HISTORY_KEY, Action, ApplyReport, ApplyRequest, FileContent, PeerRequest
 from protocol.errors import ErrorCode
+from protocol.messages.create_topics import CreateTopicsRequest
 from protocol.schema import Message
 
 M = TypeVar("M", bound=Message)
@@ -53,30 +60,91 @@ def _attempt(request: ApplyRequest, connected: socket.socket) -> ApplyReport:
         return ApplyReport(problems=["a node reads its file at each attempt, so it cannot be a pipe or standard input"])
     try:
         wanted = read_declarations(request.file)
+    except ClientError as error:
+        return ApplyReport(problems=[str(error)])
+    send_to_node(_content_of(wanted))
+    if request.action is Action.READ:
+        return ApplyReport()
+    with _NodeClient(connected, request.node_id) as client:
+        return _Attempt(request, client, wanted).run()
+
+
+def _content_of(wanted: Declarations) -> FileContent:
+    topics = [
+        CreateTopicsRequest.CreatableTopic(
+            name=name,
+            num_partitions=topic.partitions or CLUSTER_DEFAULT,
+            replication_factor=topic.replicas or CLUSTER_DEFAULT,
+            configs=[
+                CreateTopicsRequest.CreatableTopicConfig(name=key, value=topic.config[key]) for key in topic.config
+            ],
+        )
+        for name, topic in wanted.topics.items()
+    ]
+    return FileContent(topics, sorted({each.file for each in wanted.all_subjects() if each.file}))
+
+
+class _Attempt:
+    def __init__(self, request: ApplyRequest, client: Client, wanted: Declarations) -> None:
+        self._request, self._client, self._wanted = request, client, wanted
+        self._history = History(wanted, request.histories.values())
+        self._made: list[Change] = []
+
+    def run(self) -> ApplyReport:
+        try:
+            report = self._apply_all()
+        except ClientError as error:
+            lost_broker = isinstance(error, RefusedError) and error.code == ErrorCode.INVALID_REPLICATION_FACTOR
+            may_pass = is_temporary(error) or lost_broker or isinstance(error, UnsettledError)
+            report = ApplyReport(problems=[str(error)], is_temporary=may_pass)
+        if report.problems and self._request.action is Action.APPLY and not self._request.is_new_cluster:
+            # A problem elsewhere in the file must not cost the records that the file wants to keep.
+            with suppress(ClientError):
+                self._apply(retention_part(self._client, self._wanted))
+        return replace(report, changes=[*map(str, self._made)])
+
+    def _apply_all(self) -> ApplyReport:
+        request, wanted = self._request, self._wanted
         with ExitStack() as stack:
             registry = stack.enter_context(_registry(request)) if wanted.subjects else None
-            client, changes = stack.enter_context(_NodeClient(connected)), []
             if registry is not None and request.is_new_cluster:
                 # The registry itself may need one of these users, or an ACL.
-                access = Applier(client, None, Declarations(users=wanted.users, acls=wanted.acls))
-                if (first := access.plan()).changes and not first.problems:
-                    access.apply(first)
-                    changes = first.changes
-            applier = Applier(client, registry, wanted, withholds=True, only_broker=request.node_id)
-            plan = applier.plan()
-            if plan.problems:
-                may_pass = plan.lacks_brokers and request.expects_brokers
-                return ApplyReport(changes=[*map(str, changes)], problems=plan.problems, is_temporary=may_pass)
-            if plan.changes:
-                applier.apply(plan)
-    except ClientError as error:
-        lost_broker = isinstance(error, RefusedError) and error.code == ErrorCode.INVALID_REPLICATION_FACTOR
-        may_pass = is_temporary(error) or lost_broker or isinstance(error, UnsettledError)
-        return ApplyReport(problems=[str(error)], is_temporary=may_pass)
-    withheld = [
-        f"{each}: not made, because it {each.risk}; `barnabas apply` asks and makes it" for each in plan.withheld
-    ]
-    return ApplyReport(changes=[*map(str, changes + plan.changes)], warnings=plan.warnings + withheld)
+                self._apply(Declarations(users=wanted.users, acls=wanted.acls))
+            plan = self._apply(wanted, registry)
+        if plan.problems:
+            return ApplyReport(problems=plan.problems, is_temporary=plan.lacks_brokers and request.expects_brokers)
+        self._record_history(plan)
+        waiting, withheld = [], []
+        if request.action is Action.COMPARE:
+            waiting = [f"{each}: waits for `barnabas apply` or a restart" for each in plan.changes]
+        for each in plan.withheld:
+            if str(each.risk).startswith(MAY_DELETE):
+                waiting.append(f"{each}: waits for a broker that cannot be asked, because it {each.risk}")
+            else:
+                withheld.append(f"{each}: not made, because it {each.risk}")
+        warnings = plan.warnings + plan.undeclared
+        return ApplyReport(withheld=withheld, warnings=warnings, problems=waiting, is_temporary=bool(waiting))
+
+    def _apply(self, part: Declarations, registry: Registry | None = None) -> Plan:
+        brokers, existed = self._request.running_brokers, self._history.existed
+        applier = Applier(self._client, registry, part, withholds=True, running_brokers=brokers, existed=existed)
+        plan = applier.plan()
+        if plan.changes and not plan.problems and self._request.action is Action.APPLY:
+            applier.apply(plan)
+            self._made += plan.changes
+        return plan
+
+    def _record_history(self, plan: Plan) -> None:
+        node_id, record = self._request.node_id, self._history.record(plan.missing)
+        if record != self._request.histories.get(node_id, ""):
+            try:
+                alter_configs(self._client, Resource(BROKER, str(node_id)), {HISTORY_KEY: record})
+            except RefusedError as error:
+                if is_temporary(error):
+                    raise
+                plan.warnings.append(
+                    f"a restart may bring deleted users, ACLs and schemas back: {HISTORY_KEY}: {error}"
+                )
 
 
 def _is_pipe(file: str) -> bool:
@@ -97,16 +165,23 @@ class NodeGoneError(Exception):
 
 
 class _NodeClient(Client):
-    """Sends every request to the node, which forwards those for the controller."""
+    """Sends every request to the node, which forwards those for the controller and for other brokers."""
 
-    def __init__(self, connected: socket.socket) -> None:
+    def __init__(self, connected: socket.socket, node_id: int) -> None:
         super().__init__([NODE])
         self._unused = [connected]
+        self._node_id = node_id
 
     def ask(
         self, request: Message, response_type: type[M], to: int = ANYONE, *, newest: int | None = None, oldest: int = 0
     ) -> M:
-        return self.ask_at(NODE, request, response_type, newest, oldest)
+        if to < 0 or to == self._node_id:
+            return self.ask_at(NODE, request, response_type, newest, oldest)
+        send_to_node(PeerRequest(to, request))
+        response, _ = receive_from_node()
+        if not isinstance(response, response_type):
+            raise BrokerUnavailableError(f"broker {to}: {response}")
+        return response
 
     def _open(self, address: Address) -> Connection:
         if not self._unused:

@@ -7,6 +7,7 @@ so the next run completes an interrupted one.
 from __future__ import annotations
 
 import time
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from client.client import Client
@@ -31,18 +32,20 @@ class Applier(NamedTuple):
     """Only a file with schemas needs one."""
     wanted: Declarations
     withholds: bool = False
-    only_broker: int | None = None
+    running_brokers: Sequence[int] | None = None
+    """For a client that cannot list them."""
+    existed: frozenset[str] = frozenset()
 
     def plan(self, *, updates_passwords: bool = False) -> Plan:
         """Changes nothing. Raises ClientError."""
-        plan = Plan(self.withholds)
-        TopicPlanner(self.client, self.wanted, plan, only_broker=self.only_broker).plan()
+        plan = Plan(self.withholds, self.existed, warnings=list(self.wanted.warnings))
+        TopicPlanner(self.client, self.wanted, plan, running_brokers=self.running_brokers).plan()
         # A registry creates its topic at its first request, with no more replicas than there are brokers.
         if self.registry is not None and not plan.lacks_brokers:
             SubjectPlanner(self.registry, plan).plan(self.wanted.subjects)
         plan_users(self.client, self.wanted.users, plan, updates_passwords=updates_passwords)
         plan_quotas(self.client, self.wanted.quotas, plan)
-        plan_acls(self.client, self.wanted.acls, plan)
+        plan_acls(self.client, self.wanted.acls, self.wanted.users, plan)
         return plan
 
     def apply(self, plan: Plan) -> None:
@@ -66,6 +69,7 @@ class Applier(NamedTuple):
             cause = ", because of the new ACLs" if any(each.kind == "acl" for each in applied.changes) else ""
             applied.warnings.append(f"the result is not verified{cause}: {error}")
             return []
+        applied.missing = now.missing
         return [*map(str, now.changes), *now.problems]
 
 

@@ -14,8 +14,9 @@ from msgspec.structs import replace
 
 from client.errors import ClientError
 from client.schemas.registry import Definition, Reference, Registry
-from commands.cluster_file.changes import Change, Plan
+from commands.cluster_file.changes import UNDOES_DELETION, Change, Plan
 from commands.cluster_file.declarations import Subject
+from commands.cluster_file.history import schema_digest
 from commands.schemas.subjects import check, live_versions, reasons_of, register
 from schemas import InvalidSchemaError, Schema, levels, parse
 
@@ -33,6 +34,7 @@ class SubjectPlanner:
         self._declared: dict[str, dict[Hashable, Subject]] = {}
         """The distinct schemas of each subject, each with its highest rank."""
         self._started: set[Hashable] = set()
+        self._withheld: set[Hashable] = set()
         self._levels: dict[str, levels.Level] = {}
         self._new: dict[str, list[Schema]] = {}
         """The schemas that the plan adds to each subject."""
@@ -64,11 +66,19 @@ class SubjectPlanner:
         if planned is None or planned.version is None:
             return
         for each in self._older(latest):
-            if _identity(each) in self._planned and self._look_up(each) is None:
+            if (key := _identity(each)) in self._planned and key not in self._withheld and self._look_up(each) is None:
                 raise ClientError(
                     f"the older schema at {each.place} is not registered, and would become the latest version of "
                     f"{latest.name}; refer to a version that the subject has"
                 )
+        if (
+            latest.is_of_topic
+            and (newest := max(live_versions(self._registry, latest.name), default=0)) > planned.version
+        ):
+            self._plan.undeclared.append(
+                f"{latest.place}: this schema is version {planned.version} of {latest.name}, "
+                f"and the newer version {newest} stays the latest"
+            )
 
     def _look_up(self, subject: Subject) -> int | None:
         """Asks again for what the plan found missing, because another run may have registered it since."""
@@ -97,16 +107,23 @@ class SubjectPlanner:
         except InvalidSchemaError as error:
             raise ClientError(f"the schema at {subject.place} is invalid: {error}") from None
         if found is None:
-            self._check_mode(subject.name, "READONLY", "IMPORT")
-            versions = live_versions(self._registry, subject.name)
-            self._plan.add(Change("schema", subject.name, "add a version" if versions else "create"))
-            # The registry can only check against what it has already.
-            is_known = not is_new_level and subject.name not in self._new
-            if reasons := self._conflicts(subject, schema, versions, definition if is_known else None):
-                raise ClientError(f"the schema is not compatible with {subject.name}: {' '.join(reasons)}")
-            self._new.setdefault(subject.name, []).append(schema)
-            self._plan.steps.append(partial(self._register, subject))
+            self._add_version(subject, schema, None if is_new_level else definition)
         return self._planned.setdefault(key, _Planned(schema, None if found is None else found.version))
+
+    def _add_version(self, subject: Subject, schema: Schema, definition: Definition | None) -> None:
+        versions = live_versions(self._registry, subject.name)
+        change = Change("schema", subject.name, "add a version" if versions else "create")
+        if any(_identity(each) in self._withheld for each in subject.references.values()):
+            change = change._replace(risk=UNDOES_DELETION)
+        if not self._plan.add_missing(schema_digest(subject), change):
+            self._withheld.add(_identity(subject))
+            return
+        self._check_mode(subject.name, "READONLY", "IMPORT")
+        # The registry can only check against what it has already.
+        if reasons := self._conflicts(subject, schema, versions, None if subject.name in self._new else definition):
+            raise ClientError(f"the schema is not compatible with {subject.name}: {' '.join(reasons)}")
+        self._new.setdefault(subject.name, []).append(schema)
+        self._plan.steps.append(partial(self._register, subject))
 
     def _check_mode(self, name: str, *refusing: str) -> None:
         if (mode := self._registry.mode(name) or "").startswith(refusing):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import cached_property, partial
 from typing import Final
 
@@ -16,7 +17,7 @@ from client.errors import ClientError, RefusedError
 from client.reassignments import reassignments_if_available
 from client.topics import CLUSTER_DEFAULT, NewTopic, Topic, add_partitions, all_topics, create_topics
 from commands.cluster_file.changes import Change, Plan
-from commands.cluster_file.declarations import Declarations
+from commands.cluster_file.declarations import Declarations, Settings
 from common.listing import some_of
 from config.definition import ConfigError, parse_type
 from config.dynamic import TOPIC_SYNONYMS
@@ -38,7 +39,8 @@ _LIMITS: Final = {
 """Settings that delete records if they are lowered, under this cleanup policy."""
 _SWITCHES: Final = {"remote.storage.enable": "false", "unclean.leader.election.enable": "true"}
 """Settings that delete records if they are changed to this value."""
-_RISKY_KEYS: Final = (POLICY, *_LIMITS, *_SWITCHES)
+RETENTION_KEYS: Final = (POLICY, *_LIMITS)
+_RISKY_KEYS: Final = (*RETENTION_KEYS, *_SWITCHES)
 _TOPIC_KEY_OF: Final = {each.name: key for key in _RISKY_KEYS for each in TOPIC_SYNONYMS.get(key, ())[:1]}
 _RELATED_KEYS: Final = (
     *(POLICY, "min.compaction.lag.ms", "max.compaction.lag.ms"),
@@ -48,6 +50,10 @@ _RELATED_KEYS: Final = (
 
 Config = dict[str, Entry]
 Steps = list[Callable[[], object]]
+
+
+class BrokerUnavailableError(ClientError):
+    """A node could not pass a request on to another broker."""
 
 
 def deletes_records(key: str, new: str, config: Config, new_policy: str) -> bool:
@@ -61,8 +67,26 @@ def deletes_records(key: str, new: str, config: Config, new_policy: str) -> bool
         return not _words(new) <= _words(old)
     if key in _SWITCHES:
         return new.strip().lower() == _SWITCHES[key] != old.lower()
-    old_limit, new_limit = (math.inf if int(each) < 0 else int(each) for each in (old, new))
-    return new_limit < old_limit and _LIMITS[key] in _words(policy) | _words(new_policy)
+    return parse_limit(new) < parse_limit(old) and _LIMITS[key] in _words(policy) | _words(new_policy)
+
+
+def parse_limit(text: str) -> float:
+    return math.inf if int(text) < 0 else int(text)
+
+
+def _raises_limit(key: str, new: str, config: Config) -> bool:
+    return key in _LIMITS and parse_limit(new) > parse_limit(config[key].value or "-1")
+
+
+def retention_part(client: Client, wanted: Declarations) -> Declarations:
+    """Returns the part of a file that decides how long the existing topics keep their records."""
+    existing = {each.name for each in all_topics(client)}
+    cluster = {key: value for key, value in wanted.cluster.values.items() if _TOPIC_KEY_OF.get(key) in RETENTION_KEYS}
+    part = Declarations(Settings(wanted.cluster.place, cluster))
+    for name in existing & wanted.topics.keys():
+        config = {key: value for key, value in wanted.topics[name].config.items() if key in RETENTION_KEYS}
+        part.topics[name] = wanted.topics[name]._replace(partitions=None, replicas=None, config=config)
+    return part
 
 
 def _configs_that_keep_most(config: Config) -> Iterator[Config]:
@@ -91,10 +115,11 @@ def replica_counts(client: Client, topics: Iterable[Topic]) -> dict[str, set[int
 class TopicPlanner:
     """The number of its requests depends on the number of changes, and not on the number of topics."""
 
-    def __init__(self, client: Client, wanted: Declarations, plan: Plan, *, only_broker: int | None) -> None:
-        """`only_broker` is given if the client can reach no other."""
+    def __init__(
+        self, client: Client, wanted: Declarations, plan: Plan, *, running_brokers: Sequence[int] | None
+    ) -> None:
         self._client, self._wanted, self._plan = client, wanted, plan
-        self._only_broker = only_broker
+        self._running_brokers = running_brokers
         self._existing = {each.name: each for each in all_topics(client)}
         self._own_values: dict[str, Mapping[str, str]] = {}
         """The settings that the plan gives to existing topics."""
@@ -138,10 +163,14 @@ class TopicPlanner:
     @cached_property
     def _configs_of_brokers(self) -> dict[int, dict[str, Config]]:
         """Each broker has its own defaults, so a topic can keep its records longer on one than on another."""
-        brokers = self._client.retry(self._client.view).nodes if self._only_broker is None else [self._only_broker]
+        brokers = self._running_brokers or self._client.retry(self._client.view).nodes
         if len(brokers) == 1:
             return dict.fromkeys(brokers, self._configs)
-        return {each: self._describe(TOPIC, self._configs, _RISKY_KEYS, each) for each in brokers}
+        found = {}
+        for broker in brokers:
+            with suppress(BrokerUnavailableError, RefusedError):  # Its defaults then count as unknown.
+                found[broker] = self._describe(TOPIC, self._configs, _RISKY_KEYS, broker)
+        return found
 
     def _risk(self, name: str, key: str, new: str, new_policy: str) -> str | None:
         if key not in _RISKY_KEYS:
@@ -150,7 +179,10 @@ class TopicPlanner:
         configs = [self._configs[name], *(each[name] for each in known.values())]
         if any(deletes_records(key, new, each, new_policy) for each in configs):
             return DELETES
-        is_known = all(broker in known for each in self._existing[name].partitions for broker in each.replicas)
+        # A node cannot ask a person, and while it waited for a stopped replica, a running one would go on deleting.
+        asked_all_running = self._running_brokers is not None and known.keys() >= set(self._running_brokers)
+        enough = any if asked_all_running and all(_raises_limit(key, new, each) for each in configs) else all
+        is_known = all(enough(broker in known for broker in each.replicas) for each in self._existing[name].partitions)
         unknown = () if is_known else _configs_that_keep_most(self._configs[name])
         return MAY_DELETE if any(deletes_records(key, new, each, new_policy) for each in unknown) else None
 

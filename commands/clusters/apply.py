@@ -53,19 +53,25 @@ def _run_apply(options: argparse.Namespace) -> int:
     wanted, form = read_declarations(options.file), output_format(options)
     with ExitStack() as stack:
         client = stack.enter_context(client_of(options))
-        applier = Applier(client, stack.enter_context(open_registry(options)) if wanted.subjects else None, wanted)
+        registry = stack.enter_context(open_registry(options, is_dry_run=options.dry_run)) if wanted.subjects else None
+        applier = Applier(client, registry, wanted)
         plan = applier.plan(updates_passwords=options.update_passwords)
         if plan.changes:
             show((each._asdict() for each in plan.changes), _COLUMNS, form)
         sys.stdout.flush()
-        warn(*plan.warnings)
+        warn(*plan.warnings, *plan.undeclared)
         plan.warnings.clear()
         for problem in plan.problems:
             print(f"barnabas: {escape_lines(problem)}", file=sys.stderr)
         if plan.problems:
             raise ClientError("Nothing was changed.")
         if not plan.changes:
-            note("The cluster matches the file.", form)
+            note(
+                "The cluster has all that the file declares, and more."
+                if plan.undeclared
+                else "The cluster matches the file.",
+                form,
+            )
         if options.dry_run or not plan.changes:
             return FAILED if plan.changes else OK
         if risky := [f"{each} ({each.risk})" for each in plan.changes if each.risk]:
@@ -87,9 +93,9 @@ def _run_export(options: argparse.Namespace) -> int:
         client.retry(client.view)
         try:
             if not options.no_schemas:
-                with open_registry(options) as probed:
+                with open_registry(options, is_dry_run=True) as probed:
                     probed.level()
-                registry = stack.enter_context(open_registry(options))
+                registry = stack.enter_context(open_registry(options, is_dry_run=True))
         except ClientError as error:
             if named_url(options) is not None:
                 raise

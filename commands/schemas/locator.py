@@ -13,7 +13,7 @@ from client.errors import ClientError
 from client.settings import REGISTRY_URL, Settings
 from commands.clusters.arguments import bootstrap_of, client_of
 from commands.connecting.connection import client_properties
-from config.services import REGISTRY
+from config.services import DRY_RUN_HEADER, REGISTRY
 
 if TYPE_CHECKING:
     from client.schemas.registry import Registry
@@ -62,7 +62,7 @@ def named_url(options: argparse.Namespace) -> str | None:
     return next((each for each in named if each and each.strip()), None)
 
 
-def registry_of(options: argparse.Namespace, timeout_s: float = 30.0) -> Registry:
+def registry_of(options: argparse.Namespace, timeout_s: float = 30.0, *, is_dry_run: bool = False) -> Registry:
     """Returns a client. Raises ClientError if no registry is known."""
     from client.schemas.access import access_of
     from client.schemas.registry import Registry
@@ -72,7 +72,10 @@ def registry_of(options: argparse.Namespace, timeout_s: float = 30.0) -> Registr
     url = told or usual_url(bootstrap)
     if url is None:
         raise ClientError(f"No Schema Registry is known for {bootstrap}: {NAME_IT}")
-    registry = Registry(url, access_of(properties), timeout_s)
+    access = access_of(properties)
+    if is_dry_run:
+        access = access._replace(headers={**access.headers, DRY_RUN_HEADER: "true"})
+    registry = Registry(url, access, timeout_s)
     if told is None:
         _check_guess(registry, options)
     return registry
@@ -103,12 +106,12 @@ def with_remedy(error: ClientError) -> str:
 
 
 @contextmanager
-def open_registry(options: argparse.Namespace) -> Iterator[Registry]:
+def open_registry(options: argparse.Namespace, *, is_dry_run: bool = False) -> Iterator[Registry]:
     """Yields the registry, and adds remedies to its errors."""
     from client.schemas.errors import RegistryRefusedError, RegistryUnavailableError
 
     try:
-        with registry_of(options) as registry:
+        with registry_of(options, is_dry_run=is_dry_run) as registry:
             yield registry
     except (RegistryUnavailableError, RegistryRefusedError) as error:
         raise ClientError(with_remedy(error)) from None

@@ -28,6 +28,7 @@ class ServiceConfig(NamedTuple):
     """The service's settings, under Confluent's names."""
     has_logins: bool = False
     """Whether each request must bring the login of a user of the cluster, whose ACLs then decide."""
+    is_on_node: bool = False
 
 
 class Service(NamedTuple):

@@ -6,7 +6,7 @@ import asyncio
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import closing, contextmanager, suppress
 from functools import partial
 from string import punctuation
 from typing import Any, Final
@@ -17,6 +17,7 @@ from client.errors import ClientError, RefusedError, UnreachableError
 from gateway.http.api import NO_CONTENT, ApiError, Request, decode_json
 from gateway.http.executor import BusyError, KeyedExecutor
 from gateway.http.service import ServiceConfig
+from gateway.registry.audit import log_change
 from gateway.registry.calls.call import TAKES_NEW_FIELDS, Call, takes_new_fields
 from gateway.registry.calls.table import ExecutionMode, Route
 from gateway.registry.cluster.election import Election
@@ -54,7 +55,8 @@ class Registry:
             validate_new_schemas=None if options.validates_new_schemas else False,
             validate_fields=options.validates_fields or None,
         )
-        self._store = Store(self._topic(REQUEST_S), lambda: State(defaults), self._repair_soon)
+        self._new_state = partial(State, defaults)
+        self._store = Store(self._topic(REQUEST_S), self._new_state, self._repair_soon)
         self._election = Election(own, options, self._connect, self._repair_soon)
         self._freshness = Freshness(self._topic(WAIT_S), self._store)
         self._written = self._topic(REQUEST_S)
@@ -64,14 +66,33 @@ class Registry:
         self._writing = ThreadPoolExecutor(1, "registry-writer")
         self._forwarding = KeyedExecutor("registry-forwarder", FORWARDERS, 2, self._timeout_s)
         self._waiting = 0
+        self._is_started = False
 
     def start(self) -> None:
-        self._store.start()
-        self._election.start()
+        """Creates the topic if necessary, and joins the group. Further calls do nothing."""
+        if not self._is_started:
+            self._is_started = True
+            self._store.start()
+            self._election.start()
+
+    async def is_unused(self) -> bool:
+        """Whether `start` would have to create the topic. Raises ClientError."""
+
+        def is_missing() -> bool:
+            with closing(self._topic(REQUEST_S)) as topic:
+                self._store.cluster_id, exists = topic.find()
+                return not exists
+
+        return not self._is_started and await asyncio.to_thread(is_missing)
+
+    async def answer_as_empty(self, row: Route, request: Request) -> Any:
+        body = await request.body() if row.mode is ExecutionMode.PARSING else b""
+        return await self._run_in_parser(lambda call: row.answer(Call(request, body, self._new_state())), request, body)
 
     def close(self) -> None:
         self._store.stop()
-        self._election.stop()
+        if self._is_started:
+            self._election.stop()
         self._freshness.close()
         self._writing.submit(self._written.close)
         self._writing.shutdown(wait=False)
@@ -95,11 +116,11 @@ class Registry:
                     raise ApiError(errors.STORE_FAILED, f"The registry has not read {self._options.topic}: {cause}")
                 await asyncio.sleep(PAUSE_S)
 
-    async def answer(self, row: Route, request: Request) -> Any:
+    async def answer(self, row: Route, request: Request, user: str) -> Any:
         """Raises ApiError and ClientError."""
         if row.mode is not ExecutionMode.LASTING:
             with self._count_waiting():
-                return await self._handle_fresh(row, request)
+                return await self._handle_fresh(row, request, user)
         try:
             return await self._read(row.answer, request)
         except ApiError as error:
@@ -109,7 +130,7 @@ class Registry:
             await self._freshness.ensure()
             return await self._read(row.answer, request)
 
-    async def _handle_fresh(self, row: Route, request: Request) -> Any:
+    async def _handle_fresh(self, row: Route, request: Request, user: str) -> Any:
         body = b"" if row.mode is ExecutionMode.QUICK else await request.body()
         if not self._election.is_leader():
             await self._freshness.ensure()
@@ -118,7 +139,7 @@ class Registry:
         if row.mode is ExecutionMode.PARSING:
             return await self._run_in_parser(row.answer, request, body)
         known = None if row.shortcut is None else await self._run_in_parser(partial(self._prepare, row), request, body)
-        return await self._change(row, request, body) if known is None else known
+        return await self._change(row, request, body, user) if known is None else known
 
     def _prepare(self, row: Route, call: Call) -> Any:
         """Returns the response if no change is needed. Otherwise the leader decides once on trial: that caches the
@@ -147,7 +168,7 @@ class Registry:
 
         return await _run(self._parsing, request, work)
 
-    async def _change(self, row: Route, request: Request, body: bytes) -> Any:
+    async def _change(self, row: Route, request: Request, body: bytes, user: str) -> Any:
         """Makes the change here or at the leader, and outlasts an election."""
         until_s = time.monotonic() + self._timeout_s
         is_forwarded = request.header(FORWARDED).lower() == "true"
@@ -156,7 +177,7 @@ class Registry:
             leader = self._election.leader()
             if leader is self._election.own:
                 with suppress(NotLeaderError):
-                    return await self._write(lambda state: row.answer(Call(request, body, state)), until_s)
+                    return await self._write(row, request, body, user, until_s)
             elif is_forwarded:
                 raise ApiError(errors.NO_LEADER, f"{self._election.own.url} is not the leader")
             elif leader is None:
@@ -173,8 +194,18 @@ class Registry:
                 await asyncio.sleep(FORWARD_PAUSE_S)
         raise failure or ApiError(errors.NO_LEADER, f"Leader not known: {self._election.problem}")
 
-    async def _write(self, decide: Callable[[State], Outcome[Any]], until_s: float) -> Any:
-        return await asyncio.wrap_future(self._writing.submit(self._writer.write, decide, until_s))
+    async def _write(self, row: Route, request: Request, body: bytes, user: str, until_s: float) -> Any:
+        def decide(state: State) -> Outcome[Outcome[Any]]:
+            outcome = row.answer(Call(request, body, state))
+            return Outcome(outcome, outcome.changes)
+
+        def write() -> Any:
+            outcome = self._writer.write(decide, until_s)
+            if outcome.changes:
+                log_change(request, user, outcome.answer)
+            return outcome.answer
+
+        return await asyncio.wrap_future(self._writing.submit(write))
 
     async def _forward(self, leader: Identity, request: Request, body: bytes, until_s: float) -> Any:
         forwarded = _forwarded_request(request, body)

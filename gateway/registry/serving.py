@@ -6,6 +6,7 @@ from functools import partial
 from typing import Any, Final
 
 from client.errors import ClientError, RefusedError
+from config.services import DRY_RUN_HEADER
 from gateway.http.api import Api, ApiError, Request, Routes
 from gateway.http.authentication import HeaderAuthenticator
 from gateway.http.logins import Logins
@@ -43,7 +44,8 @@ class _RegistryApp:
         self._authorizer = Authorizer(self._options.topic)
         rows = (*TABLE, Route("GET", "/v1/metadata/id", ExecutionMode.LASTING, lambda call: self._cluster_ids()))
         self._routes = Routes((row.method, row.pattern, partial(self._authorize_and_run, row)) for row in rows)
-        self._registry.start()
+        if not config.is_on_node:
+            self._registry.start()
 
     def close(self) -> None:
         self._registry.close()
@@ -58,12 +60,19 @@ class _RegistryApp:
 
     async def _authorize_and_run(self, row: Route, request: Request) -> Any:
         user = None if self._authenticator is None else await self._authenticator.of(request)
+        if (
+            request.header(DRY_RUN_HEADER)
+            and row.mode is not ExecutionMode.CHANGING
+            and await self._registry.is_unused()
+        ):
+            return await self._registry.answer_as_empty(row, request)
+        self._registry.start()
         await self._registry.loaded()
         if user is not None:
             await self._authorizer.check(user, row.mode is ExecutionMode.CHANGING)
         if row.mode is ExecutionMode.CHANGING and request.path[0] == "mode" and not self._options.has_mutable_modes:
             raise ApiError(errors.NOT_PERMITTED, "Mode changes are not allowed: the registry has mode.mutability=false")
-        return await self._registry.answer(row, request)
+        return await self._registry.answer(row, request, "ANONYMOUS" if user is None else user.name)
 
     def _cluster_ids(self) -> object:
         clusters = {"kafka-cluster": self._registry.cluster_id, "schema-registry-cluster": self._options.group}

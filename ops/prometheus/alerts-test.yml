@@ -276,3 +276,30 @@ tests:
           - {labels: '{alertname="OfflinePartitions", cluster="a"}', value: 1}
           - {labels: '{alertname="UncleanLeaderElection", cluster="a"}', value: 1}
           - {labels: '{alertname="TooLargeConsumerGroupLag", cluster="a"}', value: 1}
+
+  - name: "a new topic, the registry's topic and a leader that has moved are no silence"
+    interval: 1m
+    input_series:
+      - {series: 'kafka_topic_partition_current_offset{job="barnabas", instance="n1", topic="new", partition="0"}', values: "_x15 0x10"}
+      - {series: 'kafka_topic_partition_current_offset{job="barnabas", instance="n1", topic="deleted", partition="0"}', values: "_x8 5x2 stale"}
+      - {series: 'kafka_topic_partition_current_offset{job="barnabas", instance="n1", topic="_schemas", partition="0"}', values: "3x25"}
+      - {series: 'kafka_topic_partition_current_offset{job="barnabas", instance="n1", topic="moved", partition="0"}', values: "3x14 stale"}
+      - {series: 'kafka_topic_partition_current_offset{job="barnabas", instance="n2", topic="moved", partition="0"}', values: "_x15 4x10"}
+    alert_rule_test:
+      - {eval_time: 19m, alertname: NoMessageForTooLong}
+
+  - name: "a cluster file that is pending at the start, and then partly withheld"
+    interval: 1m
+    input_series:
+      - {series: 'barnabas_cluster_file_state{job="barnabas", instance="n1", state="pending"}', values: "1x2 0x20"}
+      - {series: 'barnabas_cluster_file_state{job="barnabas", instance="n1", state="withheld"}', values: "0x2 1x20"}
+      - {series: 'barnabas_cluster_file_state{job="barnabas", instance="n2", state="applied"}', values: "1x22"}
+    alert_rule_test:
+      - {eval_time: 16m, alertname: ClusterFileNotApplied}
+      - eval_time: 20m
+        alertname: ClusterFileNotApplied
+        exp_alerts:
+          - exp_labels: {severity: warning, job: barnabas, state: withheld}
+            exp_annotations:
+              summary: "The cluster differs from its file"
+              description: "The state of the file is withheld; `barnabas doctor` names the reason."

@@ -19,6 +19,7 @@ from client.users import NewPassword, alter_passwords
 from commands.cluster_file.declarations import read_declarations
 from commands.cluster_file.document import FileError
 from commands.cluster_file.plan import Applier
+from commands.cluster_file.topics import BrokerUnavailableError
 from commands.clusters.config import CLIENT_METRICS
 from protocol.sasl.scram import MECHANISMS
 from tests.apply.support import WITH_ACLS, Target
@@ -139,7 +140,8 @@ def test_versions_that_another_run_registers_meanwhile_are_no_conflict(target, r
 def test_export_warns_of_settings_that_the_file_cannot_express(target, registry):
     create(target, "a")
     registry.register("a-value", version(1))
-    assert target.commands.run(f"export{target.registry}").errors == ""
+    (warning,) = target.commands.run(f"export{target.registry}").errors.splitlines()
+    assert "schema ids" in warning
     registry.set_level("FULL")
     body = {"schema": version(1).schema, "metadata": {"properties": {"owner": "shop"}}}
     registry._transport.ask("POST", "/subjects/a-value/versions", body)
@@ -180,7 +182,9 @@ def test_the_default_of_any_broker_makes_a_lower_retention_a_risk(target, monkey
         assert risks(default) == ["deletes records of orders"]
 
 
-@pytest.mark.parametrize("is_stopped", [False, True], ids=["at the start of a node", "with a stopped broker"])
+@pytest.mark.parametrize(
+    "is_stopped", [False, True], ids=["a node cannot ask a running broker", "with a stopped broker"]
+)
 def test_the_unknown_default_of_another_replica_makes_a_first_limit_a_risk(target, monkeypatch, is_stopped):
     create(target, "orders")
     with target.client() as client:
@@ -192,10 +196,17 @@ def test_the_unknown_default_of_another_replica_makes_a_first_limit_a_risk(targe
         ]
         monkeypatch.setattr("commands.cluster_file.topics.all_topics", lambda _: shared)
 
+        def ask_all_but_9(request, response_type, to=-1, ask=client.ask, **versions):
+            if to == 9:
+                raise BrokerUnavailableError("no response")
+            return ask(request, response_type, to, **versions)
+
+        monkeypatch.setattr(client, "ask", ask_all_but_9)
+
         def risks(text):
             (file := target.folder / "cluster.yaml").write_text(text)
             applier = Applier(
-                client, None, read_declarations(str(file)), only_broker=None if is_stopped else min(view.nodes)
+                client, None, read_declarations(str(file)), running_brokers=None if is_stopped else [*view.nodes, 9]
             )
             return [each.risk for each in applier.plan().changes]
 

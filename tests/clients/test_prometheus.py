@@ -206,8 +206,10 @@ class Load:
 def watched(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Prometheus, BarnabasNode]]:
     directory = tmp_path_factory.mktemp("prometheus")
     stores = {f"barnabas.{name}.url": tmp_path_factory.mktemp(name).as_uri() for name in ("backup", "tiered")}
+    (directory / "cluster.yaml").write_text("{}")
+    settings = {"log.flush.interval.messages": "20", "barnabas.apply.file": str(directory / "cluster.yaml")}
     with (
-        running_node(directory / "node", {"log.flush.interval.messages": "20", **PATIENT, **stores}) as node,
+        running_node(directory / "node", {**settings, **PATIENT, **stores}) as node,
         Client(parse_addresses(node.bootstrap)) as client,
         prometheus_of(node.metrics_port, directory, ALERTS) as prometheus,
         Load(node),
@@ -275,8 +277,8 @@ def test_alerts_are_silent_on_a_healthy_node_and_query_existing_metrics(
         time.sleep(0.2)
         rules = [rule for group in prometheus.api("rules")["groups"] for rule in group["rules"]]
     assert [rule["name"] for rule in rules if rule["health"] != "ok"] == []
-    # There are not yet ten minutes of samples, and this machine's free space and speed do not depend on the node.
-    of_the_host = {"NoMessageForTooLong", "KafkaRunningOutOfSpace", "EventLoopLag", "TooLargeConsumerGroupLag"}
+    # This machine's free space and speed do not depend on the node.
+    of_the_host = {"KafkaRunningOutOfSpace", "EventLoopLag", "TooLargeConsumerGroupLag"}
     of_the_host.add("TooLargeShareGroupLag")
     firing = {alert["labels"]["alertname"] for alert in prometheus.api("alerts")["alerts"]}
     assert firing <= of_the_host
@@ -328,5 +330,5 @@ def test_every_alert_is_tested() -> None:
     alerts = re.findall(r"- alert: (\w+)", ALERTS.read_text())
     tested = (OPS / "prometheus" / "alerts-test.yml").read_text()
     for alert in alerts:
-        assert len(re.findall(rf"alertname: {alert}\b", tested)) == 2, "once silent, once not"
+        assert f"alertname: {alert}}}" in tested, f"{alert} is never silent"
         assert re.search(rf"alertname: {alert}\n +exp_alerts:", tested), alert

@@ -227,7 +227,7 @@ def _explain_wait(facts: GroupFacts) -> Iterator[str]:
     elif facts.state in RESTLESS:
         yield (
             "It waits until all members have joined again: each may first finish its fetched records "
-            "(max.poll.interval.ms, 5 minutes unless set)."
+            "(max.poll.interval.ms, 5 minutes unless set), and a dead one is removed after its session timeout."
         )
 
 

@@ -72,9 +72,14 @@ def _layout(snapshot: Snapshot) -> Layout:
         each.id: Broker(each.rack, {"": LogDir(math.inf, all(one.is_cordoned or one.error for one in each.log_dirs))})
         for each in snapshot.brokers
     }
+    # After a restart, leaders return to their preferred replicas by themselves.
+    leaders_return = all(each.configs.get("auto.leader.rebalance.enable") != "false" for each in snapshot.brokers)
     partitions = {
         TopicPartition(topic.name, each.number): Partition(
-            each.replicas, dict.fromkeys(brokers.keys() & each.replicas, ""), each.size_bytes, each.leader
+            each.replicas,
+            dict.fromkeys(brokers.keys() & each.replicas, ""),
+            each.size_bytes,
+            each.replicas[0] if leaders_return else each.leader,
         )
         for topic in snapshot.topics
         for each in topic.partitions

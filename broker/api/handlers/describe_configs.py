@@ -25,6 +25,8 @@ from config.dynamic import ConfigEntry, ConfigSource
 from protocol.acls import Operation
 from protocol.acls import ResourceType as AclResourceType
 from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.apply_status import APPLY_STATUS_KEY
+from protocol.extensions.controllers_status import CONTROLLERS_KEY
 from protocol.extensions.log_recovery import RECOVERY_STATUS_KEY, RecoveryStatus
 from protocol.extensions.safeguards import SAFEGUARDS_KEY
 from protocol.extensions.scrub_status import SCRUB_START_KEY, SCRUB_STATUS_KEY
@@ -111,6 +113,9 @@ def _is_one_broker(resource: Resource) -> bool:
 
 def _result(resource: Resource, request: DescribeConfigsRequest, context: AnyContext) -> Result:
     result = Result(resource_type=resource.resource_type, resource_name=resource.resource_name)
+    if resource.resource_type == ResourceType.BROKER and resource.configuration_keys == [APPLY_STATUS_KEY]:
+        result.configs = _apply_status(resource, context)
+        return result
     try:
         if context.node.authorizer is not None:
             context.require(
@@ -187,11 +192,23 @@ def _status(resource: Resource, context: AnyContext) -> list[Config]:
                 context.require(Operation.ALTER, AclResourceType.CLUSTER)
                 context.node.scrubber.start(int(rate[1]))
             entries = {**entries, key: msgspec.json.encode(context.node.scrubber.status()).decode()}
+    if CONTROLLERS_KEY in (resource.configuration_keys or ()):
+        entries = {**entries, CONTROLLERS_KEY: str(sorted(context.node.metadata.image.cluster.controllers))}
     return [
         _status_entry(name, value)
         for name, value in entries.items()
         if not resource.configuration_keys or name in resource.configuration_keys
     ]
+
+
+def _apply_status(resource: Resource, context: AnyContext) -> list[Config]:
+    """Every user may see the state, as on the metrics page, because `cluster health` waits for it."""
+    if not isinstance(context.node, NodeServices) or (status := context.node.cluster_file.status()) is None:
+        return []
+    owner = owner_of_config(resource.resource_type, resource.resource_name)
+    if not context.authorize(Operation.DESCRIBE_CONFIGS, *owner, log=False):
+        status = msgspec.structs.replace(status, file="", reason="")
+    return [_status_entry(APPLY_STATUS_KEY, msgspec.json.encode(status).decode())]
 
 
 def _status_entry(name: str, value: str) -> Config:

@@ -15,6 +15,7 @@ from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.controller.configs import check_keys, check_values, lacks_value
 from broker.metadata.image import ResourceType
 from broker.security import audit
+from common.audit import logger as audit_logger
 from protocol.messages.incremental_alter_configs import (
     IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResponse,
@@ -61,7 +62,7 @@ def _change_log_levels(
     ]
     line = [audit.change("alter-log-levels", *fields, broker=broker)]
     # The change may turn the audit log itself off or on, and has to appear in both cases.
-    was_enabled = audit.logger.isEnabledFor(logging.INFO)
+    was_enabled = audit_logger.isEnabledFor(logging.INFO)
     audit.log_changes(context.origin, line)
     broker_loggers.change(changes, validate_only=False)
     if not was_enabled:

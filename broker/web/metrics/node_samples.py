@@ -31,6 +31,7 @@ from broker.web.metrics.request_samples import connection_samples, request_sampl
 from broker.web.metrics.tiering_samples import tiering_samples
 from common.version import KAFKA_VERSION, __version__
 from config.authorizer import CLASS, STANDARD
+from protocol.extensions.apply_status import ApplyState
 from protocol.extensions.safeguards import Reason
 from storage.directory import LogDirectories
 
@@ -163,6 +164,9 @@ class NodeSamples:
         samples.add("barnabas_log_holes", scrub.holes)
         samples.add("barnabas_log_repairs_total", scrub.repairs)
         samples.add("barnabas_scrub_age_seconds", math.nan if scrub.age_s is None else scrub.age_s)
+        if (status := node.cluster_file.status()) is not None:
+            for state in ApplyState:
+                samples.add("barnabas_cluster_file_state", state is status.state, state.value)
         samples.add("kafka_server_kafkaserver_brokerstate", node.broker.lifecycle.state.value)
         samples.add("kafka_log_logmanager_offlinelogdirectorycount", len(offline))
         for path, directory in node.directories.directories.items():

@@ -507,6 +507,10 @@ kafka_server_remotelogmanager_remote_copy_throttle_time_avg | gauge | | RemoteLo
 kafka_server_remotelogmanager_remote_fetch_throttle_time_avg | gauge | | RemoteLogManager remote-fetch-throttle-time-avg
     The average milliseconds by which the quota delayed remote reads in the last minute; NaN if it delayed none.
 
+# Cluster file
+barnabas_cluster_file_state | gauge | state | Barnabas
+    1 for the current state: pending, applied, withheld (in part) or failed. Only with barnabas.apply.file.
+
 # Safeguards
 barnabas_safeguards_active | gauge | reason | Barnabas
     Partitions, folders or settings for which the broker keeps data that it is in doubt about; `barnabas doctor` explains each.

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import argparse
+import time
 from collections import defaultdict
 from collections.abc import Collection, Set
 from contextlib import suppress
 from typing import Any, Final
 
 from client.availability.admin_source import BROKER_TIMEOUT_S, MIN_ISR, needed_in_sync, observe_liveness
-from client.client import Client
+from client.broker_status import describe_apply_status
+from client.client import ANYONE, Client
 from client.cluster import brokers
 from client.errors import NodeTlsError, RefusedError, UnreachableError
 from client.log_dirs import Directory, describe_log_dirs
@@ -20,8 +22,10 @@ from commands.terminal.rows import OutputMode, Row, show
 from common.escaping import escape
 from common.exits import FAILED, OK
 from common.quantities import pluralize
+from protocol.extensions.apply_status import ApplyState, ApplyStatus
 from protocol.ids import TopicPartition
 
+FILE_POLL_S: Final = 0.2
 _VOTER_PROBLEMS: Final = ("voters_down", "voters_lagging", "voters_disk_full", "voters_certificate_expired")
 
 
@@ -37,11 +41,17 @@ def run(options: argparse.Namespace) -> int:
 
 
 def health(client: Client) -> Row:
+    nodes = client.retry(client.view).nodes
+    directories, failures = _directories(client, nodes)
+    files = _cluster_files(client, nodes.keys() - failures)
+    if any(each.is_new_cluster for each in files):
+        files = _await_cluster_files(client, set(failures))
+        nodes = client.retry(client.fresh_view).nodes
+        directories, failures = _directories(client, nodes)
+    file = max(files, key=lambda each: list(ApplyState).index(each.state), default=None)
     topics = all_topics(client)
     partitions = [each for topic in topics for each in topic.partitions]
     fenced = sorted(each.broker_id for each in brokers(client) if each.is_fenced)
-    nodes = client.retry(client.view).nodes
-    directories, failures = _directories(client, nodes)
     unreachable = set(failures)
     counts = {
         "without_leader": sum(each.leader is None for each in partitions),
@@ -61,6 +71,7 @@ def health(client: Client) -> Row:
     is_quorum_healthy = quorum["has_quorum"] is not False and not any(quorum[key] for key in _VOTER_PROBLEMS)
     return {
         "is_healthy": is_quorum_healthy
+        and not any(each.is_new_cluster for each in files)
         and not (fenced or unresponsive or disk_full or offline or any(counts.values())),
         "brokers": len(nodes),
         "fenced": fenced,
@@ -72,7 +83,29 @@ def health(client: Client) -> Row:
         **counts,
         "offline_directories": offline,
         **quorum,
+        "cluster_file": file and file.state.value,
+        "cluster_file_reason": (file and file.reason) or None,
     }
+
+
+def _cluster_files(client: Client, brokers: Collection[int]) -> list[ApplyStatus]:
+    """Without a broker whose advertised address works, it asks at the bootstrap address."""
+    found = []
+    for broker in brokers or [ANYONE]:
+        with client.timeout(BROKER_TIMEOUT_S), suppress(UnreachableError):  # The other checks report that.
+            found.append(describe_apply_status(client, broker))
+    return [each for each in found if each is not None]
+
+
+def _await_cluster_files(client: Client, unreachable: Set[int]) -> list[ApplyStatus]:
+    """Scripts use this command to wait for a new cluster, and need its topics."""
+    client.warn(f"the cluster file is not applied yet; waiting for up to {client.api_timeout_s:g} s")
+    deadline_s = time.monotonic() + client.api_timeout_s
+    while True:
+        time.sleep(FILE_POLL_S)
+        files = _cluster_files(client, client.retry(client.fresh_view).nodes.keys() - unreachable)
+        if time.monotonic() > deadline_s or not any(each.is_new_cluster for each in files):
+            return files
 
 
 def _directories(client: Client, nodes: Collection[int]) -> tuple[list[Directory], dict[int, UnreachableError]]:
@@ -139,7 +172,7 @@ def _quorum(client: Client, expected: Set[int]) -> tuple[Row, Set[int]]:
 def sentence(row: Row) -> str:
     there = ", ".join(pluralize(_count(row, f"{thing}s"), thing) for thing in ("broker", "topic", "partition"))
     if row["is_healthy"]:
-        return f"healthy: {there}, every replica in sync{_unchecked(row)}"
+        return "; ".join([f"healthy: {there}, every replica in sync", *_file_state(row)]) + _unchecked(row)
     problems = ["the quorum has no majority"] if row["has_quorum"] is False else []
     problems += [f"controller {node} is down" for node in _list(row, "voters_down")]
     problems += [f"controller {node} lags or has lost its vote" for node in _list(row, "voters_lagging")]
@@ -166,7 +199,15 @@ def sentence(row: Row) -> str:
         )
         if row[key]
     ]
+    problems += [] if row["cluster_file"] == ApplyState.APPLIED else _file_state(row)
     return f"not healthy: {', '.join(problems)} ({there}){_unchecked(row)}"
+
+
+def _file_state(row: Row) -> list[str]:
+    if row["cluster_file"] is None:
+        return []
+    reason = f" ({escape(str(row['cluster_file_reason']))})" if row["cluster_file_reason"] else ""
+    return [f"the cluster file {ApplyState(str(row['cluster_file'])).phrase}{reason}"]
 
 
 def _unchecked(row: Row) -> str:

@@ -65,6 +65,11 @@ class SchemasTopic:
     def close(self) -> None:
         self._client.close()
 
+    def find(self) -> tuple[str | None, bool]:
+        """Returns the id of the cluster, and whether the topic exists."""
+        described = self._client.retry(self._describe)
+        return self._client.view().cluster_id, described.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+
     def open(self) -> tuple[str | None, Uuid]:
         """Creates the topic if it is missing, and checks it. Returns the ids of the cluster and of the topic."""
         described = self._describe()

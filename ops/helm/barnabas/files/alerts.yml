@@ -144,6 +144,13 @@ groups:
         annotations:
           summary: "A broker keeps data because it is in doubt"
           description: "The safeguard {{ $labels.reason }} is active; `barnabas doctor` names the command that resolves it."
+      - alert: ClusterFileNotApplied
+        expr: max without (instance, pod) (barnabas_cluster_file_state{state!="applied"}) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The cluster differs from its file"
+          description: "The state of the file is {{ $labels.state }}; `barnabas doctor` names the reason."
       - alert: MetricsDropped
         expr: max without (instance, pod) (barnabas_metrics_dropped_samples) > 0
         for: 5m
@@ -168,7 +175,14 @@ groups:
           summary: "A consumer group falls behind"
           description: "Group {{ $labels.consumergroup }} is {{ $value }} records behind in a partition of {{ $labels.topic }}."
       - alert: NoMessageForTooLong
-        expr: max without (instance, pod, partition) (changes(kafka_topic_partition_current_offset{topic!~"__.*"}[10m])) == 0
+        # The topic must have existed ten minutes ago. Offsets are compared across nodes, because leaders move.
+        expr: >-
+          max without (partition) (
+            max without (instance, pod) (max_over_time(kafka_topic_partition_current_offset{topic!~"__.*|_schemas"}[10m]))
+            - min without (instance, pod) (min_over_time(kafka_topic_partition_current_offset[10m]))
+          ) == 0
+          and max without (instance, pod, partition) (kafka_topic_partition_current_offset offset 10m)
+          and max without (instance, pod, partition) (kafka_topic_partition_current_offset)
         for: 10s
         labels: {severity: info}
         annotations:

@@ -465,3 +465,30 @@ def test_no_election_is_advised_for_a_partition_with_one_replica():
     snapshot.topics[2].partitions[0].replicas = [3]
     remedy = remedy_of(snapshot, "partition-offline")
     assert "no other replica" in remedy and "elect" not in remedy
+
+
+@pytest.mark.parametrize(("is_automatic", "expected"), [("true", set()), ("false", {"cluster-unbalanced"})])
+def test_leaders_that_return_by_themselves_need_no_rebalance(is_automatic, expected):
+    snapshot = healthy()
+    snapshot.topics += [topic(f"t{number}", partitions=3) for number in range(20)]
+    for each in (partition for found in snapshot.topics for partition in found.partitions):
+        each.leader = 1
+    at(snapshot, 1).configs["auto.leader.rebalance.enable"] = is_automatic
+    assert kinds(snapshot) == expected
+
+
+@pytest.mark.parametrize(
+    ("facts", "expected"),
+    [
+        ({"states": ["PreparingRebalance"], "seconds": 6, "rebalancing_s": 30}, [(Severity.NOTE, False)]),
+        ({"states": ["PreparingRebalance"], "seconds": 6, "rebalancing_s": 200}, [(Severity.WARNING, True)]),
+        ({"generations": 12, "minutes": 9, "why": "member m missed its session timeout"}, [(Severity.WARNING, False)]),
+        ({"generations": 12, "minutes": 9, "quiet_s": 60}, [(Severity.WARNING, True)]),
+        ({"generations": 12, "minutes": 2, "quiet_s": 60}, []),
+    ],
+    ids=["dead", "stuck", "crashing", "slow", "deployed"],
+)
+def test_only_slow_consumers_get_advice_on_polling(facts, expected):
+    snapshot = healthy()
+    group(**facts)(snapshot)
+    assert [(each.severity, "max.poll" in each.remedy) for each in findings(snapshot)] == expected

@@ -1,0 +1,35 @@
+"""Checks that the brokers have applied their cluster file."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from admin.diagnosis.finding import Finding, Severity, some
+from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.snapshot import Snapshot
+from protocol.extensions.apply_status import ApplyState, ApplyStatus
+
+PENDING_MS: Final = 120_000
+"""A file is pending for a moment at each start, and between an edit and `barnabas apply`."""
+_REMEDIES: Final = {
+    ApplyState.PENDING: "see what is missing, and apply it",
+    ApplyState.WITHHELD: "take these changes out of the file, or make them",
+    ApplyState.FAILED: "correct the file, and apply it",
+}
+
+
+def find(snapshot: Snapshot) -> Iterator[Finding]:
+    alike: dict[tuple[ApplyState, str], list[ApplyStatus]] = {}
+    for broker in snapshot.brokers:
+        if (status := broker.cluster_file) is not None and status.state is not ApplyState.APPLIED:
+            alike.setdefault((status.state, status.reason), []).append(status)
+    for (state, reason), statuses in alike.items():
+        is_recent = state is ApplyState.PENDING and all(each.age_ms < PENDING_MS for each in statuses)
+        yield Finding(
+            f"cluster-file-{state}",
+            Severity.NOTE if is_recent else Severity.WARNING,
+            f"the cluster file of broker {some(each.broker for each in statuses)} {state.phrase}: "
+            f"{reason or 'its log has the reason'}",
+            f"{_REMEDIES[state]}: {suggest_command(snapshot, 'apply', names=[statuses[0].file or 'FILE'])}",
+        )

@@ -1,0 +1,34 @@
+"""What a broker knows of its cluster file. `broker/process/cluster_file.py` keeps it up to date."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from msgspec.structs import replace
+
+from broker.environment.environment import Clock
+from protocol.extensions.apply_status import ApplyStatus
+from protocol.messages.create_topics import CreateTopicsRequest
+
+REASON_CHARACTERS_MAX: Final = 2000
+
+
+class ClusterFileState:
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._status: ApplyStatus | None = None
+        self._since_s = 0.0
+        self.topics: Mapping[str, CreateTopicsRequest.CreatableTopic] = {}
+        """The declared topics, as they must be created."""
+        self.defers_auto_creation = False
+        """Set until `topics` is known, and while an empty cluster gets the file: its defaults must come first."""
+
+    def status(self) -> ApplyStatus | None:
+        """Returns None if the broker applies no file."""
+        return self._status and replace(self._status, age_ms=round((self._clock.monotonic() - self._since_s) * 1000))
+
+    def update(self, status: ApplyStatus) -> None:
+        if self._status is None or self._status.state is not status.state:
+            self._since_s = self._clock.monotonic()
+        self._status = replace(status, reason=status.reason[:REASON_CHARACTERS_MAX])

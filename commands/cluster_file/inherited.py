@@ -1,0 +1,54 @@
+"""Finds the settings that topics inherit from the brokers' own files, which another cluster will not have."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from admin.settings import SOURCES
+from client.configs import TOPIC, Entry, Resource
+from client.topics import Topic
+from commands.cluster_file.topics import POLICY, RETENTION_KEYS, parse_limit
+from common.listing import some_of
+from config.keys import TOPIC_KEYS
+
+
+class InheritedSettings:
+    def __init__(self, configs: Mapping[int, Mapping[Resource, list[Entry]]]) -> None:
+        """`configs` has the topics' settings as each running broker reports them."""
+        self._configs = configs
+        self._left_out: set[str] = set()
+        self._differing: set[str] = set()
+        self._stopped: set[int] = set()
+
+    def retention_of(self, topic: Topic) -> dict[str, str]:
+        """Returns those that decide how long it keeps records, unless they have Kafka's default."""
+        replicas = {broker for each in topic.partitions for broker in each.replicas}
+        self._stopped |= replicas - self._configs.keys()
+        values: dict[str, set[str]] = {}
+        for broker in replicas & self._configs.keys() or self._configs:
+            for entry in self._configs[broker][Resource(TOPIC, topic.name)]:
+                source = SOURCES.get(entry.config_source)
+                if source in ("topic", "cluster") or entry.value is None or entry.name not in TOPIC_KEYS:
+                    continue
+                # Kafka reports the value of log.retention.hours as a default, so the source does not tell.
+                if entry.name in RETENTION_KEYS:
+                    values.setdefault(entry.name, set()).add(entry.value)
+                elif source == "file" and entry.value != TOPIC_KEYS[entry.name].default_text:
+                    self._left_out.add(f"{entry.name}={entry.value}")
+        self._differing.update(key for key, found in values.items() if len(found) > 1)
+        chosen = {key: _keeps_most(key, found) for key, found in sorted(values.items())}
+        return {key: value for key, value in chosen.items() if value != TOPIC_KEYS[key].default_text}
+
+    def warnings(self) -> Iterator[str]:
+        if self._left_out:
+            yield f"left out: what topics inherit from the brokers' files: {', '.join(sorted(self._left_out))}"
+        if self._differing:
+            yield f"the brokers differ in {some_of(sorted(self._differing))}: the value that keeps most is written"
+        if self._stopped:
+            yield f"left out: any retention in the file of broker {some_of(sorted(self._stopped))}, which does not run"
+
+
+def _keeps_most(key: str, values: set[str]) -> str:
+    if key == POLICY:
+        return ",".join(sorted(set.intersection(*({word.strip() for word in each.split(",")} for each in values))))
+    return max(values, key=parse_limit)

@@ -1,0 +1,32 @@
+"""The logger and the line format of the audit log, for nodes and schema registries.
+
+A value is a JSON string unless it is a plain word, so a client cannot forge a field.
+"""
+
+from __future__ import annotations
+
+import logging
+import re
+from collections.abc import Iterable
+from typing import Final, TypeAlias
+
+import msgspec
+
+logger = logging.getLogger("audit")
+
+VALUE_CHARACTERS_MAX: Final = 2000
+_PLAIN: Final = re.compile(r"[\w.,:/@*+-]+", re.ASCII)
+
+Fields: TypeAlias = Iterable[tuple[str, object]]
+
+
+def format_fields(fields: Fields) -> str:
+    return " ".join(f"{_quote(name)}={_quote('' if value is None else str(value))}" for name, value in fields)
+
+
+def _quote(text: str) -> str:
+    if len(text) > VALUE_CHARACTERS_MAX:
+        text = f"{text[:VALUE_CHARACTERS_MAX]}... ({len(text)} characters)"
+    if _PLAIN.fullmatch(text):
+        return text
+    return msgspec.json.encode(text.encode(errors="backslashreplace").decode()).decode()

@@ -1,0 +1,32 @@
+"""The audit log's line for a change of the registry. The leader writes it."""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from common.audit import format_fields, logger
+from gateway.http.api import Request
+
+_VERBS: Final = {"POST": "register", "PUT": "set", "DELETE": "delete"}
+_NOUNS: Final = {"subjects": "schema", "config": "schema-config", "mode": "schema-mode", "contexts": "schema-context"}
+_RESULTS: Final = ("id", "version", "compatibility", "mode")
+"""The other parts of a response are long, or may hold secrets."""
+
+
+def log_change(request: Request, user: str, response: object) -> None:
+    fields: dict[str, object] = {
+        "principal": f"User:{user}",
+        "address": (request.scope.get("client") or [""])[0],
+        "client_id": request.header("user-agent"),
+        "action": f"{_VERBS[request.method]}-{_NOUNS[request.path[0]]}",
+        **request.names,
+    }
+    if request.method != "DELETE":
+        result = msgspec.to_builtins(response)
+        fields |= {key: result[key] for key in _RESULTS if result.get(key) is not None}
+    elif request.path[0] == "subjects":
+        fields["version"] = ",".join(map(str, response if isinstance(response, list) else [response]))
+        fields["permanent"] = str(request.flag("permanent")).lower()
+    logger.info("%s", format_fields(fields.items()))

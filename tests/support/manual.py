@@ -1,0 +1,21 @@
+"""The text of the manual, for tests that follow it."""
+
+from __future__ import annotations
+
+import re
+
+from tests.support.launcher import ROOT
+
+
+def section(page: str, title: str = "") -> str:
+    """Without a title, it is the text before the first section."""
+    text = (ROOT / "docs" / f"{page}.md").read_text()
+    return (text.split(f"\n## {title}\n")[1] if title else text).split("\n## ")[0]
+
+
+def blocks(page: str, title: str, language: str) -> list[str]:
+    return re.findall(rf"^ *```{language}\n(.*?)^ *```", section(page, title), re.M | re.S)
+
+
+def properties(block: str) -> dict[str, str]:
+    return dict(line.split("=", 1) for line in block.splitlines() if line)
