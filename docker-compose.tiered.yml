@@ -1,6 +1,7 @@
 # One node with tiered storage, and an S3 server for it. docs/tiering.md explains the settings.
 #   docker compose -f docker-compose.tiered.yml up -d --wait
 #   barnabas topic create events -c remote.storage.enable=true -c segment.bytes=1048576 -c local.retention.ms=1000
+# Console: http://localhost:9480.
 # Bootstrap server, from this host: localhost:9092; from other containers of the network: node:19092.
 # The S3 server's console, with the keys below: http://localhost:9001. Ports are opened on this host only.
 name: barnabas-tiered
@@ -43,7 +44,11 @@ services:
       # So that the example shows its effect in seconds; the defaults are 30 seconds and 5 minutes.
       KAFKA_REMOTE_LOG_MANAGER_TASK_INTERVAL_MS: 2000
       KAFKA_LOG_RETENTION_CHECK_INTERVAL_MS: 5000
-    ports: ["127.0.0.1:${NODE_PORT:-9092}:9092"]
+      # The console needs no access key, because whoever reaches its port also reaches the broker.
+      KAFKA_CONSOLE_HOST: 0.0.0.0
+      KAFKA_CONSOLE_PORT: 9480
+      KAFKA_CONSOLE_ACCESS_KEY_ENABLE: "false"
+    ports: ["127.0.0.1:${NODE_PORT:-9092}:9092", "127.0.0.1:${CONSOLE_PORT:-9480}:9480"]
     volumes: ["node:/var/lib/barnabas/data"]
 
 volumes:

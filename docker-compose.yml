@@ -1,5 +1,6 @@
 # A three-node cluster, Prometheus with the alerts, and Grafana with the dashboard.
 #   docker compose up -d --wait
+# Console: http://localhost:9480.
 # Bootstrap servers, from this host: localhost:9092,localhost:9093,localhost:9094; from other containers of the network:
 # node1:19092,node2:19092,node3:19092. Prometheus: http://localhost:9090, Grafana: http://localhost:3000.
 # Schema registry: http://localhost:8081, REST proxy: http://localhost:8082; from other containers: each node has both.
@@ -44,10 +45,15 @@ services:
       <<: *cluster
       KAFKA_NODE_ID: 1
       KAFKA_ADVERTISED_LISTENERS: INTERNAL://node1:19092,EXTERNAL://localhost:${NODE1_PORT:-9092}
+      # The console needs no access key, because whoever reaches its port also reaches the broker.
+      KAFKA_CONSOLE_HOST: 0.0.0.0
+      KAFKA_CONSOLE_PORT: 9480
+      KAFKA_CONSOLE_ACCESS_KEY_ENABLE: "false"
     ports:
       - "127.0.0.1:${NODE1_PORT:-9092}:9092"
       - "127.0.0.1:${REGISTRY_PORT:-8081}:8081"
       - "127.0.0.1:${REST_PORT:-8082}:8082"
+      - "127.0.0.1:${CONSOLE_PORT:-9480}:9480"
     volumes: ["node1:/var/lib/barnabas/data"]
   node2:
     <<: *node

@@ -36,8 +36,8 @@ RECIPES = {
     "Restarting a node": (3, True),
     "Upgrading": (3, True),
 }
-STARTS = ("One node", "Several nodes", "Several cores")
-"""These start nodes, as the fixture below and `test_the_recipes_that_start_a_node_alone` do."""
+STARTS = ("One node", "Several nodes", "Several cores", "systemd")
+"""These start nodes, as the fixture below, the last test and tests/packaging/test_installations.py do."""
 ASKS = ("add-controller", "reassign", "rebalance", "decommission", "unregister", "delete", "trim")
 COMBINED = (
     NODE_FILES["operate-2"]
@@ -78,11 +78,11 @@ class Operator:
             elif "systemctl" in words:
                 node_id = int(words[1][len("host")]) if words[0] == "ssh" else 1
                 self.nodes[node_id].stop()
-                if "restart" in words:
+                if {"start", "restart"} & set(words):
                     self.nodes[node_id].log_file.unlink()
                     self.nodes[node_id] = self.site.start(COMBINED, node_id)
             else:
-                assert words[0] == "pipx", words
+                assert "wheels" in " ".join(words), words  # tests/packaging/test_installations.py runs these.
         return None
 
     def run(self, words):

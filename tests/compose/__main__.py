@@ -1,7 +1,9 @@
 """`make compose-test`, or `python -m tests.compose [PART]...`, which runs those checks whose names begin so.
 
-    cluster         docker-compose.yml: three nodes and Prometheus, one killed under load
+    cluster         docker-compose.yml: three nodes and Prometheus, each killed under load
     secure          docker-compose.secure.yml: its user gets in, and nobody else
+    recipes         the recipes of docs/containers.md
+    tiered          docker-compose.tiered.yml: records come back from its S3 server (MINIO_IMAGE)
     restore         the loss of all volumes, and the manual's recipe for a restore
     discovery       brokers that find one another in ZooKeeper, under load: new addresses, lost disks, a lost ZooKeeper
     files           compose files written for Apache Kafka's images, with the name of the image changed
@@ -18,7 +20,7 @@ import argparse
 import sys
 import time
 
-from tests.compose import cluster, discovery, files, restore, secure, testcontainers
+from tests.compose import cluster, discovery, files, recipes, restore, secure, testcontainers
 from tests.compose.engine import IMAGE, Check, chosen, docker, say
 
 
@@ -33,6 +35,7 @@ def main() -> int:
     all_checks = [
         cluster.check(grafana=options.grafana, keep=options.keep),
         secure.check(keep=options.keep),
+        *recipes.checks(),
         restore.check(keep=options.keep),
         discovery.check(keep=options.keep),
         *files.checks(keep=options.keep),

@@ -1,7 +1,7 @@
 """docker-compose.yml, whole: three nodes and Prometheus on free ports under a project of its own.
 
-Produces and consumes through the published ports, kills a node under load and starts it again, stops a node cleanly,
-and asks Prometheus for its targets and alerts.
+Produces and consumes through the published ports, kills each node under load and starts it again, stops a node
+cleanly, and asks Prometheus for its targets and alerts.
 """
 
 from __future__ import annotations
@@ -31,6 +31,7 @@ PORT_VARIABLES = (
     "GRAFANA_PORT",
     "REGISTRY_PORT",
     "REST_PORT",
+    "CONSOLE_PORT",
 )
 
 
@@ -46,9 +47,16 @@ def check(*, grafana: bool, keep: bool) -> Check:
             bootstrap = ",".join(f"localhost:{ports[name]}" for name in PORT_VARIABLES[:3])
             say(f"up and healthy after {time.monotonic() - started:.1f} s: {bootstrap}")
             seen = _nodes_die_under_load(project, bootstrap)
-            return f"{seen}; {_prometheus_sees_it(ports['PROMETHEUS_PORT'])}"
+            assert TOPIC in console_page(f"localhost:{ports['CONSOLE_PORT']}", "topics")
+            return f"{seen}; the console shows the topic; {_prometheus_sees_it(ports['PROMETHEUS_PORT'])}"
 
     return Check("cluster", run)
+
+
+def console_page(address: str, path: str) -> str:
+    browser = urllib.request.build_opener(urllib.request.HTTPCookieProcessor())
+    with browser.open(f"http://{address}/{path}", timeout=DEADLINE_S) as response:
+        return str(response.read().decode())
 
 
 class Load:
@@ -131,14 +139,13 @@ def _nodes_die_under_load(project: Project, bootstrap: str) -> str:
         future.result()
     with Load(bootstrap) as load:
         load.more()
-        project.compose("kill", "--signal", "SIGKILL", "node2")
-        killed = time.monotonic()
-        load.more()
-        say(f"node2 killed; 100 records later after {time.monotonic() - killed:.1f} s; {project.health('node2')}")
-        project.compose("start", "node2")
-        wait_until(lambda: project.health("node2") == "running healthy", "node2 is healthy again")
-        until_in_sync(admin, "after node2 was killed")
-        say(f"node2 started; in sync again {time.monotonic() - killed:.1f} s after its end")
+        for node in NODES:
+            project.compose("kill", "--signal", "SIGKILL", node)
+            wait_until(lambda: len(admin.list_topics(timeout=30).brokers) == 2, f"{node} is fenced")
+            load.more()
+            project.compose("start", node)
+            wait_until(lambda node=node: project.health(node) == "running healthy", f"{node} is healthy again")
+            until_in_sync(admin, f"after {node} was killed")
         project.compose("stop", "node3")
         say(f"node3 stopped: {', '.join(each['Status'] for each in project.containers('node3'))}")
         load.more()

@@ -33,9 +33,24 @@ def check(*, keep: bool) -> Check:
             topic = ("--create", "--topic", TOPIC, "--partitions", "3")
             project.compose("exec", "--no-TTY", "tools", "kafka-topics", *AS_ADMIN, *topic)
             bootstrap = ",".join(f"localhost:{port}" for port in ports.values())
-            return _only_the_user_gets_in(bootstrap, Path(directory) / "clients")
+            seen = _only_the_user_gets_in(bootstrap, Path(directory) / "clients")
+            _lose_each_node(project)
+            return f"{seen}; it takes records without any one node"
 
     return Check("secure", run)
+
+
+def _lose_each_node(project: Project) -> None:
+    def barnabas(line: str) -> None:
+        servers = "node1:19092,node2:19092,node3:19092"
+        project.compose("exec", "--no-TTY", "tools", "barnabas", *line.split(), "-b", servers, *AS_ADMIN[2:])
+
+    for node_id in (1, 2, 3):
+        barnabas(f"cluster can-stop {node_id} --wait --timeout 2m")
+        project.compose("kill", f"node{node_id}")
+        for partition in range(3):
+            barnabas(f"produce {TOPIC} one -p {partition}")
+        project.compose("up", "--detach", "--wait", f"node{node_id}")
 
 
 def _only_the_user_gets_in(bootstrap: str, clients: Path) -> str:

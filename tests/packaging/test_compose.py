@@ -74,7 +74,8 @@ def test_advertised_host_ports_are_published(variables: dict[str, str]) -> None:
         external = next(each for each in config.advertised_listeners if each.listener_name == "EXTERNAL")
         opened = next(each for each in config.listeners if each.listener_name == "EXTERNAL")
         own = [f"127.0.0.1:{external.port}:{opened.port}"]
-        of_gateway = [f"127.0.0.1:{port}:{port}" for port in (config.gateway_registry_port, config.gateway_rest_port)]
+        ports = (config.gateway_registry_port, config.gateway_rest_port, config.console_port)
+        of_gateway = [f"127.0.0.1:{port}:{port}" for port in ports]
         assert services[node]["ports"] == (own + of_gateway if node == "node1" else own)
         published.append(external.port)
     assert len(set(published)) == 3
@@ -83,7 +84,7 @@ def test_advertised_host_ports_are_published(variables: dict[str, str]) -> None:
 
 def test_every_port_is_open_on_this_host_only() -> None:
     ports = [port for service in compose()["services"].values() for port in service["ports"]]
-    assert len(ports) == 7
+    assert len(ports) == 8
     assert all(port.startswith("127.0.0.1:") for port in ports)
 
 

@@ -1,15 +1,20 @@
 """Real installations, with libraries from the package index, as the README describes them."""
 
 import json
+import os
 import re
 import shutil
 import sys
 import urllib.request
+from contextlib import ExitStack
 
 import pytest
 
 from common.version import __version__
+from tests.cluster.documented_site import CLUSTER_ID, Site
 from tests.packaging.programs import ROOT, commit_all, run
+from tests.packaging.service_machine import ServiceMachine
+from tests.support.manual import blocks, section
 from tests.support.node import BarnabasNode
 from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
@@ -126,3 +131,41 @@ def test_an_installation_runs_outside_the_checkout(source, uv, repository, tmp_p
         assert f'version="{version}"' in http(node.metrics_port, "/metrics")
     finally:
         node.kill()
+
+
+def test_the_manual_installs_replaces_and_removes_it_with_pipx(repository, tmp_path):
+    clone, version = repository
+    path = f"{tmp_path}/bin:{install(tmp_path / 'pipx', 'pipx')}:{os.environ['PATH']}"
+    variables = {"PATH": path, "PIPX_HOME": tmp_path / "home", "PIPX_BIN_DIR": tmp_path / "bin"}
+    replacement, removal = re.findall(r"`(pipx .*?)`", section("install"))
+    for script in (*blocks("install", "", "sh"), f"{replacement}; barnabas version"):
+        assert version in run("sh", "-ec", script, cwd=clone, **variables).splitlines()[-1]
+    run("sh", "-ec", removal, **variables)
+    assert not (tmp_path / "bin/barnabas").exists()
+
+
+def test_three_services_are_installed_and_upgraded_and_survive_the_loss_of_any_one(repository, tmp_path):
+    clone = shutil.copytree(repository[0], tmp_path / "clone")
+    *preparation, enabling = blocks("operate", "systemd", "sh")[0].splitlines()
+    formatting, check = blocks("operate", "Several nodes", "sh")
+    with ExitStack() as stack:
+        site = Site(tmp_path, stack)
+        site.bootstrap = site.localize("host1.example:9092,host2.example:9092")
+        machines = {each: ServiceMachine(tmp_path / f"host{each}", site.localize) for each in (1, 2, 3)}
+        for node_id, machine in machines.items():
+            stack.callback(machine.kill)
+            text = re.sub(r"(//host|id=)1", rf"\g<1>{node_id}", *blocks("operate", "Several nodes", "properties"))
+            (clone / "server.properties").write_text(machine.relocate(text))
+            own_format = formatting.splitlines()[min(node_id, 2)].replace("CLUSTER_ID", CLUSTER_ID)
+            machine.follow("\n".join([*preparation, own_format, enabling]), clone)
+        machines[1].follow(check, clone)
+        site.use_all_features("installed")
+        commit = commit_all(clone)[:8]
+        for node_id, machine in machines.items():
+            machine.follow(blocks("operate", "Upgrading", "sh")[0].replace("stop 1", f"stop {node_id}"), clone)
+            assert commit in machine.follow("barnabas version", clone)
+        for node_id, machine in machines.items():
+            machine.follow(check.replace("stop 1", f"stop {node_id}"), clone)
+            machine.kill()
+            site.use_all_features(f"without-{node_id}")
+            machine.follow(enabling, clone)
