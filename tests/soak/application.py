@@ -140,7 +140,8 @@ class Application:
     def _consume(self, group):
         """A member that is deployed again every few minutes."""
         protocol, topics = GROUPS[group]
-        consumer = self._access.consumer(group, {"group.protocol": protocol})
+        # Otherwise librdkafka's close() commits past the unread records of a transaction, also with Apache Kafka.
+        consumer = self._access.consumer(group, {"group.protocol": protocol, "enable.auto.offset.store": False})
         password, end = PasswordUpdater(self._access, consumer), time.monotonic() + random.uniform(400, 1200)
         consumer.subscribe(topics)
         try:
@@ -151,6 +152,7 @@ class Application:
                 if not message.error():
                     attempt = message.value().decode() if message.topic() == "app.invoices" else None
                     self._ledger.add(group, **place_of(message), number=number_of(message), attempt=attempt)
+                    consumer.store_offsets(message)
                 elif message.error().fatal():
                     raise KafkaException(message.error())
                 else:
