@@ -29,7 +29,7 @@ help:
 	@echo "make test-all   also compare with Apache Kafka, and test with a browser and other tools"
 	@echo "make long       run the tests that are too slow for every change (an hour)"
 	@echo "make sim        simulate clusters under random faults, for SECONDS=300"
-	@echo "make bench      compare the speed with Apache Kafka's (15 minutes); make bench-capacity, per core (9 minutes)"
+	@echo "make bench      compare the speed with Apache Kafka's (up to an hour); make bench-capacity, per core (20 minutes)"
 	@echo
 	@echo "make docs       regenerate the generated pages, config/attributes.py and the chart's version"
 	@echo "make wheel      build a wheel for this machine; make wheels builds them for Linux on x86-64 and arm64"

@@ -291,8 +291,10 @@ public class BenchClient {
         return "\tp50_ms=" + latencies[records / 2] / 1e6 + "\tp99_ms=" + latencies[records * 99 / 100] / 1e6;
     }
 
+    /** Ends when each topic has taken a write, because Kafka responds to a creation before it has the logs. */
     private static String topics(String bootstrap, String prefix, int count) throws Exception {
-        try (Admin admin = admin(bootstrap)) {
+        try (Admin admin = admin(bootstrap);
+             KafkaProducer<byte[], byte[]> producer = producer(bootstrap, Map.of("retry.backoff.ms", "0"))) {
             admin.describeCluster().nodes().get(DEADLINE_S, TimeUnit.SECONDS);
             long began = System.nanoTime();
             for (int from = 0; from < count; from += 100) {
@@ -301,6 +303,9 @@ public class BenchClient {
                     some.add(new NewTopic(prefix + i, 1, (short) 1));
                 admin.createTopics(some).all().get(DEADLINE_S, TimeUnit.SECONDS);
             }
+            for (int i = 0; i < count; i++)
+                send(producer, prefix + i, payloads(100)[0]);
+            producer.flush();
             return "\tseconds=" + secondsSince(began);
         }
     }

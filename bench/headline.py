@@ -17,6 +17,8 @@ def sections(results: Results) -> list[Section]:
     for name, rows in ("streams", [STREAMS]), ("clients", [row for row in ROWS if row is not STREAMS]):
         if measured := [row for row in rows if row.name in results]:
             found.append(Section(PERFORMANCE, name, _table(results, measured)))
+    if STREAMS.name in results:
+        found.append(Section(Path("README.md"), "streams", _streams_sentence(results)))
     if START.name in results:
         found.append(Section(Path("README.md"), "start", wrap(_start_sentence(results))))
     return found
@@ -30,11 +32,27 @@ def _table(results: Results, rows: Sequence[Row]) -> str:
     lines = [f"| | unit | Barnabas | {_kafka(results, rows)} | ratio |", "|---|---|---:|---:|---:|"]
     for row in rows:
         for name in results.figures(row.name, "kafka"):
-            ratio = results.median(row.name, "barnabas", name) / results.median(row.name, "kafka", name)
+            ratio = _ratio(results, row, name)
             ours, theirs = (median_and_spread(results.rounds(row.name, each, name)) for each in ("barnabas", "kafka"))
             title = name if row is STREAMS else f"{row.name}: {name}"
             lines.append(f"| {title} | {row.figures[name].unit} | {ours} | {theirs} | {ratio:.2f} |")
     return "\n".join(lines) + "\n\n" + wrap(describe_conditions([results.conditions(row.name) for row in rows]))
+
+
+def _streams_sentence(results: Results) -> str:
+    ratios = " and ".join(
+        f"{_ratio(results, STREAMS, name):.2f} times the {name}"
+        for name in results.figures(STREAMS.name, "kafka")
+        if name in ("CPU time", "memory")
+    )
+    return (
+        f"Under Kafka Streams, three nodes take [{ratios}](docs/performance.md#kafka-streams-with-exactly-once) of "
+        f"{_kafka(results, [STREAMS])} (Python {results.conditions(STREAMS.name).python})."
+    )
+
+
+def _ratio(results: Results, row: Row, figure: str) -> float:
+    return results.median(row.name, "barnabas", figure) / results.median(row.name, "kafka", figure)
 
 
 def _start_sentence(results: Results) -> str:

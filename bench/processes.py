@@ -1,9 +1,9 @@
-"""CPU time per record of `serve --processes` with 1, 2 and 4 processes.
+"""CPU time per request of `serve --processes` with 1, 2 and 4 processes.
 
     python -m bench.processes [--rounds N] [--write]
 
-All three run at the same time, and their rounds alternate. A Java producer shares the cores with them. Partitions have
-one replica, so each process does its part of the work. `--write` stores the rounds in bench/processes.json, and
+All three run at the same time, and their rounds alternate. They get equal requests, one at a time for each partition;
+a client library would send smaller ones to more nodes. `--write` stores the rounds in bench/processes.json, and
 regenerates the table in docs/performance.md.
 """
 
@@ -14,20 +14,29 @@ import statistics
 import sys
 import tempfile
 import time
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from bench.client import Client
+from bench.capacity.load import LoadGenerator, Operation, Steps
+from bench.capacity.produce import VERSION, check_produced, json_batch, produce_request
+from bench.capacity.workload import Topic, checked, error_codes
+from bench.fairness import wait_until_idle
 from bench.pages import PERFORMANCE, Section, wrap
 from bench.results import Conditions, Results, describe_conditions, median_and_spread
 from bench.servers import cpu_clock_s
+from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
+from protocol.messages.metadata import MetadataRequest, MetadataResponse
+from protocol.messages.produce import ProduceResponse
 from tests.cluster.test_processes import Host, running
+from tests.support.waiting import wait_until
+from tests.support.wire import ask, frame
 
 DATA: Final = Path(__file__).with_name("processes.json")
 PARTITIONS: Final = 12
 PROCESSES: Final = (1, 2, 4)
 WARM_UP_ROUNDS: Final = 2
+ROUND_S: Final = 0.3
 CPU: Final = "CPU"
 
 
@@ -37,23 +46,48 @@ class Load(NamedTuple):
     size: int
 
 
-LOADS: Final = (Load("1 KB records, default producer", 300_000, 1000),)
+LOADS: Final = (Load("produce one record of 100 B", 1, 100), Load("produce 16 KB", 16, 1000))
 
 
-def measure(client: Client, host: Host, load: Load) -> float:
-    """Returns the microseconds of CPU time per record, of all processes together."""
-    bootstrap, topic = host.bootstrap(), f"t-{time.monotonic_ns()}"
-    client.do("create", bootstrap, topic, PARTITIONS, 1)
+def prepare(generator: LoadGenerator, host: Host, load: Load) -> list[Operation]:
+    """Creates a topic whose partitions are spread evenly. Returns a write for each."""
+    brokers = ask(host.bootstrap(), MetadataRequest(topics=[]), 12, MetadataResponse).brokers
+    leaders = [brokers[index % len(brokers)] for index in range(PARTITIONS)]
+    assignments = [
+        CreateTopicsRequest.CreatableReplicaAssignment(index, [each.node_id]) for index, each in enumerate(leaders)
+    ]
+    wanted = CreateTopicsRequest.CreatableTopic(f"t-{time.monotonic_ns()}", -1, -1, assignments)
+    created = checked(
+        ask(host.bootstrap(), CreateTopicsRequest(topics=[wanted], timeout_ms=60_000), 7, CreateTopicsResponse)
+    )
+    topic = Topic(wanted.name, created.topics[0].topic_id, PARTITIONS)
+
+    def writer(partition: int, port: int) -> Operation:
+        request = produce_request(topic, [partition], json_batch(load.records, load.size))
+        wait_until(lambda: not any(error_codes(ask(f"127.0.0.1:{port}", request, VERSION, ProduceResponse))))
+        connection, request_frame = generator.connect(port), frame(request, VERSION)
+
+        def write() -> Steps:
+            connection.send(request_frame)
+            check_produced((yield connection))
+
+        return write
+
+    return [writer(index, each.port) for index, each in enumerate(leaders)]
+
+
+def measure(generator: LoadGenerator, host: Host, writes: list[Operation]) -> float:
+    """Returns the microseconds of CPU time per request, of all processes together."""
     pids = [node.pid for node in host.nodes()]
     before = sum(map(cpu_clock_s, pids))
-    client.do("produce", bootstrap, topic, load.records, load.size, 1)
-    cpu_s = sum(map(cpu_clock_s, pids)) - before
-    client.do("delete", bootstrap, topic)
-    return round(cpu_s / load.records * 1e6, 2)
+    requests = generator.run(writes, ROUND_S)
+    return round((sum(map(cpu_clock_s, pids)) - before) / requests * 1e6, 2)
 
 
 def section(results: Results) -> Section:
-    lines = ["| load | processes | CPU time per record, µs | relative to one process |", "|---|---:|---:|---:|"]
+    if not all(load.name in results for load in LOADS):
+        return Section(PERFORMANCE, "processes", "No result is published.")
+    lines = ["| request | processes | CPU time per request, µs | relative to one process |", "|---|---:|---:|---:|"]
     for load in LOADS:
         for count in PROCESSES:
             rounds = results.rounds(load.name, str(count), CPU)
@@ -71,14 +105,16 @@ def main() -> int:
     results, conditions = Results(DATA), Conditions.now(options.rounds, 1.0)
     with tempfile.TemporaryDirectory(prefix="barnabas-bench-") as name, ExitStack() as stack:
         directory = Path(name)
-        client = Client(directory)
-        stack.callback(client.close)
+        generator = stack.enter_context(closing(LoadGenerator()))
         hosts = {str(count): Host(directory / f"of-{count}", count) for count in PROCESSES}
         for host in hosts.values():
             stack.enter_context(running(host))
         for load in LOADS:
+            writes = {count: prepare(generator, host, load) for count, host in hosts.items()}
+            if options.write:
+                wait_until_idle()
             rounds = [
-                {count: measure(client, host, load) for count, host in hosts.items()}
+                {count: measure(generator, host, writes[count]) for count, host in hosts.items()}
                 for _ in range(WARM_UP_ROUNDS + options.rounds)
             ][WARM_UP_ROUNDS:]
             results.put(load.name, conditions, {count: {CPU: [each[count] for each in rounds]} for count in hosts})

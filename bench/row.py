@@ -19,6 +19,11 @@ Figures = Mapping[str, float]
 @dataclass(frozen=True)
 class Figure:
     unit: str
+    needs_warm_up: bool = True
+
+    def cost(self, value: float) -> float:
+        """Returns a number that falls as the figure improves."""
+        return 1 / value if self.unit.endswith("/s") else value
 
 
 @dataclass(frozen=True)
@@ -49,4 +54,3 @@ class Row:
     finish: Callable[[Job], None] | None = None
     shared: bool = True
     servers: Servers = Servers.NODES
-    warm_up_rounds: int = 1

@@ -1,6 +1,6 @@
 """The rows that Apache Kafka's Java clients measure on both servers: rates, latency, start and memory.
 
-CPU time per request is the subject of `bench.capacity`, which controls the JVM's warm-up much more closely.
+CPU time per request is the subject of `bench.capacity`.
 """
 
 from __future__ import annotations
@@ -68,7 +68,7 @@ def _topics(job: Job) -> Figures:
     prefix, count = f"t-{time.monotonic_ns()}-", int(TOPICS * job.scale)
     seconds = job.client.do("topics", job.server.bootstrap, prefix, count)["seconds"]
     job.client.do("delete", job.server.bootstrap, ",".join(f"{prefix}{i}" for i in range(count)))
-    return {"create": seconds}
+    return {"create and write": seconds}
 
 
 def _start(job: Job) -> Figures:
@@ -82,7 +82,12 @@ def _start(job: Job) -> Figures:
     return {"start": seconds * 1000, "idle memory": resident_megabytes(job.server)}
 
 
-START: Final = Row("one node", {"start": Figure("ms"), "idle memory": Figure("MB")}, _start, shared=False)
+START: Final = Row(
+    "one node",
+    {"start": Figure("ms", needs_warm_up=False), "idle memory": Figure("MB", needs_warm_up=False)},
+    _start,
+    shared=False,
+)
 ROWS: Final = (
     START,
     _throughput_row("1 KB records, 1 partition", 1),
@@ -92,6 +97,6 @@ ROWS: Final = (
     Row("one record per request", {"rate": Figure("records/s")}, _single_records),
     Row("transactions of 10 records", {"rate": Figure("transactions/s")}, _transactions),
     Row(f"end to end at {LATENCY_RATE:,} records/s", {"p50": Figure("ms"), "p99": Figure("ms")}, _latency),
-    Row(f"{TOPICS:,} topics", {"create": Figure("s")}, _topics),
+    Row(f"{TOPICS:,} topics", {"create and write": Figure("s")}, _topics),
     STREAMS,
 )

@@ -1,32 +1,39 @@
 """Side by side with Apache Kafka: rounds alternate, both servers are warm, medians and spread are reported.
 
-    python -m bench.run [--rows TEXT ...] [--rounds N] [--scale F] [--resume] [--write] [--list]
+    python -m bench.run [--rows TEXT ...] [--rounds N] [--scale F] [--warm-up SECONDS] [--resume] [--write] [--list]
 
 With `--write`, each row is stored in bench/results.json as soon as it is measured, and the figures in README.md and
 docs/performance.md are regenerated. So a run can be interrupted, and continued with `--resume`, which skips the rows
-already measured at this commit.
+already measured at this commit. Each row then waits for an idle machine. A figure in which Kafka is still improving
+at the end of the warm-up time is not stored.
 """
 
 from __future__ import annotations
 
 import argparse
 import shutil
+import signal
 import sys
 import tempfile
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from itertools import count
 from pathlib import Path
 
 from bench import headline
 from bench.client import Client
 from bench.clusters import Cluster
+from bench.fairness import ROUNDS_COMPARED_MIN, has_stopped_improving, wait_until_idle
 from bench.results import Conditions, Results, median_and_spread
-from bench.row import Job, Row, Servers
+from bench.row import Figures, Job, Row, Servers
 from bench.rows import ROWS
 from bench.servers import Barnabas, Kafka, Server, Stores
 
 WARM_UPS = 3
 WARM_UP_RECORDS = 300_000
+SHORT_RETRY = {"add.partitions.to.txn.retry.backoff.ms": "1"}
+"""By default Kafka pauses for 20 ms between two transactions of one producer, which would be all that a row shows."""
 
 
 def say(text: str) -> None:
@@ -44,7 +51,7 @@ def running_servers(client: Client, directory: Path, servers_class: Servers = Se
     elif servers_class is Servers.CLUSTERS:
         servers = [Cluster(name, directory / name) for name in ("barnabas", "kafka")]
     else:
-        servers = [Barnabas(directory / "barnabas"), Kafka(directory / "kafka")]
+        servers = [Barnabas(directory / "barnabas"), Kafka(directory / "kafka", None, SHORT_RETRY)]
     try:
         for server in servers:
             server.start()
@@ -68,29 +75,54 @@ def warm_up(client: Client, servers: Sequence[Server]) -> None:
 
 
 def measure(
-    row: Row, client: Client, servers: Sequence[Server], rounds: int, scale: float
+    row: Row, client: Client, servers: Sequence[Server], rounds: int, scale: float, warm_up_max_s: float
 ) -> dict[str, dict[str, list[float]]]:
-    """Server to figure to values; the first rounds warm both servers up and are not counted."""
-    measured: dict[str, dict[str, list[float]]] = {
-        server.name: {name: [] for name in row.figures} for server in servers
-    }
-    if row.prepare is not None:
-        for server in servers:
+    """Returns the last rounds by server and figure, without the figures in which Kafka was still improving."""
+    ours, kafka = servers
+    history: dict[str, list[Figures]] = {server.name: [] for server in servers}
+
+    def run_round(server: Server) -> None:
+        number = len(history[server.name])
+        history[server.name].append(figures := row.measure(Job(client, server, number, scale)))
+        shown = ", ".join(f"{name} {value:.4g}" for name, value in figures.items())
+        say(f"{row.name} [{number}] {server.name}: {shown}")
+
+    def improving(compared: int) -> list[str]:
+        return [
+            name
+            for name, figure in row.figures.items()
+            if figure.needs_warm_up
+            and not has_stopped_improving([figure.cost(each[name]) for each in history[kafka.name]], compared)
+        ]
+
+    for server in servers:
+        if row.prepare is not None:
             row.prepare(Job(client, server, 0, scale))
-    for number in range(rounds + row.warm_up_rounds):
-        for server in servers if number % 2 else reversed(servers):
-            figures = row.measure(Job(client, server, number, scale))
-            shown = ", ".join(f"{name} {value:.4g}" for name, value in figures.items())
-            say(f"{row.name} [{number}] {server.name}: {shown}")
-            if number >= row.warm_up_rounds:
-                for name, value in figures.items():
-                    measured[server.name][name].append(float(f"{value:.4g}"))
+        run_round(server)
+    began_s = time.monotonic()
+    while improving(ROUNDS_COMPARED_MIN) and time.monotonic() - began_s < warm_up_max_s:
+        run_round(kafka)
+    spare_s = warm_up_max_s - (time.monotonic() - began_s)
+    # Noise can end a warm-up early. Then the rounds go on, and the first ones count as warm-up too.
+    for number in count(1):
+        began_s = time.monotonic()
+        for server in (ours, kafka) if number % 2 else (kafka, ours):
+            run_round(server)
+        if number > rounds:
+            spare_s -= time.monotonic() - began_s
+        if number >= rounds and (spare_s <= 0 or not improving(rounds)):
+            break
     if row.finish is not None:
         for server in servers:
             row.finish(Job(client, server, 0, scale))
+    measured: dict[str, dict[str, list[float]]] = {server: {} for server in history}
     for name in row.figures:
-        ours, theirs = measured["barnabas"][name], measured["kafka"][name]
-        say(f"{row.name}: {name}: {median_and_spread(ours)} beside {median_and_spread(theirs)}")
+        if name in improving(rounds):
+            say(f"{row.name}: {name}: left out, because Kafka was still improving; raise --warm-up")
+            continue
+        for server_name, figures in history.items():
+            measured[server_name][name] = [float(f"{each[name]:.4g}") for each in figures[-rounds:]]
+        say(f"{row.name}: {name}: {' beside '.join(median_and_spread(each[name]) for each in measured.values())}")
     return measured
 
 
@@ -108,6 +140,7 @@ def main() -> int:
     parser.add_argument("--rows", nargs="*", default=[], help="only rows of these names, or with these texts in them")
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--scale", type=float, default=1.0, help="fraction of the full amount of data a round")
+    parser.add_argument("--warm-up", type=float, default=300, metavar="SECONDS", help="Kafka's longest for one row")
     parser.add_argument("--resume", action="store_true", help="leave out rows that were measured at this commit")
     parser.add_argument("--write", action="store_true", help="keep what is measured")
     parser.add_argument("--list", action="store_true", help="print the names of the rows, and measure nothing")
@@ -123,8 +156,10 @@ def main() -> int:
     conditions = Conditions.now(options.rounds, options.scale)
 
     def run(row: Row, servers: Sequence[Server]) -> None:
-        measured = measure(row, client, servers, options.rounds, options.scale)
         if options.write:
+            wait_until_idle()
+        measured = measure(row, client, servers, options.rounds, options.scale, options.warm_up)
+        if options.write and measured["kafka"]:
             results.put(row.name, conditions, measured)
             results.save()
             for section in headline.sections(results):
@@ -150,4 +185,5 @@ def main() -> int:
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # Stops the servers too.
     sys.exit(main())

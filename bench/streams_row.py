@@ -10,7 +10,6 @@ from bench.servers import compiler_cpu_s, cpu_seconds, resident_megabytes
 PER_SECOND: Final = 2000
 ROUND_S: Final = 10
 WARM_UP_TRANSACTIONS: Final = 1000
-WARM_UP_ROUNDS: Final = 4
 
 
 def _start(job: Job) -> None:
@@ -46,7 +45,7 @@ STREAMS: Final = Row(
     "Kafka Streams with exactly-once",
     {
         "CPU time": Figure("µs per record, all nodes"),
-        "memory": Figure("MB, all nodes"),
+        "memory": Figure("MB, all nodes", needs_warm_up=False),
         "end to end, p50": Figure("ms"),
         "end to end, p99": Figure("ms"),
     },
@@ -55,5 +54,4 @@ STREAMS: Final = Row(
     finish=_stop,
     shared=False,
     servers=Servers.CLUSTERS,
-    warm_up_rounds=WARM_UP_ROUNDS,
 )

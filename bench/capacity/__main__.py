@@ -28,10 +28,11 @@ from bench.capacity.floor import compile_floor
 from bench.capacity.measure import Plan, measure
 from bench.capacity.results import BARNABAS, KAFKA, RowResult, progress_line, publish, summary_line
 from bench.capacity.rows import ROWS, Row
+from bench.fairness import wait_until_idle
 from bench.results import Conditions
 from tests.support.node import ROOT
 
-ROW_OVERHEAD_S: Final = 1.5
+ROW_OVERHEAD_S: Final = 2.5
 """Setting a row up, checking its rounds and removing its topics, on average."""
 FOLLOWERS_START_S: Final = 25.0
 BASIC_WARM_UP_S: Final = 3.5
@@ -51,8 +52,8 @@ def _parse_arguments(arguments: Sequence[str] | None) -> argparse.Namespace:
     add("--durable", action="store_true", help="both brokers sync every write; the rates are compared")
     add("--rounds", type=int, default=7)
     add("--seconds", type=float, default=0.3, help="the length of a round")
-    add("--warm-up", type=float, default=25, metavar="SECONDS", help="the JVM's longest warm-up for one row")
-    add("--minutes", type=float, default=8.5, help="warm-ups are cut short so that the run ends in this time")
+    add("--warm-up", type=float, default=120, metavar="SECONDS", help="the JVM's longest warm-up for one row")
+    add("--minutes", type=float, default=20, help="warm-ups are cut short so that the run ends in this time")
     add("--no-floor", action="store_true", help="do not measure the floors")
     add("--write", action="store_true", help="store the rows, and regenerate the pages that show them")
     add("--directory", type=Path, help="the parent of the brokers' data; by default the temporary directory")
@@ -113,6 +114,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
             broker.wait_until_ready()
             _say(f"{broker.name} has process id {broker.nodes[0].pid}")
         for index, row in enumerate(rows):
+            if options.write:
+                wait_until_idle()
             warm_up_max_s = _warm_up_max_s(options, rows[index:], deadline - time.monotonic())
             series = measure(row, brokers, Plan(options.rounds, options.seconds, warm_up_max_s, floor_program))
             results[row.name] = RowResult(conditions, round(os.getloadavg()[0], 1), series)

@@ -30,10 +30,9 @@ def summary_line(results: Results) -> str:
 
 def section(results: Results) -> Section:
     lines = [f"| request | Barnabas | {kafka_title(results)} | ratio |", "|---|---:|---:|---:|"]
-    for name, result in results.items():
+    for name, result in warmed_up(results).items():
         ours, theirs = (median_and_spread(result.series[each].per_second) for each in (BARNABAS, KAFKA))
-        note = "" if result.series[KAFKA].is_stable else ", warm-up cut short"
-        lines.append(f"| {name} | {ours} | {theirs}{note} | {result.rate_ratio:.2f} |")
+        lines.append(f"| {name} | {ours} | {theirs} | {result.rate_ratio:.2f} |")
     conditions = describe_conditions([result.conditions for result in results.values()])
     return Section(PERFORMANCE, "durable", "\n".join(lines) + "\n\n" + wrap(f"{summary_line(results)} {conditions}"))
 

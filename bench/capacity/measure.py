@@ -16,13 +16,12 @@ from bench.capacity.floor import running_floor
 from bench.capacity.load import LoadGenerator
 from bench.capacity.rows import Row
 from bench.capacity.workload import Client, Workload
+from bench.fairness import has_stopped_improving
 
 FLOOR: Final = "floor"
 WARM_UP_ROUND_S: Final = 0.5
 COMPILER_SHARE_MAX: Final = 0.08
-"""A JVM is still warming up if its compilers use more than this share of a core,"""
-IMPROVEMENT_MAX: Final = 0.05
-"""or if one of its last two rounds beat all earlier ones by more than this."""
+"""A JVM is still warming up if its compilers use more than this share of a core."""
 
 _CORES: Final = frozenset(os.sched_getaffinity(0) if sys.platform == "linux" else {0})
 _SERVER_CORE: Final = frozenset({min(_CORES)})
@@ -84,9 +83,9 @@ class _Target:
 
 
 def is_stable(rounds: Sequence[Round]) -> bool:
-    if len(rounds) < 3 or any(each.compiler_share > COMPILER_SHARE_MAX for each in rounds[-2:]):
+    if any(each.compiler_share > COMPILER_SHARE_MAX for each in rounds[-2:]):
         return False
-    return min(each.cpu_us for each in rounds[-2:]) > (1 - IMPROVEMENT_MAX) * min(each.cpu_us for each in rounds[:-2])
+    return has_stopped_improving([each.cpu_us for each in rounds], len(rounds) // 4)
 
 
 def _warm_up_jvm(target: _Target, max_s: float) -> Series:

@@ -103,11 +103,12 @@ def publish(measured: Results, root: Path = ROOT) -> None:
 
 
 def sections(results: Results) -> list[Section]:
+    table = _row_table(warmed_up(results))
     return [
         Section(Path("README.md"), "capacity", _readme_line(results)),
         Section(PERFORMANCE, "capacity", f"{wrap(_headline(results))}\n\n{_group_table(warmed_up(results))}"),
         Section(PERFORMANCE, "slower", _slower_table(results)),
-        Section(PAGE, "rows", f"{_row_table(results)}\n\n{wrap(summary_line(results))}\n\n{_conditions(results)}"),
+        Section(PAGE, "rows", f"{table}\n\n{wrap(summary_line(results))}\n\n{_conditions(results)}"),
     ]
 
 
@@ -115,11 +116,15 @@ def kafka_title(results: Results) -> str:
     return "Apache Kafka " + " and ".join(sorted({result.conditions.kafka for result in results.values()}))
 
 
+def _python(results: Results) -> str:
+    return "Python " + " and ".join(sorted({result.conditions.python for result in results.values()}))
+
+
 def _headline(results: Results) -> str:
     warm = warmed_up(results)
     text = (
-        f"On one core, Barnabas takes {_mean(warm.values())} times the CPU time per request of a warmed-up "
-        f"{kafka_title(results)} (geometric mean of {len(warm)} kinds of request)."
+        f"On one core, with {_python(warm)}, Barnabas takes {_mean(warm.values())} times the CPU time per request "
+        f"of a warmed-up {kafka_title(results)} (geometric mean of {len(warm)} kinds of request)."
     )
     if left_out := len(results) - len(warm):
         text += f" The mean and this table leave out {left_out} more, for which Kafka's warm-up was cut short."
@@ -131,11 +136,19 @@ def _slower(results: Results) -> list[tuple[str, RowResult]]:
 
 
 def _readme_line(results: Results) -> str:
+    """Shows the replicated rows, or the mean while Kafka was not warmed up for them."""
     warm = warmed_up(results)
+    replicated = {row.name: warm[row.name] for row in ROWS if row.nodes > 1 and row.name in warm}
+    if replicated:
+        ratios = " and ".join(f"{each.ratio:.2f} on {name.partition(': ')[2]}" for name, each in replicated.items())
+        return (
+            f"For a write to three replicas, the CPU time over that of {kafka_title(replicated)} is "
+            f"[{ratios}](docs/performance.md#capacity-per-core) ({_python(replicated)})."
+        )
     return (
         f"On one core, a request takes [{_mean(warm.values())} times the CPU time]"
         f"(docs/performance.md#capacity-per-core) of {kafka_title(results)} "
-        f"(geometric mean of {len(warm)} kinds; {len(_slower(results)) or 'none'} slower)."
+        f"(geometric mean of {len(warm)} kinds; {len(_slower(results)) or 'none'} slower; {_python(warm)})."
     )
 
 
@@ -173,7 +186,7 @@ def _row_table(results: Results) -> str:
             f"{result.ratio:.2f}",
             three_digits(result.cpu_us(FLOOR)) if FLOOR in result.series else "–",
             *(three_digits(median(series.per_second)) for series in (ours, theirs)),
-            f"{theirs.warm_up_s}{'' if theirs.is_stable else ', cut short'}",
+            str(theirs.warm_up_s),
             str(result.load),
         ]
         lines.append(f"| {' | '.join(cells)} |")

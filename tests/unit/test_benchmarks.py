@@ -4,10 +4,11 @@ import shutil
 import sys
 from contextlib import closing
 from statistics import median
+from types import SimpleNamespace
 
 import pytest
 
-from bench import headline, processes, transaction_syncs
+from bench import fairness, headline, processes, run, transaction_syncs
 from bench.capacity import durable, produce, results
 from bench.capacity.__main__ import select_rows
 from bench.capacity.brokers import Broker
@@ -18,6 +19,7 @@ from bench.capacity.rows import ROWS
 from bench.capacity.workload import Client
 from bench.pages import ROOT
 from bench.results import Conditions, Results
+from bench.row import Figure, Row
 from protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
 from tests.support.needs import needs
 
@@ -67,9 +69,9 @@ def test_an_error_response_does_not_count_as_served(broker):
 @pytest.mark.parametrize(
     ("cpu_us", "compiler_share", "expected"),
     [
-        ((90, 50, 51, 49), 0.0, True),
-        ((90, 50, 51, 49), 0.5, False),
-        ((90, 50, 40, 45), 0.0, False),
+        ((90, 50, 50, 50, 51, 49), 0.0, True),
+        ((90, 50, 50, 50, 51, 49), 0.5, False),
+        ((90, 50, 48, 46, 44, 45), 0.0, False),
         ((9, 9), 0.0, False),
     ],
 )
@@ -98,13 +100,42 @@ def test_publishing_averages_warmed_up_rows_and_names_those_where_kafka_is_faste
     results.publish({"fetch 1 MB": result(90, 10), "SCRAM login": result(20, 10)}, tmp_path)
     results.publish({"fetch 1 MB": result(1, 8), "fetch 16 KB": result(1, 50, is_stable=False)}, tmp_path)
     readme = " ".join((tmp_path / "README.md").read_text().split())
-    assert "0.49 times the CPU time" in readme and "(geometric mean of 2 kinds; 1 slower)" in readme
+    assert "0.49 times the CPU time" in readme and "(geometric mean of 2 kinds; 1 slower; Python 3.11)" in readme
     assert "| SCRAM login | 2.00 |" in (tmp_path / "docs/performance.md").read_text()
+    assert "| fetch 16 KB |" not in (tmp_path / results.PAGE).read_text()
+    results.publish({ROWS[-2].name: result(1, 4), ROWS[-1].name: result(1, 2)}, tmp_path)
+    assert "[0.25 on the leader and 0.50 on a follower]" in (tmp_path / "README.md").read_text()
+
+
+@pytest.mark.parametrize(
+    ("rate_of_round", "expected"),
+    [
+        (lambda number: min(1.2**number, 9), {"rate": [9] * 5}),
+        (lambda number: 1 if number < 7 else 2, {"rate": [2] * 5}),
+        (lambda number: 1.2**number, {}),
+    ],
+)
+def test_only_rounds_in_which_kafka_no_longer_improves_are_kept(monkeypatch, rate_of_round, expected):
+    jobs = []
+    monkeypatch.setattr(run, "time", SimpleNamespace(monotonic=lambda: len(jobs)))
+    row = Row("row", {"rate": Figure("MB/s")}, lambda job: jobs.append(job) or {"rate": rate_of_round(job.number)})
+    servers = [SimpleNamespace(name=name) for name in ("barnabas", "kafka")]
+    measured = run.measure(row, None, servers, rounds=5, scale=1, warm_up_max_s=40)
+    assert measured["kafka"] == expected and measured["barnabas"].keys() == expected.keys()
+
+
+def test_a_busy_machine_is_waited_for(monkeypatch):
+    percents = [[5, 5], [100, 0], [100, 100]]
+    monkeypatch.setattr("psutil.cpu_percent", lambda **_: percents.pop() if percents else [100, 0])
+    fairness.wait_until_idle()
+    assert not percents
+    with pytest.raises(SystemExit, match="not idle"):
+        fairness.wait_until_idle()
 
 
 def test_the_pages_show_the_stored_results():
     measured = [*headline.sections(Results()), processes.section(Results(processes.DATA))]
-    assert [section.name for section in measured] == ["streams", "clients", "start", "processes"]
+    assert [section.name for section in measured] == ["streams", "clients", "streams", "start", "processes"]
     measured.append(durable.section(results.load(data=durable.DATA)))
     measured.append(transaction_syncs.section(Results(transaction_syncs.DATA)))
     for section in *results.sections(results.load()), *measured:
