@@ -113,16 +113,16 @@ def _read_partitions(
     found: dict[Replica, Fetched] = {}
     for key, leader_epoch, offset, _, partition_max, last_epoch in asked:
         replica = hosted.get(key)
-        if replica is None or partition_max < 0 or replica in found:
+        if replica is None or partition_max < 0:
             return None
         state, log = replica.state, replica.log
         if not state.is_leader or (leader_epoch != state.leader_epoch and leader_epoch != NO_EPOCH):
             return None
         high_watermark, stable_offset, start_offset = log.high_watermark, log.last_stable_offset, log.log_start_offset
-        if follower_id in state.isr:
-            end_offset = log.log_end_offset  # `take_positions` has compared the epochs.
-        elif follower_id < 0 and last_epoch < 0:
+        if follower_id < 0 and last_epoch < 0:
             end_offset = stable_offset if is_committed else high_watermark
+        elif follower_id in state.isr:
+            end_offset = log.log_end_offset  # `take_positions` has compared the epochs.
         else:
             return None
         records: Any = b""
@@ -241,7 +241,7 @@ def _fetch_without_session(
     handle: Handle, frame: Frame, asked: list[Asked], params: FetchParams, context: RequestContext
 ) -> Result:
     result = _read_partitions(asked, params, context)
-    if result is None:
+    if result is None or len(result[0]) < len(asked):  # A partition is named twice.
         return None
     found, size = result
     authorizer = context.node.authorizer
@@ -250,7 +250,7 @@ def _fetch_without_session(
     ):
         return None
     if size >= params.min_bytes or params.max_wait_ms <= 0:
-        return _respond(found, params, context)
+        return _respond(found, size, params, context)
     # The frame may be a view of a shared buffer, which is reused during the wait.
     respond = partial(_respond_after_wait, handle, bytes(frame), asked, params, context)
     fetch = DelayedFetch(
@@ -270,7 +270,7 @@ def _topics(replicas: Iterable[Replica]) -> list[str]:
     return [replica.topic_partition.topic for replica in replicas]
 
 
-def _respond(found: dict[Replica, Fetched], params: FetchParams, context: RequestContext) -> Result:
+def _respond(found: dict[Replica, Fetched], size: int, params: FetchParams, context: RequestContext) -> Result:
     if context.node.authorizer is not None:
         context.node.authorizer.relied_on(_topics(found))
     version = context.api_version
@@ -278,9 +278,10 @@ def _respond(found: dict[Replica, Fetched], params: FetchParams, context: Reques
         version, context.correlation_id, NO_SESSION, params.is_read_committed, [*found.values()]
     )
     throttle_ms = 0 if context.charges is None else _throttle_ms(context.charges, found.values(), params, context)
-    for replica, fetched in found.items():
+    for replica in found:
         replica.stats.total_fetch_requests += 1
-        if fetched[_SIZE] and not throttle_ms:
+    if size and not throttle_ms:
+        for replica, fetched in found.items():
             replica.stats.bytes_out += fetched[_SIZE]
     context.codes = 1 + len(found)
     return FetchResponse(throttle_time_ms=throttle_ms) if throttle_ms else parts
@@ -302,7 +303,7 @@ def _respond_after_wait(
     handle: Handle, frame: bytes, asked: list[Asked], params: FetchParams, context: RequestContext
 ) -> Result:
     if result := _read_partitions(asked, params, context):
-        return _respond(result[0], params, context)
+        return _respond(*result, params, context)
     version = context.api_version
     _, position = decode_prefix(RequestHeader, request_header_version(FETCH, version), frame, 0)
     request = decode(FetchRequest, version, frame, position)

@@ -116,8 +116,9 @@ class AddPartitionsToTxnManager:
                 broker.close()
             broker = self._brokers[broker_id] = _BrokerQueue(endpoint, self._connect(endpoint))
         pending = _PendingRequest(transaction, partitions, operation)
+        pending.deferred.map(for_producer)
         broker.ask(pending)
-        return map_result(result_or_future(pending.deferred), for_producer)
+        return result_or_future(pending.deferred)
 
     def _coordinator_of(self, transactional_id: str) -> int | None:
         topic = self._image().topics.by_name.get(TRANSACTION_STATE_TOPIC)

@@ -65,6 +65,8 @@ class PartitionRequests:
             )
             for each in request.transactions
         ]
+        if len(outcomes) == 1:  # Gathering would take a task.
+            return map_result(outcomes[0], lambda errors: respond([errors]))
         return map_result(gather_results(outcomes), respond)
 
     def add(
