@@ -64,8 +64,21 @@ class ReplicaCheck(Check):
             if self._reigns.setdefault(key, replica._host) is not replica._host:
                 self.violation(f"another process leads {replica.topic_partition} in epoch {registration.leader_epoch}")
 
+        advance = Replica.advance_high_watermark
+
+        def advancing(replica: Replica) -> None:
+            before = replica.log.high_watermark
+            advance(replica)
+            for follower in replica.state.followers.values():
+                is_passed = replica.log.high_watermark > max(before, follower.log_end_offset)
+                if is_passed and follower.broker_id in replica.state.isr:
+                    self.violation(
+                        f"{replica.topic_partition} commits records that {follower.broker_id} has not confirmed"
+                    )
+
         with (
             patch.object(Log, "truncate_to", truncating),
+            patch.object(Replica, "advance_high_watermark", advancing),
             patch.object(Replica, "become_leader", beginning),
             patch.object(SegmentReplacement, "_settle", replaced),
         ):
