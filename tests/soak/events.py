@@ -76,8 +76,9 @@ class Events:
             node.format("--standalone" if node.id == 1 else "--no-initial-controllers")
         self._start(*self._site.voters)
         self.resume()
-        # This topic never expires, so the shortened log.roll.ms would give it years' worth of segments.
-        self._await_success("config", "set", "topic", "__remote_log_metadata", "segment.ms=86400000")
+        # These topics only grow, so the shortened log.roll.ms would give them years' worth of segments.
+        for topic in ("__remote_log_metadata", "_schemas"):
+            self._await_success("config", "set", "topic", topic, "segment.ms=86400000")
 
     def resume(self):
         self._site.application.spawn()
