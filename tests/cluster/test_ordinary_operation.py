@@ -5,7 +5,11 @@ import time
 import pytest
 import yaml
 
+from client.addresses import parse_addresses
+from client.client import Client
 from client.schemas.registry import Definition, Registry
+from protocol.messages.alter_partition_reassignments import AlterPartitionReassignmentsRequest as Reassign
+from protocol.messages.alter_partition_reassignments import AlterPartitionReassignmentsResponse
 from tests.apply.support import rows
 from tests.support.cluster import BROKER, COMBINED, CONTROLLER, Cluster, running_cluster
 from tests.support.kafka_commands import Commands
@@ -28,7 +32,13 @@ def test_a_broker_deletes_the_logs_that_were_removed_while_it_was_down(tmp_path)
         commands.text("topic delete deleted again -y")
         commands.text("topic create again")
         commands.text("cluster reassign moved --brokers 1 --replicas 1 -y")
+        commands.text("cluster reassign kept --brokers 1 --replicas 1 -y")
+        with Client(parse_addresses(first.bootstrap)) as client:
+            partition = Reassign.ReassignablePartition(partition_index=0, replicas=[1, 2])
+            request = Reassign(topics=[Reassign.ReassignableTopic(name="kept", partitions=[partition])])
+            client.ask(request, AlterPartitionReassignmentsResponse)
         second.start()
+        assert not list(second.data.glob("kept-0.*")), "a replica that was assigned again keeps its log"
         assert sorted(each.name for each in second.data.glob("[a-z]*-0")) == ["again-0", "kept-0"]
         assert not list(second.data.glob("*-stray")) and "Safeguard" not in second.log_text()
 

@@ -1,4 +1,4 @@
-"""A small team's first months of production in about an hour: `make soak`.
+"""A small team's first months of production in 40 minutes: `make soak`.
 
 Three secured nodes with a cluster file, registries, tiered storage and a backup on MinIO go through ordinary events,
 under about 100 records per second. The run fails on a wrong record, and on an alarm that outlasts its cause.
