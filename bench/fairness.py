@@ -9,6 +9,8 @@ from typing import Final
 
 import psutil
 
+COMPILER_SHARE_MAX: Final = 0.08
+"""A JVM is still warming up if its compilers use more than this share of a core."""
 IMPROVEMENT_MAX: Final = 0.05
 ROUNDS_COMPARED_MIN: Final = 3
 BUSY_CORES_MAX: Final = 0.3

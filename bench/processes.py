@@ -51,15 +51,14 @@ LOADS: Final = (Load("produce one record of 100 B", 1, 100), Load("produce 16 KB
 
 def prepare(generator: LoadGenerator, host: Host, load: Load) -> list[Operation]:
     """Creates a topic whose partitions are spread evenly. Returns a write for each."""
-    brokers = ask(host.bootstrap(), MetadataRequest(topics=[]), 12, MetadataResponse).brokers
+    address = host.bootstrap().split(",")[0]
+    brokers = ask(address, MetadataRequest(topics=[]), 12, MetadataResponse).brokers
     leaders = [brokers[index % len(brokers)] for index in range(PARTITIONS)]
     assignments = [
         CreateTopicsRequest.CreatableReplicaAssignment(index, [each.node_id]) for index, each in enumerate(leaders)
     ]
     wanted = CreateTopicsRequest.CreatableTopic(f"t-{time.monotonic_ns()}", -1, -1, assignments)
-    created = checked(
-        ask(host.bootstrap(), CreateTopicsRequest(topics=[wanted], timeout_ms=60_000), 7, CreateTopicsResponse)
-    )
+    created = checked(ask(address, CreateTopicsRequest(topics=[wanted], timeout_ms=60_000), 7, CreateTopicsResponse))
     topic = Topic(wanted.name, created.topics[0].topic_id, PARTITIONS)
 
     def writer(partition: int, port: int) -> Operation:

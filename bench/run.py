@@ -5,7 +5,7 @@
 With `--write`, each row is stored in bench/results.json as soon as it is measured, and the figures in README.md and
 docs/performance.md are regenerated. So a run can be interrupted, and continued with `--resume`, which skips the rows
 already measured at this commit. Each row then waits for an idle machine. A figure in which Kafka is still improving
-at the end of the warm-up time is not stored.
+at the end of the warm-up time is not stored, and neither is a row without its first figure.
 """
 
 from __future__ import annotations
@@ -20,18 +20,20 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from itertools import count
 from pathlib import Path
+from statistics import median
 
 from bench import headline
 from bench.client import Client
 from bench.clusters import Cluster
-from bench.fairness import ROUNDS_COMPARED_MIN, has_stopped_improving, wait_until_idle
+from bench.fairness import COMPILER_SHARE_MAX, ROUNDS_COMPARED_MIN, has_stopped_improving, wait_until_idle
 from bench.results import Conditions, Results, median_and_spread
 from bench.row import Figures, Job, Row, Servers
 from bench.rows import ROWS
-from bench.servers import Barnabas, Kafka, Server, Stores
+from bench.servers import Barnabas, Kafka, Server, Stores, compiler_cpu_s
 
 WARM_UPS = 3
 WARM_UP_RECORDS = 300_000
+COMPILING = "compiler share"
 SHORT_RETRY = {"add.partitions.to.txn.retry.backoff.ms": "1"}
 """By default Kafka pauses for 20 ms between two transactions of one producer, which would be all that a row shows."""
 
@@ -83,17 +85,23 @@ def measure(
 
     def run_round(server: Server) -> None:
         number = len(history[server.name])
-        history[server.name].append(figures := row.measure(Job(client, server, number, scale)))
+        began_s, compiled_s = time.monotonic(), sum(map(compiler_cpu_s, server.pids))
+        figures = dict(row.measure(Job(client, server, number, scale)))
+        compiled_s = sum(map(compiler_cpu_s, server.pids)) - compiled_s
+        figures[COMPILING] = compiled_s / len(server.pids) / (time.monotonic() - began_s)
+        history[server.name].append(figures)
         shown = ", ".join(f"{name} {value:.4g}" for name, value in figures.items())
         say(f"{row.name} [{number}] {server.name}: {shown}")
 
     def improving(compared: int) -> list[str]:
-        return [
-            name
+        # The rounds of a cold JVM can be level for a while.
+        is_compiling = median(each[COMPILING] for each in history[kafka.name][-compared:]) > COMPILER_SHARE_MAX
+        costs = {
+            name: [figure.cost(each[name]) for each in history[kafka.name]]
             for name, figure in row.figures.items()
             if figure.needs_warm_up
-            and not has_stopped_improving([figure.cost(each[name]) for each in history[kafka.name]], compared)
-        ]
+        }
+        return [name for name in costs if is_compiling or not has_stopped_improving(costs[name], compared)]
 
     for server in servers:
         if row.prepare is not None:
@@ -159,7 +167,7 @@ def main() -> int:
         if options.write:
             wait_until_idle()
         measured = measure(row, client, servers, options.rounds, options.scale, options.warm_up)
-        if options.write and measured["kafka"]:
+        if options.write and next(iter(row.figures)) in measured["kafka"]:
             results.put(row.name, conditions, measured)
             results.save()
             for section in headline.sections(results):

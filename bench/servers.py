@@ -91,7 +91,9 @@ class Kafka(ApacheKafka):
     replicas = 1
 
     def __init__(self, directory: Path, stores: Stores | None = None, properties: Mapping[str, str] = {}) -> None:
-        super().__init__(directory, properties={**INTERNAL_TOPICS, **properties}, heap="1g", jvm=MEASURED)
+        super().__init__(
+            directory, properties={**INTERNAL_TOPICS, **properties}, heap="1g", jvm=(*MEASURED, LASTING_COMPILERS)
+        )
         if stores is not None:
             self.properties |= stores.of_server(self.bootstrap, f"127.0.0.1:{self.controller_port}")
         self.format()

@@ -16,12 +16,10 @@ from bench.capacity.floor import running_floor
 from bench.capacity.load import LoadGenerator
 from bench.capacity.rows import Row
 from bench.capacity.workload import Client, Workload
-from bench.fairness import has_stopped_improving
+from bench.fairness import COMPILER_SHARE_MAX, has_stopped_improving
 
 FLOOR: Final = "floor"
 WARM_UP_ROUND_S: Final = 0.5
-COMPILER_SHARE_MAX: Final = 0.08
-"""A JVM is still warming up if its compilers use more than this share of a core."""
 
 _CORES: Final = frozenset(os.sched_getaffinity(0) if sys.platform == "linux" else {0})
 _SERVER_CORE: Final = frozenset({min(_CORES)})

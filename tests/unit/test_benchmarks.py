@@ -108,18 +108,20 @@ def test_publishing_averages_warmed_up_rows_and_names_those_where_kafka_is_faste
 
 
 @pytest.mark.parametrize(
-    ("rate_of_round", "expected"),
+    ("rate_of_round", "compiler_share", "expected"),
     [
-        (lambda number: min(1.2**number, 9), {"rate": [9] * 5}),
-        (lambda number: 1 if number < 7 else 2, {"rate": [2] * 5}),
-        (lambda number: 1.2**number, {}),
+        (lambda number: min(1.2**number, 9), 0, {"rate": [9] * 5}),
+        (lambda number: 1 if number < 7 else 2, 0, {"rate": [2] * 5}),
+        (lambda number: 1.2**number, 0, {}),
+        (lambda number: 1, 0.5, {}),
     ],
 )
-def test_only_rounds_in_which_kafka_no_longer_improves_are_kept(monkeypatch, rate_of_round, expected):
+def test_only_rounds_in_which_kafka_no_longer_improves_are_kept(monkeypatch, rate_of_round, compiler_share, expected):
     jobs = []
+    monkeypatch.setattr(run, "compiler_cpu_s", lambda _: compiler_share * len(jobs))
     monkeypatch.setattr(run, "time", SimpleNamespace(monotonic=lambda: len(jobs)))
     row = Row("row", {"rate": Figure("MB/s")}, lambda job: jobs.append(job) or {"rate": rate_of_round(job.number)})
-    servers = [SimpleNamespace(name=name) for name in ("barnabas", "kafka")]
+    servers = [SimpleNamespace(name=name, pids=[1]) for name in ("barnabas", "kafka")]
     measured = run.measure(row, None, servers, rounds=5, scale=1, warm_up_max_s=40)
     assert measured["kafka"] == expected and measured["barnabas"].keys() == expected.keys()
 
