@@ -71,9 +71,9 @@ class Logs:
             for each in topic.partition_responses:
                 yield TopicPartition(topic.name, each.index), each.error_code, each.base_offset + count
 
-    def _fetch(self, bootstrap, led):
+    def _fetch(self, bootstrap, led, from_offset=None):
         def build(name, index):
-            offset = self.start_offsets.get((name, index), 0)
+            offset = from_offset or self.start_offsets.get((name, index), 0)
             return FetchRequest.FetchPartition(partition=index, fetch_offset=offset, partition_max_bytes=2**24)
 
         topics = [
@@ -83,4 +83,8 @@ class Logs:
             for each in topic.partitions:
                 records = (record for batch in iter_batches(each.records or b"") for record in batch.records())
                 values = {record.offset: bytes(record.value).decode() for record in records}
-                yield TopicPartition(topic.topic, each.partition_index), each.error_code, values
+                error = each.error_code
+                if values and (next_offset := max(values) + 1) < each.high_watermark:  # A fetch ends with its segment.
+                    ((_, error, rest),) = self._fetch(bootstrap, {topic.topic: [each.partition_index]}, next_offset)
+                    values |= rest
+                yield TopicPartition(topic.topic, each.partition_index), error, values
