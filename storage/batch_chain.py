@@ -151,13 +151,21 @@ class BatchChain:
             start = position - self._chunk_position
             batch = read_batch(self._chunk, start, len(self._chunk)) if 0 <= start < len(self._chunk) else None
             if batch is None:
-                self._load(position, CHUNK_BYTES)
+                self._load(position, self._next_chunk_bytes(start))
                 batch = read_batch(self._chunk, 0, len(self._chunk))
             if batch is None:
                 return self._read_large(position)
         except DecodeError:
             return "no batch begins here"
         return self._validate(batch, position)
+
+    def _next_chunk_bytes(self, start: int) -> int:
+        """A batch at the end of a chunk is read twice, so the chunk gets a multiple of the next batch's size."""
+        if 0 <= start <= len(self._chunk) - _PREFIX.size:
+            size: int = _PREFIX.unpack_from(self._chunk, start)[1] + LOG_OVERHEAD_BYTES
+            if 0 < size < CHUNK_BYTES:
+                return CHUNK_BYTES - CHUNK_BYTES % size + HEADER_BYTES
+        return CHUNK_BYTES
 
     def _validate(self, batch: RecordBatch, position: int) -> RecordBatch | str:
         if not batch.is_valid_crc():

@@ -14,6 +14,7 @@ anyway. Kafka's counterpart: OffsetIndex, which maps a file of segment.index.byt
 
 from __future__ import annotations
 
+import operator
 import sys
 from array import array
 from bisect import bisect_right
@@ -59,7 +60,7 @@ class OffsetIndex:
         if offsets[0] < 0 or positions[0] < 0 or positions[-1] >= log_bytes:
             raise CorruptIndexError(f"entry {offsets[-1]} -> {positions[-1]} in a log of {log_bytes} bytes")
         for values in (offsets, positions):
-            if any(map(int.__ge__, values, values[1:])):
+            if any(map(operator.ge, values, values[1:])):
                 raise CorruptIndexError("the entries do not ascend")
 
     def encode(self) -> bytes:

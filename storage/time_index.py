@@ -9,6 +9,7 @@ kept as in offset_index.py. Kafka's counterpart: TimeIndex.
 
 from __future__ import annotations
 
+import operator
 import sys
 from array import array
 from bisect import bisect_left, bisect_right
@@ -53,9 +54,9 @@ class TimeIndex:
         timestamps, offsets = self.timestamps, self.relative_offsets
         if not timestamps:
             return
-        if timestamps[0] < 0 or offsets[0] < 0 or any(map(int.__ge__, timestamps, timestamps[1:])):
+        if timestamps[0] < 0 or offsets[0] < 0 or any(map(operator.ge, timestamps, timestamps[1:])):
             raise CorruptIndexError("the timestamps do not ascend")
-        if any(map(int.__gt__, offsets, offsets[1:])):
+        if any(map(operator.gt, offsets, offsets[1:])):
             raise CorruptIndexError("the offsets do not ascend")
 
     def encode(self) -> bytes:

@@ -23,6 +23,7 @@ static inline const uint8_t *take(Cursor *cursor, int64_t size)
 static inline uint64_t read_big(const uint8_t *at, int size)
 {
     uint64_t value = 0;
+#pragma GCC unroll 8 /* The compiler then finds the byte swap. */
     for (int i = 0; i < size; i++)
         value = value << 8 | at[i];
     return value;

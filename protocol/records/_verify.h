@@ -16,6 +16,7 @@
 CRC_TARGET static uint32_t crc_by_instruction(const uint8_t *at, const uint8_t *end)
 {
     uint64_t crc = UINT32_MAX, word;
+#pragma GCC unroll 4
     for (; end - at >= 8; at += 8) {
         memcpy(&word, at, 8);
         crc = CRC_WORD(crc, word);

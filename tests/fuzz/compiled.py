@@ -175,6 +175,9 @@ def read_batches(native: Any, data: array[int]) -> None:
     offset, epoch = (int.from_bytes(field, "big", signed=True) for field in (data[:8], data[12:16]))
     if replicated := native.read_replicated(data, offset, epoch, any_crc):
         assert sum(size for _, size, *_ in replicated) == len(data)
+    indexes = array("i", [0, 90]), array("i", [9, 20]), array("q", [1000]), array("i", [20]), array("q", [7, 0, 0, 0])
+    position, *_ = native.verify_batches(data, (0, offset, -1, 0, 0, 1), (0, INT64_MAX, epoch, True), *indexes)
+    assert 0 <= position <= len(data)
     key_map, output, places = bytearray(64 + 24 * 64), bytearray(2 * len(data) + 999), bytearray(24 * 9)
     native.new_key_map(key_map, bytes(16), 64, 40)
     native.map_batches(key_map, data, 0, 0, any_crc)
