@@ -19,7 +19,7 @@ from typing import Final
 
 from protocol.errors import ApiError
 from storage.batch_search import batches_of
-from storage.failures import CorruptLogError
+from storage.failures import CorruptLogError, repair_advice
 from storage.files import File, Files, ReadableFiles
 from storage.offset_index import RELATIVE_OFFSET_MAX
 from storage.segment import CLEANED, LOG, SWAP, file_name
@@ -138,7 +138,7 @@ def _end_of_swap(files: ReadableFiles, directory: str, name: str) -> int:
             end_offset = batch.next_offset
     except ApiError as error:
         # The file was synced before it got this name, so no crash has damaged it.
-        message = f"{error}: it was to replace segments, and is damaged. Remove it if they are all there still"
+        message = f"{error}: it was to replace segments, and is damaged. {repair_advice(directory)}"
         raise CorruptLogError(directory, message) from None
     return end_offset
 

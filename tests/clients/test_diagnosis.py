@@ -90,6 +90,10 @@ def test_a_group_a_partition_and_a_transaction_are_explained(
     assert main(["explain", "transaction", "nobody", "-b", node.bootstrap]) == 1
 
 
+def damage_finding(capsys, node):
+    return next((each for each in answers(capsys, node, "doctor")[1] if each["kind"] == "segment-damaged"), None)
+
+
 def test_a_log_that_cannot_be_compacted_is_named_with_the_reason(
     node: BarnabasNode, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -103,9 +107,10 @@ def test_a_log_that_cannot_be_compacted_is_named_with_the_reason(
     settings = ("cleanup.policy=compact", "max.compaction.lag.ms=1")
     assert answers(capsys, node, "config", "set", "topic", "users", *settings)[0] == 0
     try:
-        (finding,) = wait_until(lambda: answers(capsys, node, "doctor")[1], "a finding")
-        assert finding["kind"] == "log-not-compacted"
-        assert "broker 1 cannot compact users-0" in finding["text"] and "checksum" in finding["text"]
+        finding = wait_until(lambda: damage_finding(capsys, node), "a finding")
+        assert "users-0 on broker 1" in finding["text"] and "checksum" in finding["text"]
+        code, (health,) = answers(capsys, node, "cluster", "health")
+        assert (code, health["is_healthy"], health["holes"]) == (1, False, 1)
     finally:
         assert answers(capsys, node, "topic", "delete", "users", "-y")[0] == 0
 
@@ -119,8 +124,7 @@ def test_a_damaged_log_that_cannot_be_opened_is_named_with_its_repair(
         node.kill()
         (log,) = tmp_path.glob("**/orders-0/*.log")
         data = log.parent.parent
-        (data / "recovery-point-offset-checkpoint").write_text("0\n1\norders 0 1\n")
-        log.write_bytes(b"!" * log.stat().st_size)
+        log.with_suffix(".log.swap").write_bytes(b"!" * log.stat().st_size)
         node.start()
         _, (finding,) = answers(capsys, node, "doctor")
         assert (finding["kind"], finding["severity"]) == ("log-unusable", "critical")

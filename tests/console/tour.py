@@ -81,7 +81,7 @@ EMPTY: Final = {
     "/transactions": "No transaction hangs",
     "/nodes": "Broker 1",
     "/nodes/quorum": "active controller",
-    "/nodes/directories": "Free",
+    "/nodes/directories": "Repairs in the last day",
     "/access/users": "New user",
     "/access/acls": "ACLs",
     "/access/quotas": "There are no quotas",

@@ -182,7 +182,8 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
         severity, remedy = _REMEDIES.get(reason, _OF_LATER_RELEASE)
         broker_id, first = active[0]
         brokers = dict.fromkeys(number for number, each in active if each.subject == first.subject)
-        text = f"{first.subject} on broker {some(brokers)}: {first.detail}"
+        differs = any(each.subject == first.subject and each.detail != first.detail for _, each in active)
+        text = f"{first.subject} on broker {some(brokers)}: {f'on broker {broker_id}, ' * differs}{first.detail}"
         if others := dict.fromkeys(each.subject for _, each in active if each.subject != first.subject):
             more = ", and further ones" if any(each.others for _, each in active) else ""
             text += f". The same applies to {some(others)}{more}"

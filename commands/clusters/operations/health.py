@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from client.availability.admin_source import BROKER_TIMEOUT_S, MIN_ISR, needed_in_sync, observe_liveness
-from client.broker_status import describe_apply_status
+from client.broker_status import ask_status, describe_apply_status
 from client.client import ANYONE, Client
 from client.cluster import brokers
 from client.errors import NodeTlsError, RefusedError, UnreachableError
@@ -23,6 +23,7 @@ from common.escaping import escape
 from common.exits import FAILED, OK
 from common.quantities import pluralize
 from protocol.extensions.apply_status import ApplyState, ApplyStatus
+from protocol.extensions.scrub_status import SCRUB_STATUS_KEY, ScrubStatus
 from protocol.ids import TopicPartition
 
 FILE_POLL_S: Final = 0.2
@@ -58,6 +59,7 @@ def health(client: Client) -> Row:
         "under_min_isr": _count_under_min_isr(client, topics),
         "under_replicated": sum(len(each.isr) < len(each.replicas) for each in partitions),
         "unusable": _count_unusable(client, topics, unreachable),
+        "holes": _count_holes(client, nodes.keys() - unreachable),
     }
     disk_full = sorted({each.broker for each in directories if each.is_full})
     offline = [{"broker": each.broker, "directory": each.path} for each in directories if each.error]
@@ -148,6 +150,15 @@ def _count_unusable(client: Client, topics: Collection[Topic], unreachable: Set[
     return count
 
 
+def _count_holes(client: Client, brokers: Collection[int]) -> int | None:
+    """Returns None if no broker tells: Apache Kafka does not, and the user needs DescribeConfigs."""
+    found: list[ScrubStatus] = []
+    for broker in brokers:
+        with client.timeout(BROKER_TIMEOUT_S), suppress(UnreachableError, RefusedError):
+            found += ask_status(client, broker, SCRUB_STATUS_KEY, ScrubStatus)
+    return sum(each.holes for each in found) if found else None
+
+
 def _quorum(client: Client, expected: Set[int]) -> tuple[Row, Set[int]]:
     """Also returns the nodes that are known to run. `has_quorum` is None if the cluster has no such API, or denies it
     to this user."""
@@ -199,6 +210,7 @@ def sentence(row: Row) -> str:
         )
         if row[key]
     ]
+    problems += [f"{pluralize(_count(row, 'holes'), 'hole')} in damaged logs"] if row["holes"] else []
     problems += [] if row["cluster_file"] == ApplyState.APPLIED else _file_state(row)
     return f"not healthy: {', '.join(problems)} ({there}){_unchecked(row)}"
 

@@ -30,6 +30,7 @@ from admin.diagnosis.snapshot import (
 from client.advice import advising_for
 from protocol.extensions.log_recovery import RecoveryStatus
 from protocol.extensions.safeguards import Safeguard
+from protocol.extensions.scrub_status import ScrubStatus
 from protocol.extensions.tiering_status import STORE_ERROR_KEY, TieredPartition
 from protocol.internal_topics import INTERNAL_TOPICS
 from tests.support.cluster_snapshots import from_json, to_json
@@ -222,6 +223,8 @@ BROKEN: Final[dict[str, Break]] = {
     "log-not-compacted": lambda snapshot: snapshot.uncleanable.append(
         Uncleanable(of="broker 2", partition="users-0", why="the checksum of the batch is wrong")
     ),
+    "repair-running": lambda snapshot: setattr(at(snapshot, 2), "scrub", ScrubStatus(holes=1)),
+    "scrub-overdue": lambda snapshot: setattr(at(snapshot, 2), "scrub", ScrubStatus(is_overdue=True)),
     "tiered-store-unusable": tiering({1: "the bucket b does not exist", 2: "", 3: ""}, stalled_ms=DAY),
     "tiered-storage-on-some-brokers": tiering({1: "", 2: ""}),
     "tiered-storage-on-no-broker": tiered_topic_without_store,
