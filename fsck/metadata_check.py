@@ -19,6 +19,7 @@ from fsck.checks.remedies import REMOVE
 from protocol.errors import DecodeError
 from protocol.ids import METADATA_TOPIC_ID, OffsetAndEpoch, TopicPartition, Uuid
 from protocol.messages.control_records import SnapshotFooterRecord, VotersRecord
+from protocol.metadata.brokers import RegisterBrokerRecord
 from protocol.metadata.topics import PartitionChangeRecord, PartitionRecord, RemoveTopicRecord, TopicRecord
 from protocol.quorum_state import decode_quorum_state
 from protocol.records.batch import RecordBatch
@@ -49,6 +50,7 @@ class _MetadataCheck:
         self._replicas: dict[tuple[Uuid, int], tuple[list[int], list[Uuid]]] = {}
         """The brokers and directories of each partition, possibly including deleted topics."""
         self._voters: dict[int, Uuid] = {}
+        self._broker_epochs: dict[int, int] = {}
         self._known_up_to = 0
         """The end offset of the newest snapshot, which covers all earlier records."""
         self._epoch = 0
@@ -75,7 +77,7 @@ class _MetadataCheck:
             )
         self._check_quorum_state()
         self._check_bootstrap()
-        return MetadataReport(log.size, self._topics, self._voters, self._sole_replicas())
+        return MetadataReport(log.size, self._topics, self._voters, self._sole_replicas(), self._broker_epochs.values())
 
     # records
 
@@ -98,11 +100,13 @@ class _MetadataCheck:
             )
 
     def _replay(self, records: Iterable[Message]) -> None:
-        """Tracks the topics and their replicas."""
+        """Tracks the topics, their replicas, and the brokers."""
         for record in records:
             if isinstance(record, TopicRecord):
                 self._topics[record.name] = record.topic_id
                 self._names[record.topic_id] = record.name
+            elif isinstance(record, RegisterBrokerRecord):
+                self._broker_epochs[record.broker_id] = record.broker_epoch
             elif isinstance(record, RemoveTopicRecord):
                 self._topics.pop(self._names.pop(record.topic_id, ""), None)
             elif isinstance(record, PartitionRecord):

@@ -314,7 +314,9 @@ class LogDirectories:
         for name, manifest in stored.items() if epoch == directory.broker_epoch != NO_EPOCH else ():
             with suppress(FileNotFoundError, NotADirectoryError):
                 names = set(self._files.list_dir(directory.file(log_name(name))))
-                directory.manifests[name] = manifest.without_deleted(names)
+                directory.manifests[name] = (
+                    manifest if directory.had_clean_shutdown else manifest.without_deleted(names)
+                )
         if directory.manifests != stored:
             write_manifest(self._files, directory.path, epoch, directory.manifests)
 

@@ -16,7 +16,8 @@ from collections.abc import Iterable
 from typing import Final
 
 from protocol.ids import OffsetAndEpoch
-from storage.checkpoints import EpochEntry
+from protocol.records.crc import crc32c
+from storage.checkpoints import EpochEntry, encode_leader_epochs
 
 UNDEFINED_EPOCH: Final = -1
 UNDEFINED_OFFSET: Final = -1
@@ -41,6 +42,9 @@ class LeaderEpochs:
     def snapshot(self) -> list[tuple[int, int]]:
         """Like `entries`, but faster, and safe while another thread changes the epochs."""
         return list(zip(self._epochs, self._start_offsets, strict=False))
+
+    def checksum(self) -> int:
+        return crc32c(encode_leader_epochs(self.entries))
 
     def assign(self, epoch: int, start_offset: int) -> bool:
         """Starts `epoch` at `start_offset`, and drops conflicting entries. Returns whether anything changed."""

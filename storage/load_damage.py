@@ -4,14 +4,12 @@ synced part of the segments that recovery reads anyway. The scrubber finds the r
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 
-from protocol.errors import ApiError
 from storage.failures import CorruptLogError, repair_advice
 from storage.files import Files
 from storage.holes import Defect, Evidence
 from storage.leader_epochs import LeaderEpochs
-from storage.lost_segments import find_lost_segments, find_shortened_segments, mark_lost
+from storage.lost_segments import find_absent_segments, find_lost_segments, find_shortened_segments, mark_lost
 from storage.manifest import LogManifest
 from storage.segment import INDEX, LOG, TIME_INDEX, Segment, file_name
 from storage.verification import SegmentVerification
@@ -34,34 +32,28 @@ class DamageSearch:
         if self._manifest is None:
             raise CorruptLogError(self._directory, f"{problem}. {repair_advice(self._directory)}")
 
-    def inspect_files(self, names: Sequence[str], start_offset: int, *, is_clean: bool) -> None:
+    def inspect_files(self, names: Sequence[str], synced: range, *, is_clean: bool) -> None:
         """`names` is the folder's content before any cleanup."""
-        self.lost = find_lost_segments(self._files, self._directory, names, start_offset, is_clean=is_clean)
+        self.lost = find_lost_segments(self._files, self._directory, names, synced.start, is_clean=is_clean)
         for each in self.lost:
             name = file_name(each, LOG)
             self.refuse_unless_repairable(f"{name} is missing or empty, though its time index has entries")
-        if is_clean:
-            self._shortened = find_shortened_segments(self._files, self._directory, names, start_offset)
+        if is_clean or (self._manifest is not None and self._manifest.segments):
+            end = None if is_clean else synced.stop
+            self._shortened = find_shortened_segments(self._files, self._directory, names, synced.start, end)
         for each in self._shortened:
             self.refuse_unless_repairable(f"{file_name(each, LOG)} ends before the last batch that its index names")
 
     def mark_lost_segments(self, segments: Sequence[Segment], synced: range, now_ms: int) -> None:
         """Adds the segments that only the manifest knows to `lost`, and leaves an empty file for each lost one."""
-        present = {each.base_offset: each for each in segments if each.size}
-        listed = () if self._manifest is None else self._manifest.segments
-        for base_offset in sorted({*self.lost, *listed} - present.keys()):
-            before = present.get(max((each for each in present if each < base_offset), default=-1))
-            after = present.get(min((each for each in present if each > base_offset), default=-1))
-            if base_offset not in self.lost:
-                if (after.base_offset if after else synced.stop) <= max(synced.start, base_offset):
-                    continue
-                with suppress(ApiError):
-                    if before is not None and before.find(base_offset) is not None:
-                        continue  # The folder is a copy from a broker with other segments.
-                self.lost.append(base_offset)
-            elif self._is_marked(base_offset):
-                continue
-            mark_lost(self._files, self._directory, base_offset, after.modified_ms() if after else now_ms)
+        sizes = {each.base_offset: each.size for each in segments}
+        listed = () if self._manifest is None else set(self._manifest.segments).difference(self.lost)
+        absent = find_absent_segments(self._files, self._directory, sizes, listed, synced) if listed else []
+        for base_offset in sorted([*absent, *(each for each in self.lost if not self._is_marked(each))]):
+            later = [each for each in segments if each.size and each.base_offset > base_offset]
+            newest_ms = min(later, key=lambda each: each.base_offset).modified_ms() if later else now_ms
+            mark_lost(self._files, self._directory, base_offset, newest_ms)
+        self.lost += absent
 
     def _is_marked(self, base_offset: int) -> bool:
         log, index = (f"{self._directory}/{file_name(base_offset, suffix)}" for suffix in (LOG, INDEX))

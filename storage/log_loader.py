@@ -89,6 +89,7 @@ class LogLoader:
         self._clean_shutdown = clean_shutdown
         self._recovery_point = recovery_point
         self._log_start_offset = log_start_offset
+        self._synced = range(log_start_offset, recovery_point)
         self._randrange = randrange
         self._is_new = is_new
         self._truncated_bytes = 0
@@ -145,7 +146,7 @@ class LogLoader:
 
     def _tidy(self) -> list[str]:
         names = self._files.list_dir(self._directory)
-        self._damage.inspect_files(names, self._log_start_offset, is_clean=self._clean_shutdown)
+        self._damage.inspect_files(names, self._synced, is_clean=self._clean_shutdown)
         return tidy(self._files, self._directory, names)
 
     def _load_segments(self, names: list[str]) -> list[Segment]:
@@ -154,8 +155,7 @@ class LogLoader:
             if suffix in SUFFIXES:
                 found.setdefault(base_offset, set()).add(suffix)
         present = {each: self._load_segment(each) for each, suffixes in found.items() if LOG in suffixes}
-        synced = range(self._log_start_offset, self._recovery_point)
-        self._damage.mark_lost_segments(list(present.values()), synced, self._now_ms)
+        self._damage.mark_lost_segments(list(present.values()), self._synced, self._now_ms)
         for base_offset in self._damage.lost:
             found.setdefault(base_offset, set()).update((LOG, INDEX, TIME_INDEX))
         segments = []

@@ -64,11 +64,14 @@ def is_damaged_topic_id(found: Uuid, expected: Uuid) -> bool:
     return sum(a != b for a, b in zip(uuid_to_string(found), uuid_to_string(expected), strict=True)) == 1
 
 
-def read_leader_epochs(files: Files, directory: str) -> LeaderEpochs | None:
+def read_leader_epochs(files: Files, directory: str, checksum: int | None = None) -> LeaderEpochs | None:
     """Reads the leader epochs. Returns None if the file is missing or damaged: then the batches tell the epochs."""
     try:
         data = files.read_bytes(f"{directory}/{checkpoints.LEADER_EPOCH_CHECKPOINT}")
-        return LeaderEpochs(checkpoints.decode_leader_epochs(data))
+        epochs = LeaderEpochs(checkpoints.decode_leader_epochs(data))
+        if checksum is not None and checksum != epochs.checksum():
+            raise DecodeError("they have changed since the node stopped")
+        return epochs
     except FileNotFoundError:
         return None
     except DecodeError as e:

@@ -8,7 +8,9 @@ manifest or a running node knows that a segment is lost, `mark_lost` leaves that
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from bisect import bisect_right
+from collections.abc import Iterable, Mapping, Sequence
+from functools import cache
 from itertools import pairwise
 from struct import Struct
 from typing import Final
@@ -43,6 +45,28 @@ def find_lost_segments(
     return list(filter(is_lost, candidates))
 
 
+def find_absent_segments(
+    files: ReadableFiles, directory: str, sizes: Mapping[int, int], listed: Iterable[int], synced: range
+) -> list[int]:
+    """Returns the manifest's segments whose synced offsets are in no file. `sizes` are those of the files."""
+    present, absent = sorted(each for each, size in sizes.items() if size), []
+    end_of = cache(lambda base_offset: end_of_file(files, directory, base_offset))
+    for base_offset in sorted(set(listed).difference(present)):
+        after = bisect_right(present, base_offset)
+        is_needed = (present[after] if after < len(present) else synced.stop) > max(synced.start, base_offset)
+        # The folder may be a copy from a broker with other segments.
+        if is_needed and not (after and (end_of(present[after - 1]) or 0) > base_offset):
+            absent.append(base_offset)
+    return absent
+
+
+def end_of_file(files: ReadableFiles, directory: str, base_offset: int) -> int | None:
+    """Returns the offset after a segment's last batch, or None if it does not end with one."""
+    file = files.open(f"{directory}/{file_name(base_offset, LOG)}")
+    end_offset, valid_bytes = end_of_batches(file, 0, file.size(), base_offset)
+    return end_offset if 0 < valid_bytes == file.size() else None
+
+
 def mark_lost(files: Files, directory: str, base_offset: int, newest_ms: int) -> None:
     """Puts an empty segment in the place of a lost one. It expires as if its last record were of `newest_ms`."""
     index, path = TimeIndex(base_offset), f"{directory}/{file_name(base_offset, '')}"
@@ -55,11 +79,11 @@ def mark_lost(files: Files, directory: str, base_offset: int, newest_ms: int) ->
 
 
 def find_shortened_segments(
-    files: ReadableFiles, directory: str, names: Sequence[str], log_start_offset: int
+    files: ReadableFiles, directory: str, names: Sequence[str], log_start_offset: int, synced_end: int | None = None
 ) -> list[int]:
     """Returns the base offsets of the closed segments that have lost their last batches.
 
-    Call it only after a clean shutdown: a power failure can leave the index from before a truncation."""
+    After a crash, pass the recovery point: a later segment may have the index from before a truncation."""
     if any(name.endswith(SWAP) for name in names):
         return []
     present = set(names)
@@ -67,6 +91,7 @@ def find_shortened_segments(
         base_offset
         for base_offset, following in pairwise(base_offsets_of(names))
         if following > log_start_offset
+        and (synced_end is None or following <= synced_end)
         and file_name(base_offset, INDEX) in present
         and _is_shortened(files, directory, base_offset, following)
     ]

@@ -19,8 +19,8 @@ import msgspec
 from protocol.extensions.files import SEGMENT_MANIFEST
 from protocol.ids import TopicPartition, Uuid
 from protocol.records.crc import crc32c
-from storage.files import Files
-from storage.segment import DELETED, LOG, SWAP, file_name
+from storage.files import Files, ReadableFiles
+from storage.segment import DELETED, LOG, REPLACED, SWAP, file_name
 
 logger = logging.getLogger(__name__)
 
@@ -40,22 +40,28 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     without_end: tuple[int, ...] = ()
     """The segments with a hole that their bytes do not show."""
     replay_offset: int | None = None
-    is_being_recopied: bool = False
+    is_being_merged: bool = False
     """See `Log` for these two."""
+    epochs_checksum: int | None = None
+    """Of the leader epochs when the log was closed."""
 
     def without_deleted(self, names: Collection[str]) -> LogManifest:
         """Drops the segments that the node itself was deleting or replacing. `names` are those in the log's folder."""
         is_swapping = any(name.endswith(SWAP) for name in names)
 
+        def is_changed(base_offset: int) -> bool:
+            log = file_name(base_offset, LOG)
+            return is_swapping or log + DELETED in names or (log in names and file_name(base_offset, REPLACED) in names)
+
         def keep(segments: tuple[int, ...]) -> tuple[int, ...]:
-            return tuple(each for each in segments if not is_swapping and file_name(each, LOG + DELETED) not in names)
+            return tuple(each for each in segments if not is_changed(each))
 
         return msgspec.structs.replace(
             self, segments=keep(self.segments), with_aborts=keep(self.with_aborts), without_end=keep(self.without_end)
         )
 
 
-def read_manifest(files: Files, directory: str) -> tuple[int, dict[TopicPartition, LogManifest]]:
+def read_manifest(files: ReadableFiles, directory: str) -> tuple[int, dict[TopicPartition, LogManifest]]:
     """Returns the broker epoch, and the logs."""
     path = f"{directory}/{SEGMENT_MANIFEST}"
     if not files.exists(path):

@@ -12,17 +12,18 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from operator import attrgetter
 from typing import Final
 
-from protocol.errors import ApiError, ErrorCode
+from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.ids import OffsetAndEpoch, TopicPartition
 from protocol.records.batch import HEADER_BYTES
 from protocol.records.compression import DEFAULT_MAX_DECOMPRESSED_BYTES
 from protocol.records.native import native as _native
 from protocol.wire import Buffer
 from storage import transaction_index
-from storage.batch_chain import TORN_BATCH
+from storage.batch_chain import CHUNK_BYTES, TORN_BATCH
 from storage.failures import storage_error
 from storage.files import BytesReader, File, Files
 from storage.holes import Defect, Evidence, HoleError
@@ -63,6 +64,8 @@ class ReadableLog:
     """The last offsets that were found missing, on evidence that is too weak for a hole."""
     missing_until = 0
     """That matters until the log start offset has reached this."""
+    last_read_offset: int | None = None
+    """Where a reader last began that is behind the latest appends. It may have stopped at a wrong checksum."""
     on_suspicion: Callable[[TopicPartition, int], None] | None = None
     _open_segments: OpenSegments
 
@@ -137,6 +140,8 @@ class ReadableLog:
         number = floor_of(segments, start_offset)
         if start_offset >= max_offset:
             return self._empty_slice(start_offset, segments, number)
+        if self.last_read_offset is None or start_offset not in segments[number].positions:
+            self.last_read_offset = start_offset
         for each in range(number, len(segments)):
             following = segments[each + 1].base_offset if each + 1 < len(segments) else end_offset + 1
             end = None if max_offset >= following else max_offset
@@ -193,6 +198,7 @@ class ReadableLog:
         end = segment.size if max_offset == self.log_end_offset else positions.get(max_offset, 0)
         position = positions.get(start_offset)
         if position is None:
+            self.last_read_offset = start_offset
             position = 0 if start_offset == segment.base_offset else segment.offset_index.lookup(start_offset)
         while position < end:
             size = end - position if end - position < max_bytes else max_bytes  # min() takes longer.
@@ -260,6 +266,14 @@ class ReadableLog:
             if is_whole or hole.position == 0 or not hole.problem.startswith(TORN_BATCH):
                 self.suspect(segment.base_offset)
                 raise HoleError(hole)
+
+    def check_last_read(self) -> None:
+        """Asks for a check of the segment if the batches at `last_read_offset` are damaged. This blocks."""
+        if (offset := self.last_read_offset) is not None:
+            with suppress(OSError, ApiError, StorageError):  # The readers get these errors too.
+                found = self.read(offset, CHUNK_BYTES, max_offset=self.log_end_offset)
+                self.check_batches(found, found.read())
+            self.last_read_offset = None
 
     def aborted_transactions(self, start_offset: int, upper_bound_offset: int) -> list[AbortedTransaction]:
         """Returns the aborted transactions with records in [start_offset, upper_bound_offset), in the order of their

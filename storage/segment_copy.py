@@ -7,11 +7,13 @@ this blocks on the disk.
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Iterable
 from typing import Final
 
+from protocol.records.batch import HEADER_BYTES, RecordBatch
 from protocol.wire import Buffer
 from storage.failures import DiskFullError
-from storage.holes import Defect
+from storage.holes import Defect, Evidence
 from storage.log import Log
 from storage.log_verification import LogVerifier
 from storage.segment import CLEANED, Segment
@@ -48,6 +50,16 @@ class SegmentCopy:
         self._check_space(len(data))
         self.new.size += self.new.file().pwritev([data], self.new.size)
 
+    def append_batches(self, batches: Iterable[RecordBatch]) -> None:
+        data = bytearray()
+        for batch in batches:
+            data += batch.buffer
+            if len(data) >= COPIED_BYTES:
+                self.append(data)
+                data = bytearray()
+        if data:
+            self.append(data)
+
     def keep(self, position: int, end: int) -> None:
         """Copies bytes of the old segment. Those beyond the end of a shortened file become zeros."""
         if position < end:
@@ -62,6 +74,16 @@ class SegmentCopy:
         if defect.is_hole:
             self.new.holes += (defect._replace(position=position, end_position=self.new.size),)
 
+    def keep_part(self, hole: Defect, offsets: range) -> None:
+        """Leaves a smaller hole. Only damaged bytes tell it from a gap: those of the old hole, or else zeros."""
+        new = self.new
+        position = new.size
+        if all(each.end_offset <= hole.start_offset for each in new.holes):
+            self.keep(hole.position, hole.end_position)
+        if new.size == position:
+            self.append(bytes(HEADER_BYTES))
+        new.holes += (Defect(Evidence.DAMAGED_BYTES, offsets.start, offsets.stop, position, new.size),)
+
     def finish(self) -> None:
         """Syncs the copy, reads it back from the disk, and writes its indexes."""
         old, new = self._old, self.new
@@ -73,6 +95,9 @@ class SegmentCopy:
         for hole in verifier.report.holes:
             if all(each.position != hole.position for each in new.holes):
                 raise BadCopyError(f"the repaired copy was read back with damage in {hole}")
+        if new.holes and not verifier.report.holes:
+            raise BadCopyError("the repaired copy would hide the rest of the damage")
+        new.holes = tuple(verifier.report.holes)
         if not new.holes:
             new.aborted = verifier.report.aborted
         new.seal(sync=True)

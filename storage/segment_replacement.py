@@ -103,7 +103,7 @@ class SegmentReplacement:
     def _set_aside(self, now_ms: int) -> Wait:
         part = list(islice(self._old, SET_ASIDE_AT_ONCE))
         # The producer state before the new segment is the same as before the first old one.
-        self._log.set_aside(part, now_ms, kept_snapshot=self._new.base_offset)
+        self._log.set_aside(part, now_ms, replaced=self._new.base_offset)
         for _ in part:
             self._old.popleft()
         if self._old:

@@ -1,8 +1,7 @@
 """Checks and repairs the segments of one replica. Disk access runs on the directory's scrub lane.
 
-Compacted replicas differ, and a range from one may not fit into another: a key whose tombstone either has removed
-would come back. So a compacted log takes only batches of exactly the damaged size. Otherwise it copies all its closed
-segments from one in-sync replica, and the damaged ones last, so that an interrupted repair begins again.
+Compacted replicas differ, so a compacted log takes only batches of exactly the damaged size. Otherwise it merges its
+closed segments with those of an in-sync replica (storage/segment_merge.py).
 """
 
 from __future__ import annotations
@@ -11,10 +10,11 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, closing
-from itertools import pairwise
+from itertools import islice, pairwise
 from typing import Final, TypeVar
 
 from broker.repair.peers import NoSourceError, Peers
+from broker.repair.sources import rank_sources
 from broker.replication.directories.flusher import sync_replicas
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
@@ -26,6 +26,7 @@ from storage.lost_segments import mark_lost
 from storage.readable_log import floor_of
 from storage.segment import Segment
 from storage.segment_copy import SegmentCopy
+from storage.segment_merge import SegmentMerge, find_dependent_offsets
 from storage.segment_replacement import SegmentReplacement
 
 logger = logging.getLogger(__name__)
@@ -34,6 +35,8 @@ T = TypeVar("T")
 
 SYNC_TIMEOUT_S: Final = 30.0
 PAUSE_S: Final = 0.2
+STEPS_PER_JOB: Final = 8
+"""A job for each megabyte would take a quarter of the CPU time."""
 
 OnRead = Callable[[int], Awaitable[None]]
 OnRepair = Callable[[Replica, Segment, bool], None]
@@ -91,9 +94,9 @@ class LogRepair:
         size, end_offset = await self._change(segment, lambda: (segment.size, self._end_of(segment)))
         steps = self._verifier.steps(segment, size, end_offset)
         try:
-            while (count := await self._lane.run(next, steps, None)) is not None:
+            while counts := await self._lane.run(lambda: list(islice(steps, STEPS_PER_JOB))):
                 if on_read is not None:
-                    await on_read(count)
+                    await on_read(sum(counts))
         except OSError:
             self._end_of(segment)
             raise
@@ -155,16 +158,14 @@ class LogRepair:
         for segment in [each for each in log.segments if each.holes]:
             if segment is log.segments[0] and not segment.size and self._end_of(segment) <= log.tiered_end_offset:
                 await self._change(segment, self._drop_first_segment)
-            elif not log.is_being_recopied or not peers.ids:
+            elif not log.is_being_merged or not peers.ids:
                 problem = await self._fill(segment, segment.holes, peers) or problem
-        if log.holes and log.may_have_gaps:
-            for broker_id in peers.in_sync:
-                try:
-                    await self._recopy(peers, broker_id)
-                    break
-                except NoSourceError as error:
-                    problem = str(error)
-        return problem
+        if log.holes and log.may_have_gaps and peers.in_sync:
+            try:
+                await self._merge(peers)
+            except NoSourceError as error:
+                problem = str(error)
+        return problem or peers.problem * bool(log.holes)
 
     def _drop_first_segment(self) -> None:
         """Its records are read from remote storage from now on."""
@@ -172,19 +173,28 @@ class LogRepair:
         self._log.set_aside([lost], self._manager.clock.wall_ms())
 
     async def _fetch(self, defect: Defect, peers: Peers, copy: SegmentCopy | None) -> None:
-        """Raises NoSourceError unless other replicas have all that belongs in the place of the defect."""
+        """Raises NoSourceError unless other replicas have what belongs in the place of the defect. Of a hole in a log
+        that is not compacted, a part is enough."""
         log, size = self._log, 0
         start_offset = max(defect.start_offset, log.log_start_offset)
         if start_offset >= defect.end_offset:
             return
         is_comparable = not log.may_have_gaps or self._is_in_sync
         ids = (peers.in_sync if log.may_have_gaps else peers.ids) if is_comparable else []
-        async for data in peers.read(start_offset, defect.end_offset, ids, allows_gaps=defect.is_hole):
-            size += len(data)
-            if copy is not None:
-                await self._lane.run(copy.append, data)
+        problem = "no other replica has them"
+        async for found in peers.read(start_offset, defect.end_offset, ids, allows_gaps=defect.is_hole):
+            if isinstance(found, range):
+                problem = peers.problem
+                if log.may_have_gaps:
+                    raise NoSourceError(problem)
+                if copy is not None:
+                    await self._lane.run(copy.keep_part, defect, found)
+            else:
+                size += sum(each.size for each in found)
+                if copy is not None:
+                    await self._lane.run(copy.append_batches, found)
         if not size or (log.may_have_gaps and size != defect.end_position - defect.position):
-            raise NoSourceError("no other replica has them")
+            raise NoSourceError(problem)
 
     @property
     def _is_in_sync(self) -> bool:
@@ -217,26 +227,36 @@ class LogRepair:
             await self._change(copy.new, lambda: log.distrust_producers(gaps[0].start_offset))
         return problem
 
-    async def _recopy(self, peers: Peers, broker_id: int) -> None:
-        log = self._log
-        end_offset = max(log.high_watermark, log.first_dirty_offset or 0)
-        segments = [each for each, after in pairwise(log.segments) if after.base_offset <= end_offset or each.holes]
-        ranges = {each: (max(each.base_offset, log.log_start_offset), self._end_of(each)) for each in segments}
+    async def _merge(self, peers: Peers) -> None:
+        log, holes, clean_end = self._log, self._log.holes, self._log.first_dirty_offset or 0
         if not self._is_in_sync:
             raise NoSourceError("this replica is not in sync yet")
-        for offsets in ranges.values():
-            async for _ in peers.read(*offsets, [broker_id], allows_gaps=True):
-                pass  # No intact segment is replaced unless the other replica is whole.
-        log.is_being_recopied, log.first_dirty_offset = True, log.log_start_offset
+        end_offset = max(log.high_watermark, clean_end)
+        segments = [each for each, after in pairwise(log.segments) if after.base_offset <= end_offset or each.holes]
+        sources = await rank_sources(peers, log, self._end_of(segments[-1]))
+        for segment in segments:
+            await self.check(segment)
+        if log.holes != holes:
+            raise LogChangedError
+        dependent = await self._lane.run(find_dependent_offsets, log, sources[0].compacted_holes)
+        start_offset = min((holes[0].start_offset, *dependent[:1]))
+        log.is_being_merged, log.first_dirty_offset = True, log.log_start_offset
         await self._change(segments[0], lambda: log.distrust_producers(log.log_start_offset))
         await self._store_manifest()
-        for segment in sorted(segments, key=lambda each: bool(each.holes)):
+        # A tombstone is added before its value, and removed after it. A hole stays to the end, so that an interrupted
+        # repair begins again.
+        segments = segments[floor_of(segments, start_offset) :]
+        earlier = [each for each in segments if dependent and each.base_offset < dependent.stop]
+        for segment in [*reversed(segments[len(earlier) :]), *sorted(earlier, key=lambda each: bool(each.holes))]:
+            start, end = max(segment.base_offset, log.log_start_offset), self._end_of(segment)
             async with self._replacing(segment) as copy:
-                async for data in peers.read(*ranges[segment], [broker_id], allows_gaps=True):
-                    await self._lane.run(copy.append, data)
+                merge = await self._lane.run(SegmentMerge, segment, copy, dependent, clean_end)
+                async for found in peers.read(start, end, [each.broker_id for each in sources], allows_gaps=True):
+                    await self._lane.run(merge.add, found)
+                await self._lane.run(merge.finish, end)
             if segment.holes:
                 self._report(segment, segment.holes, peers)
-        log.is_being_recopied = False
+        log.is_being_merged = False
 
     def _report(self, segment: Segment, defects: Sequence[Defect], peers: Peers) -> None:
         sources = "".join(f" from broker {each}" for each in sorted(peers.sources)[:1])

@@ -29,6 +29,11 @@ class NoSourceError(Exception):
     """No replica has given the batches."""
 
 
+class DamagedSourceError(NoSourceError):
+    def __init__(self) -> None:
+        super().__init__("damaged too")
+
+
 class Peers:
     def __init__(self, manager: ReplicaManager, replica: Replica) -> None:
         self._manager = manager
@@ -39,6 +44,8 @@ class Peers:
         self.in_sync = [each for each in self.ids if known is not None and each in known.isr]
         self.sources: set[int] = set()
         self.is_denied = False
+        self.problem = ""
+        """Why the last range was not read."""
 
     def close(self) -> None:
         for each in self._connections.values():
@@ -46,30 +53,58 @@ class Peers:
 
     async def read(
         self, offset: int, end_offset: int, ids: Sequence[int], *, allows_gaps: bool
-    ) -> AsyncIterator[Buffer]:
-        """Yields the batches of a range, each from any of these brokers. Raises NoSourceError where none has one.
+    ) -> AsyncIterator[list[RecordBatch] | range]:
+        """Yields the batches of a range, each from the first of these brokers that has it, and the offsets for which
+        they have only damaged ones. Raises NoSourceError after any other failure.
 
-        A gap is believed only if all of them have it, unless the log is compacted."""
+        A gap is believed only if all of them have it. In a compacted log the first one decides, and only damage makes
+        the next one take its place."""
+        is_compacted = self._replica.log.may_have_gaps
         while offset < end_offset:
-            problems, later = [], []
+            problems, later, damaged = [], [], []
             for broker_id in ids:
                 try:
-                    records = await self._fetch(broker_id, offset)
+                    records = await self._fetch(broker_id, offset, FETCH_BYTES)
                     batches = await self._manager.executor.run(self._usable, records, offset, end_offset, allows_gaps)
-                except (OSError, ApiError, UnsupportedVersionError, NoSourceError) as error:
-                    problems.append(f"broker {broker_id}: {str(error) or 'no response'}")
+                except NoSourceError as error:
+                    problems.append(f"broker {broker_id}: {error}")
+                    if isinstance(error, DamagedSourceError):
+                        damaged.append(broker_id)
+                    elif is_compacted:
+                        raise NoSourceError(problems[-1]) from None
                     continue
-                if batches[0].base_offset <= offset or (allows_gaps and self._replica.log.may_have_gaps):
+                if batches[0].base_offset <= offset or (allows_gaps and is_compacted):
                     self.sources.add(broker_id)
                     break
                 later.append(batches)
             else:
+                self.problem = "; ".join(problems) or "no other replica has them"
+                if damaged and allows_gaps:
+                    ends = [await self._find_end_of_damage(each, offset, end_offset) for each in damaged]
+                    unreadable = range(offset, min([*ends, *(each[0].base_offset for each in later)]))
+                    yield unreadable
+                    offset = unreadable.stop
+                    continue
                 if problems or not (later and allows_gaps):
-                    raise NoSourceError("; ".join(problems) or "no other replica has them")
+                    raise NoSourceError(self.problem)
                 batches = min(later, key=lambda each: each[0].base_offset)
             offset = batches[-1].next_offset
             if offset <= end_offset:
-                yield b"".join(each.buffer for each in batches)
+                yield batches
+
+    async def _find_end_of_damage(self, broker_id: int, start_offset: int, end_offset: int) -> int:
+        """No response tells where a hole ends, so this is an exponential search."""
+        bad, good, step = start_offset, end_offset, 1
+        while good - bad > 1:
+            offset = min(bad + step, (bad + good) // 2)
+            try:
+                records = await self._fetch(broker_id, offset, 1)
+                base_offset = max(int.from_bytes(records[:8]), start_offset + 1)
+                self._usable(records, min(base_offset, offset), end_offset, True)
+                good = offset
+            except DamagedSourceError:
+                bad, step = offset, step * 2
+        return good
 
     def _usable(self, records: Buffer, offset: int, end_offset: int, allows_gaps: bool) -> list[RecordBatch]:
         """Returns the intact batches at the beginning of a response, or only its first if that is after the range."""
@@ -93,10 +128,10 @@ class Peers:
                 usable.append(batch)
                 offset = batch.next_offset
         if not usable:
-            raise NoSourceError("damaged too" if len(records) else "not committed there")
+            raise DamagedSourceError() if len(records) else NoSourceError("not committed there")
         return usable
 
-    async def _fetch(self, broker_id: int, offset: int) -> Buffer:
+    async def _fetch(self, broker_id: int, offset: int, max_bytes: int) -> Buffer:
         manager, name = self._manager, self._replica.topic_partition
         fetchers, quota = manager.fetchers, manager.quotas.follower
         endpoint = fetchers.endpoint_of(broker_id)
@@ -105,7 +140,7 @@ class Peers:
         if broker_id not in self._connections:
             self._connections[broker_id] = fetchers.connect(endpoint, f"broker-{fetchers.settings.broker_id}-repair")
         wanted = FetchRequest.FetchPartition(
-            partition=name.partition, fetch_offset=offset, partition_max_bytes=FETCH_BYTES
+            partition=name.partition, fetch_offset=offset, partition_max_bytes=max_bytes
         )
         request = FetchRequest(
             replica_state=FetchRequest.ReplicaState(replica_id=DEBUGGING_REPLICA_ID),
@@ -114,14 +149,17 @@ class Peers:
             topics=[FetchRequest.FetchTopic(topic_id=self._replica.topic_id, partitions=[wanted])],
         )
         await asyncio.sleep(quota.wait_s)
-        async with asyncio.timeout(TIMEOUT_S):
-            response = await self._connections[broker_id].send(request)
+        try:
+            async with asyncio.timeout(TIMEOUT_S):
+                response = await self._connections[broker_id].send(request)
+        except (OSError, ApiError, UnsupportedVersionError) as error:
+            raise NoSourceError(str(error) or "no response") from None
         assert isinstance(response, FetchResponse)
         data = next((each for topic in response.responses for each in topic.partitions), None)
         code = error_code(response.error_code if data is None else data.error_code)
         self.is_denied |= code == ErrorCode.TOPIC_AUTHORIZATION_FAILED
         if data is None or code != ErrorCode.NONE:
-            raise NoSourceError("damaged too" if code == ErrorCode.KAFKA_STORAGE_ERROR else code.name)
+            raise DamagedSourceError() if code == ErrorCode.KAFKA_STORAGE_ERROR else NoSourceError(code.name)
         records = data.records or b""
         assert isinstance(records, bytes | bytearray | memoryview)
         quota.record(len(records))

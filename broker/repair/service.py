@@ -9,6 +9,7 @@ import asyncio
 import logging
 from contextlib import closing
 from dataclasses import dataclass, field
+from itertools import islice
 from typing import Final
 
 from broker.environment.time_slicing import TimeSlicer
@@ -31,6 +32,7 @@ SURVEY_INTERVAL_S: Final = 5.0
 RETRY_S: Final = 0.5
 RETRY_MAX_S: Final = 30.0
 ATTEMPTS_AT_ONCE: Final = 4
+READS_PER_SURVEY: Final = 8
 RECHECK_BYTES_PER_S: Final = 8 << 20
 """Readers that keep asking for a check of the same segment cause no more reading than this."""
 
@@ -59,6 +61,8 @@ class RepairService:
         self._checked_until_s: dict[tuple[TopicPartition, int], float] = {}
         self._lagging: set[tuple[TopicPartition, int]] = set()
         """The offsets that followers were asking for at the last survey, although there are records."""
+        self._read: dict[TopicPartition, None] = {}
+        """The logs whose last read is to be checked, in order."""
         self._missing: dict[str, str] = {}
         self._is_stopped = False
         self.repairs = 0
@@ -109,7 +113,7 @@ class RepairService:
         return sum(bool(each.suspects) for each in self._cases.values())
 
     async def survey(self) -> None:
-        """Finds the logs that were loaded with holes, and the offsets that a follower does not get past."""
+        """Finds the logs that were loaded with holes, and the offsets that a follower or consumer does not get past."""
         manager, lagging, missing = self._manager, set(), {}
         now_s, slicer = manager.clock.monotonic(), TimeSlicer(manager.clock)
         self._checked_until_s = {key: until_s for key, until_s in self._checked_until_s.items() if until_s > now_s}
@@ -120,6 +124,8 @@ class RepairService:
             log, name = replica.log, replica.topic_partition
             if log.missing is not None and log.log_start_offset < log.missing_until:
                 missing[str(name)] = f"this replica lacks {log.missing}"
+            if log.last_read_offset is not None:
+                self._read[name] = None
             for follower in replica.state.followers.values():
                 offset = follower.log_end_offset
                 if 0 <= offset < log.log_end_offset and follower.last_fetch_s > now_s - SURVEY_INTERVAL_S / 2:
@@ -131,6 +137,10 @@ class RepairService:
         for replica, case in self._cases.items():
             self._place_leadership(replica, case)
         self._report()
+        for name in list(islice(self._read, READS_PER_SURVEY)):
+            del self._read[name]
+            if (replica := manager.find(*name)) is not None:
+                await manager.executor.run(replica.log.check_last_read)
 
     # Repairing.
 

@@ -15,11 +15,22 @@ from typing import Final, NamedTuple
 from broker.metadata.bootstrap import BOOTSTRAP_CHECKPOINT
 from fsck.checks.findings import Finding, FindingKind
 from fsck.repairs.directory import CHECKPOINTS
-from protocol.extensions.files import REPAIR_ARCHIVE_PREFIX
+from protocol.extensions.files import REPAIR_ARCHIVE_PREFIX, RUN_STATE, SCRUB_STATE, SEGMENT_MANIFEST
 from storage.checkpoints import CLEAN_SHUTDOWN, LOCK, META_PROPERTIES
 from storage.directory_names import parse_name
 
-_KNOWN: Final = frozenset({*CHECKPOINTS, META_PROPERTIES, CLEAN_SHUTDOWN, LOCK, BOOTSTRAP_CHECKPOINT})
+_KNOWN: Final = frozenset(
+    {
+        *CHECKPOINTS,
+        META_PROPERTIES,
+        CLEAN_SHUTDOWN,
+        LOCK,
+        BOOTSTRAP_CHECKPOINT,
+        RUN_STATE,
+        SCRUB_STATE,
+        SEGMENT_MANIFEST,
+    }
+)
 """Any other file beside the logs is not the node's."""
 
 

@@ -6,11 +6,12 @@ Directories of another node, and logs that exist twice, show only when all of a 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from fsck.checks.findings import FindingKind, Findings
 from fsck.checks.log import LogCheck, LogReport, LogState, nothing
+from fsck.checks.manifest import compare_manifest
 from fsck.checks.remedies import COPY_ANEW
 from protocol.errors import DecodeError
 from protocol.ids import METADATA_TOPIC_NAME, ZERO_UUID, TopicPartition, Uuid, uuid_to_string
@@ -50,6 +51,7 @@ class MetadataReport(NamedTuple):
     """Ids of the controllers' directories, where the quorum knows them."""
     sole_replicas: Mapping[TopicPartition, tuple[int, Uuid | None]] = {}
     """The partitions with one replica: its broker, and the id of its directory where that is known."""
+    broker_epochs: Collection[int] = ()
 
 
 CheckMetadataLog = Callable[[ReadableFiles, str, Findings], MetadataReport]
@@ -92,6 +94,7 @@ class DirectoryCheck:
         """Future replicas, which are being copied from another directory that still has the log."""
         self._ends_reported: set[TopicPartition] = set()
         """Logs whose missing end has been reported."""
+        self.broker_epochs: Collection[int] = ()
         self.topics: Mapping[str, Uuid] | None = None
         self.voters: Mapping[int, Uuid] = {}
         self.sole_replicas: Mapping[TopicPartition, tuple[int, Uuid | None]] = {}
@@ -155,6 +158,7 @@ class DirectoryCheck:
                 self._size += metadata.size
                 self.topics = metadata.topics
                 self.voters = metadata.voters
+                self.broker_epochs = metadata.broker_epochs
                 self.sole_replicas = metadata.sole_replicas
                 return
             check = LogCheck(self._files, folder, state, self._findings, on_progress=self._on_progress)
@@ -256,11 +260,13 @@ def check_directories(
     topics: Mapping[str, Uuid] | None = None
     voters: dict[str, Mapping[int, Uuid]] = {}
     sole_replicas: Mapping[TopicPartition, tuple[int, Uuid | None]] = {}
+    broker_epochs: Collection[int] = ()
     for path in paths:
         check = DirectoryCheck(files, path, findings, check_metadata_log=check_metadata_log, on_progress=on_progress)
         reports[path] = check.run()
         topics = check.topics if topics is None else topics
         voters[path] = check.voters
+        broker_epochs = broker_epochs or check.broker_epochs
         sole_replicas = sole_replicas or check.sole_replicas
     identities = _check_identities(files, voters, findings)
     places: dict[TopicPartition, str] = {}
@@ -282,7 +288,8 @@ def check_directories(
         for name, offset in missing.items():
             problem = f"the folder of {name} is missing, which had records up to offset {offset}"
             findings.add(FindingKind.DAMAGE, f"{path}/{RECOVERY_POINT_CHECKPOINT}", problem, offset=offset)
-        reports[path] = report._replace(missing=missing)
+        logs = compare_manifest(files, path, report.logs, broker_epochs, findings)
+        reports[path] = report._replace(logs=logs, missing=missing)
     if topics is None:
         problem = f"there is no {METADATA_TOPIC_NAME}-0 here: topics and settings are in another directory of the node"
         findings.add(FindingKind.NOTE, ", ".join(paths), problem)

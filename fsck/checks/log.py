@@ -144,6 +144,9 @@ class LogReport(NamedTuple):
     """Whether a finding already reports that the end of the log is missing."""
     size: int
     topic_id: Uuid | None
+    state: LogState
+    incomplete: frozenset[int]
+    """The base offsets of the segments that are lost, or have lost their end."""
 
 
 def nothing(_: object) -> None:
@@ -176,8 +179,10 @@ class LogCheck:
         self._segments = [segment for segment in found if segment.is_whole]
         self._orphans = [segment for segment in found if not segment.is_whole]
         self._lost = find_lost_segments(files, directory, names, state.log_start_offset, is_clean=state.is_clean)
+        self._incomplete = set(self._lost)
         if state.is_clean:
             for base_offset in find_shortened_segments(files, directory, names, state.log_start_offset):
+                self._incomplete.add(base_offset)
                 path, problem = (
                     f"{directory}/{base_offset:020d}{LOG}",
                     "it ends before the last batch that its index names",
@@ -236,7 +241,15 @@ class LogCheck:
         self._epochs.end()
         topic_id = self._check_topic_id()
         self._findings.end_of(self._directory)
-        return LogReport(self._start_offset, self._next_offset, self._is_end_reported, size, topic_id)
+        return LogReport(
+            self._start_offset,
+            self._next_offset,
+            self._is_end_reported,
+            size,
+            topic_id,
+            self._state,
+            frozenset(self._incomplete),
+        )
 
     @property
     def _end_offset(self) -> int | None:

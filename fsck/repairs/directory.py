@@ -291,6 +291,7 @@ class _Planner:
                 end_offset,
                 is_end_exact=report.is_clean,
                 start_offset=state.log_start_offset,
+                incomplete=report.logs[topic_partition].incomplete if topic_partition in report.logs else (),
             )
             # After a plain power failure this log start offset is correct; without it, deleted records would reappear.
             if state.log_start_offset > plan.end_offset and (kind is FindingKind.DAMAGE or report.is_clean):

@@ -8,7 +8,7 @@ Later batches keep their offsets, since any log may have gaps.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from itertools import islice, zip_longest
 from typing import Final, NamedTuple
 
@@ -28,7 +28,6 @@ from protocol.records.crc import crc32c
 from storage.batch_chain import BatchChain, DamagedRange
 from storage.files import File, ReadableFiles
 from storage.leftovers import finished_among, leftovers_among
-from storage.lost_segments import find_shortened_segments
 from storage.segment import LOG, SWAP, file_name
 
 WHOLE_BATCH_BYTES_MAX: Final = 128 << 20
@@ -110,10 +109,13 @@ def plan_salvage(
     *,
     is_end_exact: bool = False,
     start_offset: int = 0,
+    incomplete: Collection[int] = (),
 ) -> LogPlan:
     """Plans which batches of a log to keep. `end_offset` is a lower bound of its end, if known, and exact with
-    `is_end_exact`. `start_offset` is the start of a log that has no files left."""
-    return _Salvage(files, directory, end_offset, is_end_exact=is_end_exact, start_offset=start_offset).run()
+    `is_end_exact`. `start_offset` is the start of a log that has no files left. For `incomplete`, see LogReport."""
+    return _Salvage(
+        files, directory, end_offset, incomplete, is_end_exact=is_end_exact, start_offset=start_offset
+    ).run()
 
 
 class _Salvage:
@@ -122,6 +124,7 @@ class _Salvage:
         files: ReadableFiles,
         directory: str,
         end_offset: int | None,
+        incomplete: Collection[int],
         *,
         is_end_exact: bool,
         start_offset: int,
@@ -130,9 +133,10 @@ class _Salvage:
         self._directory = directory
         self._end_offset = end_offset
         self._exact_end = end_offset if is_end_exact else None
-        self._sources = _find_sources(files, directory)
-        names = files.list_dir(directory) if self._sources else []
-        self._shortened = find_shortened_segments(files, directory, names, start_offset) if is_end_exact else []
+        sources = _find_sources(files, directory)
+        absent = set(incomplete).difference(each.first_offset for each in sources)
+        self._sources = sorted([*sources, *(_Source(each, "") for each in absent)], key=lambda each: each.first_offset)
+        self._incomplete = incomplete
         self._next_offset = self._sources[0].first_offset if self._sources else min(start_offset, end_offset or 0)
         """The offset after everything that is kept or known to be lost."""
         self._kept_up_to = self._next_offset
@@ -170,7 +174,7 @@ class _Salvage:
         """Scans one file. Returns None if nothing of it is kept."""
         if size == 0:
             is_end = number + 1 == len(self._sources) and source.first_offset >= self._next_offset
-            if source.is_emptied:
+            if source.is_emptied or source.first_offset in self._incomplete:
                 self._lose(source.first_offset, self._known_end(following))
             return SegmentPlan(source.name, source.first_offset, 0, [], []) if is_end else None
         self._pieces, self._first_offset = [], None
@@ -188,7 +192,7 @@ class _Salvage:
             self._settle(number, file, found.base_offset)
             self._keep(number, found)
         self._settle(number, file, self._known_end(following))
-        if source.first_offset in self._shortened:
+        if source.first_offset in self._incomplete:
             self._lose(self._next_offset, following)
         if self._first_offset is None:
             return None

@@ -1,6 +1,7 @@
 """A damaged replica gets its batches back, and the others lose none."""
 
 import asyncio
+import random
 
 import pytest
 
@@ -8,6 +9,7 @@ from broker.repair.history import FAULTS_PER_SEGMENT_MAX
 from tests.repair.cluster import VALUES, on_cluster
 from tests.simulation.clients import TOPIC
 from tests.simulation.power_cluster import DURABLE, LEDGER, try_commit
+from tests.simulation.repair import run_fsck
 from tests.simulation.transactional_producer import NEWER
 from tests.support.files_check import damage_in
 
@@ -86,6 +88,31 @@ async def test_a_new_replica_makes_the_leader_check_its_segment(cluster):
     assert cluster.folder(1).content() == cluster.folder(2).content() == whole
 
 
+@pytest.mark.parametrize(("segment", "offset"), [(1, 8), (-1, 24)])
+@on_cluster()
+async def test_a_consumer_that_stops_at_a_wrong_checksum_causes_a_repair(cluster, segment, offset):
+    await cluster.fill()
+    await asyncio.sleep(6)
+    whole = cluster.folder(1).content()
+    cluster.folder(1).flip(segment)
+    await cluster.fetch(offset)
+    await cluster.until(lambda: cluster.folder(1).content() == whole, 10)
+
+
+@pytest.mark.parametrize("state", ["killed", "stopped"])
+@on_cluster()
+async def test_fsck_leaves_a_segment_that_only_the_manifest_knows_to_the_other_replicas(cluster, state):
+    def change():
+        cluster.folder(1).delete(0)
+        cluster.folder(1).delete_all(".index")
+        assert "the node had synced it" in str(damage_in(cluster.nodes[1].disk, ["/data"]))
+        run_fsck(cluster.nodes[1], random.Random(0), 0)
+
+    await cluster.fill()
+    await cluster.damage(state, change)
+    assert await cluster.read() == VALUES
+
+
 @on_cluster()
 async def test_a_coordinator_repairs_its_log_before_it_loads(cluster):
     await cluster.write([b"one"])
@@ -109,10 +136,11 @@ async def test_a_folder_that_is_copied_again_after_a_crash_of_all_is_not_reporte
     assert await cluster.read() == VALUES and not cluster.safeguards(node)
 
 
+@pytest.mark.parametrize(("state", "content"), [("killed", bytes(8)), ("stopped", b"0\n1\n8 0\n")])
 @on_cluster(1)
-async def test_damaged_leader_epochs_are_written_again_at_the_start(cluster):
+async def test_damaged_leader_epochs_are_written_again_at_the_start(cluster, state, content):
     await cluster.fill()
-    await cluster.damage("killed", lambda: cluster.folder(1).change(0, lambda _: bytes(8), "-checkpoint"))
+    await cluster.damage(state, lambda: cluster.folder(1).change(0, lambda _: content, "-checkpoint"))
     assert cluster.nodes[1].disk.read_bytes("/data/events-0/leader-epoch-checkpoint") == b"0\n1\n0 0\n"
 
 

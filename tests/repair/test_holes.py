@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+from itertools import product
 
 import pytest
 
@@ -29,6 +30,22 @@ async def test_reads_stop_at_a_hole_and_the_bytes_stay(cluster):
         assert await cluster.put(None, b"later") == ErrorCode.NONE
         assert cluster.safeguards(1) == {"segment-damaged"}
         assert cluster.folder(1).content().startswith(damaged)
+
+
+@pytest.mark.parametrize("policy", ["delete", "compact"])
+@on_cluster(settings={"log.cleaner.enable": "false"})
+async def test_a_hole_shrinks_to_the_batches_that_no_replica_has(cluster, policy):
+    await cluster.fill()
+    await cluster.set({"cleanup.policy": policy})
+    cluster.folder(1).delete(1)
+    for node, position in product((2, 3), (600, 850, 1900)):
+        cluster.folder(node).flip(1, position)
+    await cluster.scrub()
+    for state in ("running", "killed"):
+        await cluster.damage(state, lambda: None)
+        await asyncio.sleep(3)
+        found = [await cluster.fetch(each) for each in (8, 10, 12, 15)]
+        assert found == [(0, [8, 9]), STORAGE_ERROR, (0, [12, 13, 14]), STORAGE_ERROR]
 
 
 @pytest.mark.parametrize("state", ["running", "killed", "stopped"])

@@ -64,5 +64,6 @@ def test_a_whole_log_is_not_reported(crashes):
 
 
 @pytest.mark.parametrize("deleted", [0, 1])
-def test_gaps_of_a_compacted_log_are_not_reported(deleted):
-    assert reports_after(deleted, policy="compact") == []
+def test_lost_segments_of_a_compacted_log_are_reported(deleted):
+    ((reason, _, detail),) = reports_after(deleted, policy="compact")
+    assert reason == "records-missing" and f"the offsets {deleted} to {deleted}:" in detail

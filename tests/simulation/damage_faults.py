@@ -36,7 +36,8 @@ RESUME_S: Final = 20.0
 
 
 def _is_known_limit(path: str, damage: Damage, *, has_copies: bool, is_clean: bool) -> bool:
-    """Whether a node cannot tell this damage from a legal state. docs/safeguards.md lists these cases as limits."""
+    """Whether a start cannot tell this damage from a legal state. repair_faults.py flips transaction indexes, which
+    take a scrub."""
     if path.endswith(PARTITION_METADATA):
         return not has_copies and not is_clean and damage is not Damage.FLIPPED
     if path.endswith((RECOVERY_POINT_CHECKPOINT, REPLICATION_OFFSET_CHECKPOINT)):

@@ -18,6 +18,7 @@ import broker.replication.follower.state_machine
 import broker.replication.leader.fetch_reader
 import raft.elections
 import storage.recovery
+from broker.controller.longest_log import choose_leader
 from broker.controller.partition_change import PartitionChange
 from broker.metadata.raft_log import KafkaMetadataLog
 from broker.replication.leader.rejected_batches import RejectedBatches
@@ -199,8 +200,18 @@ def _removed_replicas_eligible() -> AbstractContextManager[Any]:
     return patch.object(PartitionChange, "_keeps_log", lambda change, replica: True)
 
 
-def _empty_disk_leads() -> AbstractContextManager[Any]:
-    return patch.object(PartitionChange, "_is_directory_missing", lambda change, replica: False)
+@contextmanager
+def _empty_disk_leads() -> Any:
+    """Two rules prevent this: the check of the directory, and the wait for the other replicas' logs."""
+
+    def without_waiting(state, *arguments, **options):
+        return choose_leader(state._replace(intact=state.members, waited_s=1000.0), *arguments, **options)
+
+    with (
+        patch.object(PartitionChange, "_is_directory_missing", lambda change, replica: False),
+        patch("broker.controller.partition_change.choose_leader", without_waiting),
+    ):
+        yield
 
 
 def _unclean_election() -> AbstractContextManager[Any]:

@@ -1,4 +1,4 @@
-"""Repairs the damaged files of a stopped node, as docs/repair.md tells an operator to."""
+"""Repairs the damaged files of a stopped node."""
 
 from __future__ import annotations
 
@@ -16,15 +16,22 @@ from storage.directory_names import parse_name
 from tests.simulation.machine import Machine, MachineRandom
 
 
-def repair(machine: Machine, rng: random.Random, now_ms: int) -> list[str]:
-    """Runs `barnabas fsck --repair`, and follows its advice for the damage that it leaves. Returns the actions
-    taken."""
+def run_fsck(machine, rng, now_ms, *, is_only_replica=False):
+    """Runs `barnabas fsck --repair`. Returns its plan, and the steps that failed."""
     disk, directories = machine.disk, machine.directories
     findings: list[Finding] = []
     reports = check_directories(disk, directories, Findings(findings.append), check_metadata_log=check_metadata_log)
-    plan = plan_node(disk, reports, findings, new_uuid=MachineRandom(rng).uuid, now_ms=now_ms)
+    plan = plan_node(
+        disk, reports, findings, new_uuid=MachineRandom(rng).uuid, now_ms=now_ms, is_only_replica=is_only_replica
+    )
     archives = {path: Archive(disk, path, archive_name(str(now_ms))) for path in directories}
-    failed = run_repair(disk, plan.steps, archives, on_step=lambda _: None)
+    return plan, run_repair(disk, plan.steps, archives, on_step=lambda _: None)
+
+
+def repair(machine: Machine, rng: random.Random, now_ms: int) -> list[str]:
+    """Runs fsck, and deletes the replicas that it leaves, as operators of Apache Kafka do. Returns the actions."""
+    disk, directories = machine.disk, machine.directories
+    plan, failed = run_fsck(machine, rng, now_ms)
     done = [f"{step.path}: {step.text}" for step in plan.steps]
     for left in (*plan.left, *failed):
         directory, folder = posixpath.split(left.path)

@@ -30,8 +30,7 @@ class RepairFaults(DamageFaults):
                 for segment, end in zip(log.segments, ends, strict=True)
                 if segment.size and (end <= taken.start or segment.base_offset >= taken.stop)
             ]
-            # A compacted log needs one whole replica.
-            if places and not (damaged and log.may_have_gaps and len(holders) < 3):
+            if places:
                 segment, taken = rng.choice(places)
                 await self._while_in_any_state(machine, self._damage_segment, log, segment, may_stop=not damaged)
                 damaged.append(machine)

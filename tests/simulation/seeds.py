@@ -11,7 +11,9 @@ from tests.simulation.plan import (
     DAMAGED_BACKUPS,
     ELECTIONS,
     FOCUSED,
+    POWER,
     QUEUES,
+    REPAIRS,
     SCHEDULED,
     TIERED,
     UNRELIABLE_STORES,
@@ -24,7 +26,7 @@ from tests.simulation.world import Result, World
 SHORT: Final = (
     4, 10, 13, 3, 9, 16, 27, 31, 39, 2003725, FOCUSED[2], QUEUES[1], QUEUES[3], SCHEDULED[1], ELECTIONS[9],
     ELECTIONS[23], BACKUPS[0], BACKUPS[1], TIERED[2], TIERED[3], COMBINED[310], COMBINED[330], COMBINED[332],
-    DAMAGED_BACKUPS[0], UNRELIABLE_STORES[1],
+    DAMAGED_BACKUPS[0], UNRELIABLE_STORES[1], REPAIRS[0], REPAIRS[1],
 )  # fmt: skip
 """In `make test-all`, and a few in `make test`. Together they have most faults and every size of a cluster."""
 FIXED: Final = (
@@ -39,6 +41,8 @@ FIXED: Final = (
     *UNRELIABLE_TIERED_STORES[:20],
     *COMBINED[:40],
     *DAMAGED_BACKUPS[:40],
+    *POWER[:40],
+    *REPAIRS[:40],
 )
 """In `make sim`."""
 
@@ -68,6 +72,7 @@ REGRESSIONS: Final[dict[int, str]] = {
     7500249: "a proof outlived its point, which the store had lost and whose number was used again",
     7500317: "the check of a backup did not read the producers of a remote segment, as a restore does",
     7500434: "the manual did not say how to repair a changed cluster id, which fsck cannot notice",
+    9000002: "a voter did not start with a damaged bootstrap snapshot, which it no longer needed",
 }
 """The seeds of fixed failures, with their causes."""
 

@@ -136,7 +136,8 @@ def test_a_log_with_a_shortened_segment_is_not_opened(indexed):
     for _ in range(2):
         with pytest.raises(CorruptLogError, match=rf"{0:020d}.log ends before the last batch.*fsck --repair"):
             open_log(indexed, clean_shutdown=True)
-    assert plan_salvage(indexed, DIRECTORY, 5, is_end_exact=True).lost == [(2, 3)]
+    found = LogCheck(indexed, DIRECTORY, LogState(is_clean=True), Findings([].append)).run().incomplete
+    assert plan_salvage(indexed, DIRECTORY, 5, is_end_exact=True, incomplete=found).lost == [(2, 3)]
 
 
 def test_fsck_finds_a_shortened_segment(indexed):

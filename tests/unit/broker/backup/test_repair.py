@@ -235,6 +235,21 @@ def test_a_damaged_batch_becomes_a_gap_and_stops_no_points(position, policy):
     scenario()
 
 
+@run(barnabas_backup_interval_ms=20_000)
+async def test_a_lost_segment_becomes_a_gap(cluster):
+    await cluster.create("orders", config={"segment.ms": "1"})
+    await cluster.until_backed_up()
+    for value in VALUES:
+        await cluster.produce("orders", value)
+        await asyncio.sleep(0.1)
+    (machine,) = cluster.machines
+    machine.disk.tamper(cluster.log("orders").segments[2].path(), None)
+    machine.node.broker.scrubber.start(0)
+    assert "offsets 2 to 2 of orders-0" in (await cluster.until_state("damaged")).reason
+    await cluster.until_backed_up()
+    assert cluster.values("orders") == [*VALUES[:2], *VALUES[3:]]
+
+
 @run(2)
 async def test_another_replica_fills_a_gap(cluster):
     await cluster.create("orders")

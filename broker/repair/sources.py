@@ -1,0 +1,56 @@
+"""Compares what the other replicas have of the holes of a compacted log."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from broker.repair.peers import NoSourceError, Peers
+from storage.holes import Defect
+from storage.log import Log
+
+
+class Content(NamedTuple):
+    """What a replica has of a range. More is better, because one that lacks records may have lost them."""
+
+    is_intact: bool
+    records: int
+    readable_offsets: int
+
+
+class Source(NamedTuple):
+    records_in_holes: int
+    of_log: Content
+    broker_id: int
+    compacted_holes: list[Defect]
+    """Those in which it skips offsets."""
+
+
+async def rank_sources(peers: Peers, log: Log, end_offset: int) -> list[Source]:
+    """Returns the in-sync replicas that can make a hole smaller, the best first. Raises NoSourceError without one."""
+    sources, problems = [], []
+    for broker_id in peers.in_sync:
+        try:
+            sources.append(await _examine(peers, log, broker_id, end_offset))
+        except NoSourceError as error:
+            problems.append(str(error))
+    if not sources:
+        raise NoSourceError("; ".join(problems))
+    return sorted(sources, reverse=True)
+
+
+async def _examine(peers: Peers, log: Log, broker_id: int, end_offset: int) -> Source:
+    async def count(start: int, end: int) -> Content:
+        offsets = range(max(start, log.log_start_offset), end)
+        damaged = records = 0
+        async for found in peers.read(offsets.start, offsets.stop, [broker_id], allows_gaps=True):
+            if isinstance(found, range):
+                damaged += len(found)
+            else:
+                records += sum(each.records_count for each in found)
+        return Content(not damaged, records, len(offsets) - damaged)
+
+    holes = {each: await count(each.start_offset, each.end_offset) for each in log.holes}
+    if not any(each.is_intact or each.records for each in holes.values()):
+        raise NoSourceError(peers.problem)
+    compacted = [hole for hole, content in holes.items() if content.records < content.readable_offsets]
+    return Source(sum(each.records for each in holes.values()), await count(0, end_offset), broker_id, compacted)

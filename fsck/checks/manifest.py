@@ -1,0 +1,60 @@
+"""Finds the losses that only a directory's manifest shows. A repair removes the log from the manifest, so they must be
+known before."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+from itertools import pairwise
+
+from fsck.checks.findings import FindingKind, Findings
+from fsck.checks.log import LogReport
+from fsck.checks.remedies import COPY_ANEW
+from protocol.ids import TopicPartition
+from storage.checkpoints import CLEAN_SHUTDOWN, decode_clean_shutdown
+from storage.files import ReadableFiles
+from storage.leftovers import base_offsets_of
+from storage.lost_segments import end_of_file, find_absent_segments, find_shortened_segments
+from storage.manifest import NO_EPOCH, LogManifest, read_manifest
+from storage.segment import LOG, file_name
+
+
+def compare_manifest(
+    files: ReadableFiles,
+    path: str,
+    logs: Mapping[TopicPartition, LogReport],
+    broker_epochs: Collection[int],
+    findings: Findings,
+) -> dict[TopicPartition, LogReport]:
+    """Returns the reports with these losses. `broker_epochs` are the latest of all brokers, if they are known."""
+    found = dict(logs)
+    with suppress(OSError):  # The other checks report files that cannot be read.
+        epoch, manifests = read_manifest(files, path)
+        is_current = epoch in broker_epochs or not broker_epochs
+        if files.exists(marker := f"{path}/{CLEAN_SHUTDOWN}"):
+            is_current = epoch == decode_clean_shutdown(files.read_bytes(marker))
+        for name, manifest in manifests.items() if is_current and epoch != NO_EPOCH else ():
+            if name in logs and logs[name].topic_id in (None, manifest.topic_id):
+                found[name] = _compare_log(files, f"{path}/{name}", manifest, logs[name], findings)
+    return found
+
+
+def _compare_log(
+    files: ReadableFiles, folder: str, manifest: LogManifest, log: LogReport, findings: Findings
+) -> LogReport:
+    names, synced = files.list_dir(folder), range(manifest.start_offset, log.state.recovery_point)
+    if not log.state.is_clean:
+        manifest = manifest.without_deleted(set(names))
+    sizes = {each: files.file_size(f"{folder}/{file_name(each, LOG)}") for each in base_offsets_of(names)}
+    lost = set(find_absent_segments(files, folder, sizes, manifest.segments, synced))
+    shortened = set(find_shortened_segments(files, folder, names, synced.start, synced.stop))
+    for base_offset, following in pairwise(sizes):
+        if base_offset in manifest.without_end and (end_of_file(files, folder, base_offset) or following) < following:
+            shortened.add(base_offset)
+    for base_offset in sorted((lost | shortened) - log.incomplete):
+        problem = (
+            "it is missing or empty, though the node had synced it" if base_offset in lost else "its end is missing"
+        )
+        path = f"{folder}/{file_name(base_offset, LOG)}"
+        findings.add(FindingKind.DAMAGE, path, problem, COPY_ANEW, offset=base_offset)
+    return log._replace(incomplete=log.incomplete | lost | shortened)
