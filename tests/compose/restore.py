@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import re
 import tempfile
 from pathlib import Path
 
@@ -13,6 +12,7 @@ from confluent_kafka import Producer
 from tests.compose.cluster import NODES, PORT_VARIABLES
 from tests.compose.engine import DEADLINE_S, ROOT, Check, CheckError, Project, wait_for
 from tests.support.librdkafka import read_all
+from tests.support.manual import blocks
 from tests.support.ports import free_ports
 
 TOPIC = "orders"
@@ -62,7 +62,7 @@ def _file_with_backup(directory: Path) -> Path:
 
 
 def _recipe() -> str:
-    (recipe,) = re.findall(r"```sh\n(docker compose down -v\n.*?)```", (ROOT / "docs/backup.md").read_text(), re.DOTALL)
+    (recipe,) = blocks("restore", "Compose and Kubernetes", "sh")
     return recipe
 
 
