@@ -2,6 +2,9 @@
 
 Each broker lists what it coordinates. No broker reports an error for a partition of the internal topic that has no
 leader, so its groups or transactions seem not to exist. Apache Kafka's admin client has no such check.
+
+Commands that need the whole list, such as `group export`, wait for the leader, and then fail. The check works only if
+the user may describe the internal topic.
 """
 
 from __future__ import annotations

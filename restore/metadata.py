@@ -3,6 +3,8 @@
 Topics, settings, ACLs, users and quotas stay. Brokers, controllers and replica assignments are replaced. The result
 describes a cluster whose brokers have all stopped cleanly, with one replica of each partition in sync. Only that
 replica is restored; the others copy it by replication.
+
+If a broker was formatted instead of restored, its partitions have no leader until it is emptied and restored.
 """
 
 from __future__ import annotations

@@ -8,6 +8,9 @@ Each node records the end of its restore in `restores/GENERATION/NODE`. So a pla
 restore gets higher epochs and ids even if the cluster of the first has never written a point.
 
 A copy writes nothing. Its plan is derived from the point, so that its nodes agree without a record.
+
+`--topics` adds `_schemas`, and for tiered topics `__remote_log_metadata`. Group offsets are left out unless it names
+`__consumer_offsets`. `--at` passes over unreadable points, unless one of them may be the point of that time.
 """
 
 from __future__ import annotations

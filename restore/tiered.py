@@ -3,6 +3,12 @@
 The backup has only the records after that part. The restored cluster reads the rest from the original's remote
 segments, and needs just the leader epochs and producers from the last of them. A fork must not depend on objects that
 the original deletes, so it downloads those segments, and its topics are no longer tiered.
+
+Remote segments are deleted only after the last point that needs them has expired. After the restore of an earlier
+point, an undone restore, or a step back of the clock by over a minute, none is deleted until all points from before
+have expired. Segments that the original copied after the restored point stay in the bucket unused. If
+`__remote_log_metadata` is stale in an incomplete point, records that were tiered and left the disk between two points
+count as damage.
 """
 
 from __future__ import annotations

@@ -3,6 +3,9 @@
 Every retained point must follow from the one before, and the objects that it names must exist with their sizes. One
 point, or all, are then read with the code of a restore: what its plan needs, the ranges, and the remote segments, as a
 fork reads them. Only one full point and the points that build on it are in memory at a time.
+
+A point that expires during the run is no damage. If it is the newest one, `verify` begins again, at most twice.
+Planning the reads of 720 simulated points with 385,000 ranges took 215 MB.
 """
 
 from __future__ import annotations

@@ -3,6 +3,9 @@
 Every plan keeps the replication factors, spreads each partition over at least as many racks as before (unless a rack
 goes away), and adds nothing to a disk that would then be above its limit. A plan is the difference between the first
 and the last assignment of the search, so no replica is copied twice.
+
+A plan may copy more than the least that would even out the bytes, because it also spreads topics, and respects racks
+and log directories. Differences below 1 MB do not count.
 """
 
 from __future__ import annotations

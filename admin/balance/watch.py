@@ -1,4 +1,8 @@
-"""Decides when `cluster rebalance --watch` acts, so that it does not oscillate. Pure."""
+"""Decides when `cluster rebalance --watch` acts, so that it does not oscillate. Pure.
+
+It acts only if three checks in a row find something to move, and does not move a partition again for 60 checks. It
+pauses while a broker is down or other moves run.
+"""
 
 from __future__ import annotations
 

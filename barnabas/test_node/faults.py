@@ -4,6 +4,11 @@ Every client request passes through here before dispatch. A fault fails it, dela
 node is partitioned from clients, requests and pending responses wait, like retransmitted packets.
 
 Other nodes and the test API use a separate listener without faults.
+
+Faults for one API take turns in the order of the calls, but a delayed request still fails or disconnects afterwards. In
+a cluster, each node counts `times` for itself. A request that is already delayed keeps its delay, and is dropped with
+its connection at the end of the test. A node that is paused or down gets its faults before `resume` or `start` returns;
+a waiting client may be served first.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""A single-node cluster for tests."""
+"""A single-node cluster for tests.
+
+Forked processes (pytest-forked, `multiprocessing` with `fork`) share the broker of their parent. The broker exits with
+the test process, even if that is killed, and removes its temporary files. Without cached bytecode
+(`PYTHONDONTWRITEBYTECODE`) its start is much slower.
+"""
 
 from __future__ import annotations
 

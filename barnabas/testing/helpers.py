@@ -2,6 +2,10 @@
 
 They use the nodes' control channel, so faults do not affect them and they may be called from a coroutine. Only the
 methods that wait for clients (`wait_for_records`, `wait_until_consumed`) have async variants.
+
+Like consumers, `records` and `lag` see only replicated records. They wait up to a second for those written with
+`acks=1`. `wait_until_consumed` does not return while the topic has unreplicated records. Reads also wait for a new
+leader, or for a commit that is on its way, and raise `BrokerError` after 15 seconds.
 """
 
 from __future__ import annotations

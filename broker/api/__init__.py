@@ -5,4 +5,8 @@ future (the request has taken effect), or when a coroutine ends. So batches of a
 reordered, and a long poll does not block a heartbeat. Kafka starts no request until the previous response is sent.
 Where clients could notice the difference, this broker behaves like Kafka: a batch with too few in-sync replicas waits
 instead of failing while earlier batches of its connection wait for replication.
+
+Besides Produce and Fetch, these requests have a fast path or a cache inside their general path: OffsetCommit,
+OffsetFetch, ConsumerGroupHeartbeat, Metadata, ListOffsets and ApiVersions. So do a follower's appends, coordinator
+writes and transaction markers. A change to a general path must keep both in agreement.
 """

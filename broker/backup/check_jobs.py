@@ -1,4 +1,10 @@
-"""Compares the stores with what a restore of one point reads. These jobs run in the node's I/O process."""
+"""Compares the stores with what a restore of one point reads. These jobs run in the node's I/O process.
+
+A check takes up to 123 reads for points and metadata, and about 64 to read data back. It also takes one listing for
+every 1,000 points and every 1,000 data objects. With tiered topics it reads the backup of `__remote_log_metadata`,
+takes about 100 reads for remote segments, and one listing for every 1,000 of their objects. For one busy node with
+17,000 points and as many objects, the 4,320 checks of 30 days are at most 0.8 million reads and 160,000 listings.
+"""
 
 from __future__ import annotations
 

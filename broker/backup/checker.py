@@ -2,6 +2,9 @@
 
 A check runs beside the points and delays none (check_jobs.py). Nothing is repaired in place: a new full point names new
 copies. Damage counts as repaired only once a further check has read the same objects again, or needs them no longer.
+
+Checks run at the start, at least every hour and four times per window, and when the tiered store changes. One that the
+store refuses, that fails three times in a row, or that takes over ten minutes makes the state `failing`.
 """
 
 from __future__ import annotations

@@ -3,6 +3,9 @@
 A record is deleted by retention, a trim, compaction, or with its topic. It may then be in a range that the backup still
 needs, or in bytes that no range names. Such bytes are also left by consolidation, and no point says whose they were.
 But a record only ever moves to a newer object. So it is enough to know the newest object that a deleted record was in.
+
+Deleted records leave the store within twice the window, plus the time of the rewrite: objects are rewritten at most
+once per window, and expire a window later. A trim inside a batch leaves that batch, as it does on the broker's disk.
 """
 
 from __future__ import annotations

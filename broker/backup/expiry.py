@@ -2,6 +2,9 @@
 
 The next point gives them up, which proves that the backup is still this cluster's, and only then are they deleted. A
 full store takes no new records, so there a repetition of the latest point does that (`expire_in_full_store`).
+
+If not even that fits, a listing confirms that the newest point is this cluster's, and the deletion comes first. `backup
+verify` then reports the expired objects as missing until a point has recorded their expiry.
 """
 
 from __future__ import annotations

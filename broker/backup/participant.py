@@ -6,6 +6,8 @@ So nothing in the cut depends on a record outside it. Offsets taken one broker a
 
 Appends continue during the pause. It lasts one round trip, never waits for the store, and ends by itself if the
 coordinator is slow; the cut is then dropped.
+
+The pause is limited to 50 ms; on a slow network that limit grows, up to 1 s.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 A thread finds the pieces of the next object and opens their files; the I/O process reads and uploads them. A log that
 retention, compaction or truncation changes meanwhile stays unfinished, and does not hold up the others.
+
+A broker needs a further object for every 2,000 partitions that change within an interval.
 """
 
 from __future__ import annotations

@@ -3,6 +3,13 @@
 A point is created only if its number is free. A writer that finds the number taken reads the backup again, and
 continues only if it is still this cluster's (ownership.py). It does the same if the store has another id, which every
 upload and point checks. An empty store gets a new id, so that the return of the former one is noticed too.
+
+A store that was reset to a snapshot keeps its id, so each point also requires the point before it.
+
+Points ignore a step of the wall clock for up to five minutes, and ages are measured by the monotonic clock. If the
+clock is wrong for longer, or when the broker starts, points show the wrong time. For `--at` and for expiry they then
+count as made when it was corrected. If the brokers' clocks disagree, that of the newest point counts as right. Expiry
+counts downtime only after an hour.
 """
 
 from __future__ import annotations

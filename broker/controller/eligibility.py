@@ -3,6 +3,9 @@
 A replica is eligible because its leader acknowledges nothing while the ISR is smaller than min.insync.replicas. So the
 controller and the leader must agree on that minimum. Apache Kafka empties all ELRs when it changes, which leaves a
 partition whose replicas are all down without any replica to elect. Here an ELR stays as long as it is correct.
+
+New clusters have this feature, and `barnabas cluster upgrade` enables it in older ones. With it, `min.insync.replicas`
+is part of the cluster's metadata: a broker ignores the value in its own file, and warns if it differs.
 """
 
 from __future__ import annotations

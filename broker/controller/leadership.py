@@ -2,6 +2,13 @@
 
 Operations that may touch all partitions run in steps (event_queue.py).
 
+A full disk hands its leaderships to in-sync replicas with free space. No election chooses a full replica while another
+can lead, and if all are full, nothing moves. The broker stays registered and keeps its replicas, which lead again after
+the next preferred election.
+
+A follower with a full disk leaves the ISR at the first records that it cannot store. If the ISR would fall below
+`min.insync.replicas`, it stays for `replica.lag.time.max.ms`, and writes wait.
+
 Counterpart: the leader and ISR parts of ReplicationControlManager, BrokersToIsrs, BrokersToElrs.
 """
 

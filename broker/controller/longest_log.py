@@ -11,6 +11,9 @@ a power failure that may be the shortest log. Here the longest log leads:
 | otherwise                                            | only on request      | unclean             |
 
 A wait ends once every replica has reported.
+
+After a power failure, `broker/node/run_state.py` and `broker/replication/log_reporter.py` supply the evidence.
+`broker/metadata/losses.py` passes a stored loss to the coordinators, which adjust offsets and transactions.
 """
 
 from __future__ import annotations

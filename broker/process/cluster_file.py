@@ -8,6 +8,10 @@ data offline. A formatted directory is not data: a restart must not make a new c
 
 Afterwards the broker changes nothing more. It only compares again when the file is edited, or when `barnabas apply` may
 have made what was missing, so that the state which it reports stays true.
+
+An empty broker in a cluster with topics waits for one attempt. With `--processes`, only the first node applies the
+file. All ready lines wait for it, but only its own `/readyz` does. A new cluster creates users and ACLs before it
+checks the schemas, because the registry may need them.
 """
 
 from __future__ import annotations

@@ -4,6 +4,9 @@
 own checks of topics, groups and other items, which have their own errors. A test verifies that handlers check nothing
 else.
 
+Brokers use `cluster-action` for requests to each other, `create` for the internal topics, and `describe` for replicas
+that start behind the leader's first record and for the lag of groups.
+
 Counterpart: AuthHelper.authorizeClusterOperation, AclEntry.authorizationError.
 """
 

@@ -9,6 +9,9 @@ the records that are available now, acquired or archiving. Kafka counts all offs
 
 Records that keep coming back are delivered in ever smaller portions, and alone on their last attempt. So one record
 that kills its consumers does not take its neighbours with it. Counterpart: SharePartition.acquire; KIP-932, KIP-1206.
+
+A delay compares the newest timestamp of a batch with the leader's clock. A partition tracks up to 10,000 ranges of
+records in different states, and then takes no new records until the oldest are finished.
 """
 
 from __future__ import annotations

@@ -4,6 +4,10 @@ It loads their state from the share coordinator, finds records in the log, write
 all locks and postponed records. Waiting fetches are served in the order of their arrival, and only while there are
 records: an append does not wake a hundred idle workers. A share partition lives no longer than the leadership that
 loaded it. After `close` it does nothing more. Counterpart: SharePartition.
+
+A new group's start offset comes from `share.auto.offset.reset`. The leader stores it as soon as a record is there to be
+delivered or delayed, when the last worker leaves, or after a worker has waited for 10 s. On a node without the store of
+a tiered topic, a group that would start in remote storage gets KAFKA_STORAGE_ERROR, and skips nothing.
 """
 
 from __future__ import annotations

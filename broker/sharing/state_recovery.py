@@ -6,6 +6,8 @@ leave the state. New records then get offsets that count as done, and Kafka neve
 The log end does not show this once it has grown again, but leader epochs do. The state has the epoch of the last leader
 that used it, and that leader cannot have delivered a record of a later epoch. Where the epochs are ambiguous, the
 losses that the controller has stored decide.
+
+The repair waits for a worker's fetch, and the lag is too low until then.
 """
 
 from __future__ import annotations

@@ -6,6 +6,9 @@ eviction only drops a reference while senders keep theirs, and a crash leaves no
 Most remote data is read once, by a consumer that replays a topic. So a block that a consumer has passed is evicted
 soon, usually before the kernel has written it to the disk. Only a block that is then downloaded again stays for as
 long as it fits (the 2Q policy).
+
+Blocks are downloaded 8 MiB ahead of a consumer. A cache below 16 MiB has smaller blocks, and so makes more requests.
+One below 8 KiB, such as 0, keeps a single block of full size, and serves one read at a time.
 """
 
 from __future__ import annotations

@@ -6,6 +6,9 @@ The partition's leader does this. For a deleted topic, the leader of its partiti
 progress is in that topic, so another broker continues after a failure. The store is never listed: only objects that
 this cluster's metadata names are removed, and other clusters may share the prefix.
 
+A failed copy goes once another has its records and twice `barnabas.tiered.failed.copy.delete.delay.ms` has passed,
+because a write that timed out may still arrive. With a backup, all segments also stay for its window.
+
 Counterpart: RemoteLogManager.RLMExpirationTask and deleteRemoteLogPartition, which makes a single attempt.
 """
 

@@ -5,7 +5,10 @@ broker may have another store or no permission to read. So every replica checks 
 segment, and waits for no other broker. If a copy is missing or wrong, the leader copies the segment again. The first
 copy stays recorded, because it may only be in another store.
 
-Apache Kafka has no counterpart: it deletes by the record alone.
+Local retention also closes an active segment that is past its limit. A copied segment with a timestamp in the future
+leaves the disk by the age of its file.
+
+Apache Kafka checks no copy: it deletes by the record alone.
 """
 
 from __future__ import annotations

@@ -2,6 +2,12 @@
 
 It also checks the store at the start and after a failure, until the check succeeds. So a wrong bucket or an outage is
 logged once and with its cause, and `doctor` can show it. Counterpart: RemoteStorageManager and RemoteIndexCache.
+
+A request is repeated if it fails, or if its connection is idle for 30 seconds
+(`rsm.config.storage.s3.api.call.attempt.timeout`). So an upload finishes on a slow link, and one failed part does not
+restart its segment. Outside of Linux, an upload that hangs is repeated only after 22 minutes. The memory of the I/O
+process grows with `remote.log.reader.threads` and `rsm.config.chunk.size`, and with compression and encryption. MinIO
+and folders refuse topic names of over 232 characters.
 """
 
 from __future__ import annotations

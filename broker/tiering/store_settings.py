@@ -1,4 +1,8 @@
-"""Turns `barnabas.tiered.url` and Aiven's `rsm.config.*` keys into a store location, a format and cache limits."""
+"""Turns `barnabas.tiered.url` and Aiven's `rsm.config.*` keys into a store location, a format and cache limits.
+
+A source of credentials that is half set is an error. An AWS credentials file is read again every 10 seconds. Without
+the permission to list an S3 bucket, a missing object looks like a denied request.
+"""
 
 from __future__ import annotations
 

@@ -11,6 +11,9 @@
 The check reserves nothing, so two nodes that ask at the same time may both get 200. To prevent that, each announces
 its intent first, then reads that of the others, and asks about all nodes that have one. At least one of two then sees
 the other (`ops/helm/barnabas/files/pre_stop.py`). An intent changes nothing else.
+
+The node itself needs Describe on the cluster. A dedicated controller has no credentials for brokers, so it can answer
+for one only if the brokers have a PLAINTEXT listener.
 """
 
 from __future__ import annotations

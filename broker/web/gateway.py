@@ -3,6 +3,8 @@
 The node holds the listening sockets but does not serve them. The first connection starts the gateway process
 (`gateway/for_node.py`), which accepts connections itself. That process exits when idle, and the node watches the
 sockets again.
+
+If the process fails, the node refuses connections for a second. That pause doubles with each failure, up to 30 seconds.
 """
 
 from __future__ import annotations

@@ -1,6 +1,12 @@
 """Decides whether nodes can stop without making a partition or the quorum unavailable. It is pure.
 
 `client/availability/stop_check.py` collects the inputs. Apache Kafka has no counterpart.
+
+It checks all partitions, including internal ones and any that are unavailable already. A partition that is being
+reassigned must be writable both before and after the move. A replica on a full disk does not count, and neither does
+one on a broker that does not respond. Nor does a voter that lags, or one whose certificate has expired, because it
+cannot connect for the next election; Apache Kafka's controllers do not report that. The nodes of one `--processes` stop
+together, so naming one of them checks them all, including one that is down.
 """
 
 from __future__ import annotations

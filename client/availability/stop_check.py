@@ -5,6 +5,9 @@ A `ClusterSource` only fetches: the commands use Kafka's admin API (`client/avai
 `/can-stop` uses the node's metadata and connections (`broker/web/can_stop.py`). A node or a replica counts only with
 current evidence.
 Apache Kafka has no counterpart.
+
+A node that has just died is still listed as in sync. Finding it takes the check one second, or up to five if a node is
+down.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 Redirects are not followed, so credentials go only to the configured URLs. After a temporary failure a request goes
 to the next URL, and after the last one it is retried with a backoff. Counterpart: RestService.
+
+No retry begins after 30 s. Unlike Confluent's client, it does not retry a URL that has never accepted its connection,
+or a deletion that may have happened.
 """
 
 from __future__ import annotations

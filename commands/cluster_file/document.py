@@ -2,6 +2,8 @@
 
 It uses only the library's parser. Its loaders would convert `no` and `010`, accept repeated keys, and expand aliases
 without a limit. No message quotes a line of the file, because it might hold a password.
+
+The limits are 32 MB, 64 levels of nesting, and two million values with all aliases expanded.
 """
 
 from __future__ import annotations

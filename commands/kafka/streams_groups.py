@@ -1,5 +1,8 @@
 """`kafka-streams-groups`: list, describe and delete streams groups, and change their offsets.
 
+Like the original, it cannot describe a stopped application or set offsets that do not exist yet; `barnabas group` does
+both. It deletes internal topics only if Kafka Streams generates such names.
+
 Counterpart: StreamsGroupCommand.
 """
 

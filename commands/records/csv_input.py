@@ -1,6 +1,10 @@
 """Converts the rows of a CSV file to records, whose values are JSON objects with a field for each column.
 
 Without a schema every cell stays a string, because `007` and `1.10` are not always numbers.
+
+`NULL` and its like are null only in a field that cannot be text, unless `--null` names them. A repeated header, as in
+joined files, is skipped with a warning. If rows end in CRLF, a CRLF inside a cell becomes LF, with a warning, unless
+`--keep-crlf` is given.
 """
 
 from __future__ import annotations

@@ -2,6 +2,10 @@
 
 `json_transform` would convert a value of another type, such as `true` to 1. So a field with odd values is extracted as
 JSON first, and converted by an expression that makes them NULL.
+
+Values are odd if they are at most a tenth of all, or at most five and a third. Names that differ in letter case get the
+more frequent spelling. A recursive value, a `Struct`, an untyped map or an object of over 500 fields is a struct only
+if the query names its fields, and otherwise JSON.
 """
 
 from __future__ import annotations

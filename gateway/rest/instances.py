@@ -5,6 +5,9 @@ timer serves them all.
 
 An instance belongs to the user that created it: names are per user, so nobody else can find it. It ends when it is
 deleted, when no request has named it for `consumer.instance.timeout.ms`, or with the process.
+
+A rebalance takes a thread for each member, and each member fetches its topics' metadata itself, so one group of 1,000
+members on 1,000 partitions overloads a proxy.
 """
 
 from __future__ import annotations

@@ -1,6 +1,9 @@
 """Whether a reader's .proto file reads a writer's messages, by the rules of Confluent's registry 8.
 
 Messages are matched by name, and fields by number. Enums and their constants may change in any way.
+
+Confluent's versions up to 8.3 judge a field that moves into or out of a `oneof` by other rules: they miss a change of
+its type, and reject some harmless moves. This follows 8.5.
 """
 
 from __future__ import annotations

@@ -2,6 +2,10 @@
 
 After any failure the next call creates a new client. A ZooKeeper that has lost its data rejects the old one forever,
 because that client has seen later transactions.
+
+With `zookeeper.set.acl=true` only the node's login may change new znodes. Otherwise they inherit their parent's ACL.
+ZooKeeper hides digests from a client without ADMIN: such users are left out with a warning, and all who may create
+znodes get ADMIN instead.
 """
 
 from __future__ import annotations

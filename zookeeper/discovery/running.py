@@ -1,4 +1,10 @@
-"""The next step of a running node, given its part in the quorum and ZooKeeper. Pure."""
+"""The next step of a running node, given its part in the quorum and ZooKeeper. Pure.
+
+An empty node may have founded a second cluster while the first could not reach an emptied ZooKeeper. If the first
+returns within ten minutes, the nodes of the second stop, and keep their data; after that both keep running. If two of
+three voters have lost their disks, the third continues alone after 10 s. A broker that has applied lost changes then
+stops; after a restart it follows the quorum, and marks unknown topics as stray.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Derives a node's settings from those of a ZooKeeper-mode broker and its placement in the cluster."""
+"""Derives a node's settings from those of a ZooKeeper-mode broker and its placement in the cluster.
+
+Unless set, internal topics get as many replicas as there are brokers at the start, up to three. With `KAFKA_CFG_`
+variables they get one, as in bitnami/kafka.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Whether a starting node founds a cluster, joins one, waits or refuses, given its disk and ZooKeeper. Pure."""
+"""Whether a starting node founds a cluster, joins one, waits or refuses, given its disk and ZooKeeper. Pure.
+
+A node without `broker.id` gets one above `reserved.broker.max.id`. After losing its disk it gets the same again, unless
+it advertises another address or its container's IP address. A node refuses to start if its id is in use, or if
+ZooKeeper holds Apache Kafka or another cluster.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Moves the cursor of Live to the current ends of a topic's partitions."""
+"""Moves the cursor of Live to the current ends of a topic's partitions.
+
+If more than 500 records arrive at once, Live shows the newest and counts the others. With a search it skips nothing.
+"""
 
 from __future__ import annotations
 

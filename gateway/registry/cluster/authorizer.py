@@ -2,6 +2,8 @@
 
 The cluster is queried with the user's own credentials, so any authorizer works, and the registry needs no permission to
 describe ACLs.
+
+Permissions apply to all subjects, because a user with Write could produce to the topic directly.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Forwards a change to the elected leader with the user's credentials, which never go to any other address."""
+"""Forwards a change to the elected leader with the user's credentials, which never go to any other address.
+
+With HTTPS a follower trusts `ssl.truststore.*`, and sends no credentials to a leader without TLS.
+"""
 
 from __future__ import annotations
 

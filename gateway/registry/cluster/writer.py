@@ -5,6 +5,8 @@ refuses the batch if another registry of Barnabas has written meanwhile (see `to
 
 Confluent's registry and Karapace write without that sequence, so their records can come between decision and batch. If
 they have taken the same id or the same key, theirs count: the writer restores them, and decides again.
+
+A permanent deletion also writes the highest ids, in a `NOOP` record that those two ignore.
 """
 
 from __future__ import annotations

@@ -1,4 +1,10 @@
-"""The calls about consumers: create and delete, subscribe and assign, seek and commit."""
+"""The calls about consumers: create and delete, subscribe and assign, seek and commit.
+
+A partition that is created after the subscription is read from its start. With `read_committed`, `latest` and
+`positions/end` mean the last stable offset, so a consumer gets all of an open transaction. After an unclean leader
+election a consumer goes back to where the new leader's log differs, as Java's does. With `auto.offset.reset=none` it
+gets an error instead, and must seek.
+"""
 
 from __future__ import annotations
 

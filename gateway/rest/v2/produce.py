@@ -1,4 +1,7 @@
-"""Writes the records of a request. If one of them cannot be converted, none is written."""
+"""Writes the records of a request. If one of them cannot be converted, none is written.
+
+A write with a schema or a body above 8 KB costs more CPU time, because it needs a thread.
+"""
 
 from __future__ import annotations
 
