@@ -35,6 +35,7 @@ from protocol.errors import DecodeError
 from protocol.records.record import Record
 from protocol.schema import Message
 
+_REGISTRY_PROTOCOL: Final = "sr"
 _TYPES = frozenset({2, 3, 5, 10, 11, 17, 19})
 _MEMBER_KEYS: Final = (ConsumerGroupMemberMetadataKey, ShareGroupMemberMetadataKey, StreamsGroupMemberMetadataKey)
 _MEMBERS: Final = (ConsumerGroupMemberMetadataValue, ShareGroupMemberMetadataValue, StreamsGroupMemberMetadataValue)
@@ -64,7 +65,8 @@ class Rebalance(NamedTuple):
     left: list[Member] | None
     members: int
     is_harmless: bool = False
-    """Members of a share group revoke nothing, so none of them pauses."""
+    """No consumer pauses. Members of a share group revoke nothing. Schema registries only elect their leader, and
+    leave and join at every restart of a node."""
 
 
 def rebalances(records: Iterable[Record]) -> Iterator[Rebalance]:
@@ -104,12 +106,13 @@ def rebalances(records: Iterable[Record]) -> Iterator[Rebalance]:
 
 def _classic(group: str, timestamp_ms: int, before: GroupMetadataValue | None, value: GroupMetadataValue) -> Rebalance:
     now = _members(value)
+    is_election = value.protocol_type == _REGISTRY_PROTOCOL
     if before is None:
-        return Rebalance(group, value.generation, timestamp_ms, None, None, len(now))
+        return Rebalance(group, value.generation, timestamp_ms, None, None, len(now), is_election)
     then = _members(before)
     joined = [member for member_id, member in now.items() if member_id not in then]
     left = [member for member_id, member in then.items() if member_id not in now]
-    return Rebalance(group, value.generation, timestamp_ms, joined, left, len(now))
+    return Rebalance(group, value.generation, timestamp_ms, joined, left, len(now), is_election)
 
 
 def _members(value: GroupMetadataValue) -> dict[str, Member]:

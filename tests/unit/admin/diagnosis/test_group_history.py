@@ -25,9 +25,10 @@ class Log:
         data = None if value is None else encode_value(value, version)
         self.records.append(Record(offset, 1000 + offset, encode_key(key), data))
 
-    def generation(self, group: str, number: int, *members: str) -> None:
+    def generation(self, group: str, number: int, *members: str, protocol: str = "consumer") -> None:
         make = GroupMetadataValue.MemberMetadata
         value = GroupMetadataValue(
+            protocol_type=protocol,
             generation=number,
             members=[
                 make(member_id=each, client_id=each.partition("-")[0], client_host="/10.0.0.9") for each in members
@@ -94,3 +95,11 @@ def test_unknown_records_are_skipped() -> None:
     ]
     log.generation("g", 1, "a-1")
     assert [each.generation for each in rebalances(log.records)] == [1]
+
+
+def test_elections_of_schema_registries_pause_no_consumer() -> None:
+    log = Log()
+    for protocol in ("sr", "consumer", "connect"):
+        log.generation(protocol, 1, "a-1", protocol=protocol)
+        log.generation(protocol, 2, "a-2", protocol=protocol)
+    assert [each.group for each in rebalances(log.records) if each.is_harmless] == ["sr", "sr"]
