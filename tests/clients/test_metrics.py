@@ -42,6 +42,9 @@ def worked(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[BarnabasN
     settings["barnabas.backup.url"] = tmp_path_factory.mktemp("backup").as_uri()
     settings["barnabas.tiered.url"] = tmp_path_factory.mktemp("tiered").as_uri()
     settings["rlmm.config.remote.log.metadata.topic.num.partitions"] = "1"
+    cluster_file = tmp_path_factory.mktemp("apply") / "cluster.yaml"
+    cluster_file.write_text("topics: {}\n")
+    settings["barnabas.apply.file"] = str(cluster_file)
     with running_node(tmp_path_factory.mktemp("metrics"), settings) as node, client_of(node) as client:
         admin = AdminClient({"bootstrap.servers": node.bootstrap})
         admin.create_topics([NewTopic("orders", 3, 1)])["orders"].result(DEADLINE_S)
