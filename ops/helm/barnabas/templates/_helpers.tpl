@@ -113,10 +113,6 @@ securityContext: {{ toJson .Values.securityContext }}
 {{/* The volumes and mounts of the containers that run the scripts. */}}
 {{- define "barnabas.volumes" -}}
 - {name: chart, configMap: {name: {{ include "barnabas.name" . }}}}
-{{ include "barnabas.scriptVolumes" . }}
-{{- end }}
-
-{{- define "barnabas.scriptVolumes" -}}
 - {name: run, emptyDir: {medium: Memory, sizeLimit: 8Mi}}
 - {name: tmp, emptyDir: {}}
 {{- with .Values.tls.secretName }}

@@ -1,6 +1,6 @@
 {{- /* Helm runs the hooks of the revision that it is about to apply. */}}
 {{- $allowsUnhealthy := dig "allowUnhealthy" false (.Values.upgrade | default dict) }}
-{{- range $change := $allowsUnhealthy | ternary (list "rollback") (list "rollback" "upgrade") }}
+{{- range $change := list "rollback" "upgrade" }}
 {{- with $ }}
 ---
 apiVersion: batch/v1
@@ -34,6 +34,14 @@ spec:
             - {{ .Files.Get "hooks/check.py" | toJson }}
             - {{ $change }}
             - --brokers={{ include "barnabas.brokerCount" . }}
+            - --protocol={{ include "barnabas.protocol" . }}
+            {{- /* A rollback takes no values, so it cannot be given these. */}}
+            {{- if or (eq $change "rollback") $allowsUnhealthy }}
+            - --allow-unhealthy
+            {{- end }}
+            {{- if or (eq $change "rollback") .Values.brokers.allowScaleDown }}
+            - --allow-scale-down
+            {{- end }}
             - --controllers
             {{- range (include "barnabas.settings" . | fromJson).controllers }}
             - {{ . }}
@@ -46,8 +54,11 @@ spec:
             requests: {cpu: 50m, memory: 64Mi}
             limits: {memory: 512Mi}
           volumeMounts: {{- include "barnabas.volumeMounts" . | nindent 12 }}
+      {{- /* Argo CD runs the hook before it creates anything, including the application's own Secrets. */}}
       volumes:
-        - {name: chart, configMap: {name: {{ include "barnabas.name" . }}, optional: true}}
-        {{- include "barnabas.scriptVolumes" . | nindent 8 }}
+        {{- range include "barnabas.volumes" . | fromYamlArray }}
+        {{- with .secret | default .configMap }}{{ $_ := set . "optional" true }}{{ end }}
+        - {{ toJson . }}
+        {{- end }}
 {{- end }}
 {{- end }}

@@ -37,7 +37,7 @@
 {{- fail "podAnnotations cannot have checksum/settings, because the chart sets it to restart the pods when settings change" }}
 {{- end }}
 
-{{- /* `lookup` finds nothing under `helm template`. */}}
+{{- /* `lookup` finds nothing under `helm template`; hooks/check.py refuses these changes there. */}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- $before := dig "metadata" "annotations" "barnabas/layout" $.Values.layout . }}
 {{- if and (ne $before $.Values.layout) (ne (print $before " " $.Values.layout) "single combined") }}
