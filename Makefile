@@ -15,7 +15,7 @@ PACKAGES := admin barnabas broker client commands common config credentials fsck
 .PHONY: kafka-tests bench stalls soak soak-kills soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
 .PHONY: bench-backup tiering-kafka bench-tiering
 .PHONY: ci ci-long test-macos lock release publish-containers
-.PHONY: bench-capacity bench-groups churn directories zookeeper discovery pythons fuzz mutants
+.PHONY: bench-capacity bench-groups churn directories zookeeper discovery pythons oldest-libraries fuzz mutants
 
 help:
 	@echo "make run        start a node on 127.0.0.1:9092, with its data in ./data"
@@ -109,6 +109,9 @@ unit: setup
 
 pythons: setup
 	$(BIN)/python -m tests.pythons $(PYTHONS)
+
+oldest-libraries: setup
+	$(BIN)/python -m tests.pythons --only-oldest $(BIN)/python
 
 conformance: setup
 	$(PYTEST) -m '' tests/oracle tests/conformance

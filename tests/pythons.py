@@ -1,6 +1,6 @@
-"""The unit tests, and a node with TLS, on each Python and with the oldest libraries that pyproject.toml allows.
+"""The tests of the features that use libraries, on each Python and with the oldest libraries allowed.
 
-    python -m tests.pythons [--tests PATH ...] [PYTHON ...]
+    python -m tests.pythons [--only-oldest] [--tests PATH ...] [PYTHON ...]
 
 Without a PYTHON, the interpreters are found by name, such as `python3.12`. Each gets its own environment with the
 newest libraries. The oldest libraries were built for the oldest Python, 3.11, and are tested only with it.
@@ -20,7 +20,7 @@ PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())
 EXTRAS = PROJECT["project"]["optional-dependencies"]
 NAMES = tuple(f"python3.{minor}" for minor in range(11, 16))
 OLDEST = "3.11"
-TESTS = ("tests/unit", "tests/clients/test_pythons.py")
+TESTS = ("tests/unit", "tests/clients/test_pythons.py", "tests/sql", "tests/gateway", "tests/rest")
 
 
 def version(python: str) -> str:
@@ -34,8 +34,8 @@ def version(python: str) -> str:
 
 
 def oldest_libraries() -> list[str]:
-    allowed = [*PROJECT["tool"]["hatch"]["metadata"]["hooks"]["custom"]["dependencies"], *EXTRAS["zookeeper"]]
-    return [each.partition(";")[0].replace(">=", "==") for each in allowed]
+    allowed = PROJECT["tool"]["hatch"]["metadata"]["hooks"]["custom"]["dependencies"]
+    return [each.partition(";")[0].replace(">=", "==") for each in (*allowed, *EXTRAS["zookeeper"], *EXTRAS["sql"])]
 
 
 def passes(python: str, libraries: list[str], tests: list[str]) -> bool:
@@ -47,21 +47,26 @@ def passes(python: str, libraries: list[str], tests: list[str]) -> bool:
         own = f"{directory}/bin/python"
         install = [own, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
         subprocess.run([*install, f"{ROOT}[zookeeper]", *libraries, *tools], check=True)
-        run = [own, "-m", "pytest", "-q", "-n", "2", "-p", "no:cacheprovider", *tests]
+        run = [own, "-m", "pytest", "-q", "-n", "auto", "--dist", "loadgroup", "-p", "no:cacheprovider", *tests]
         return subprocess.run(run, cwd=ROOT, check=False).returncode == 0
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--tests", nargs="+", default=[*TESTS], metavar="PATH")
+    parser.add_argument("--only-oldest", action="store_true", help="leave out the newest libraries")
     parser.add_argument("pythons", nargs="*", metavar="PYTHON")
     options = parser.parse_args()
     versions = {each: version(each) for each in options.pythons or NAMES}
     missing = [each for each, found in versions.items() if not found]
     if len(missing) == len(versions) or (options.pythons and missing):
         parser.error(f"there is no {' or '.join(missing)}")
-    rounds: list[tuple[str, list[str]]] = [(each, []) for each, found in versions.items() if found]
+    rounds: list[tuple[str, list[str]]] = [
+        (each, []) for each, found in versions.items() if found and not options.only_oldest
+    ]
     rounds += [(each, oldest_libraries()) for each, found in versions.items() if found == OLDEST]
+    if not rounds:
+        parser.error(f"the oldest libraries need Python {OLDEST}")
     failed = []
     for python, libraries in rounds:
         name = f"{python} with the {'oldest' if libraries else 'newest'} libraries"

@@ -49,6 +49,8 @@ for folder in "$CLONE" "$VENV" "$PYTHON_HOME"; do
 done
 printf 'root:x:0:0::/root:/bin/sh\\n' > etc/passwd
 printf 'root:x:0:\\n' > etc/group
+# In a container, this file is a mount, which the overlay lacks.
+printf '127.0.0.1 localhost\\n::1 localhost\\n' > etc/hosts
 : > etc/shadow
 : > etc/gshadow
 rm -rf opt/barnabas
