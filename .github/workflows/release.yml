@@ -10,12 +10,23 @@ permissions: {}
 
 jobs:
   test:
+    strategy:
+      matrix:
+        target: [ci, ci-long]
     uses: ./.github/workflows/linux.yml
+    with:
+      target: ${{ matrix.target }}
     permissions:
       contents: read
 
+  # Each processor builds and tries its own image. All other files are published from the build on amd64.
   build:
-    runs-on: ubuntu-latest
+    strategy:
+      matrix:
+        include:
+          - {architecture: amd64, machine: ubuntu-24.04}
+          - {architecture: arm64, machine: ubuntu-24.04-arm}
+    runs-on: ${{ matrix.machine }}
     timeout-minutes: 45
     permissions:
       contents: read
@@ -26,10 +37,11 @@ jobs:
       - uses: actions/setup-python@v5
         with:
           python-version: "3.11"
+      - uses: azure/setup-helm@v4
       - run: make release TAG="$GITHUB_REF_NAME"
       - uses: actions/upload-artifact@v4
         with:
-          name: release
+          name: release-${{ matrix.architecture }}
           path: dist/release
           if-no-files-found: error
 
@@ -37,17 +49,22 @@ jobs:
     needs: [test, build]
     runs-on: ubuntu-latest
     timeout-minutes: 15
-    environment: release
+    strategy:
+      fail-fast: false
+      matrix:
+        project: [barnabas, pytest-barnabas]
+    # PyPI lets a workflow create only one project from each environment.
+    environment: pypi-${{ matrix.project }}
     permissions:
       id-token: write # Trusted publishing: no token of PyPI is stored.
     steps:
       - uses: actions/download-artifact@v4
         with:
-          name: release
+          name: release-amd64
           path: dist/release
       - uses: pypa/gh-action-pypi-publish@release/v1
         with:
-          packages-dir: dist/release/python
+          packages-dir: dist/release/python/${{ matrix.project }}
 
   containers:
     needs: [test, build]
@@ -63,7 +80,11 @@ jobs:
           persist-credentials: false
       - uses: actions/download-artifact@v4
         with:
-          name: release
+          name: release-arm64
+          path: dist/release
+      - uses: actions/download-artifact@v4
+        with:
+          name: release-amd64
           path: dist/release
       - run: make publish-containers
         env:

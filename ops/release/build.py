@@ -57,15 +57,16 @@ def check_tools() -> None:
 
 
 def build_python_packages(folder: Path) -> None:
-    run(sys.executable, "-m", "build", "--sdist", "--outdir", folder, ROOT)
-    run(sys.executable, "-m", "build", "--wheel", "--outdir", folder, ROOT / "barnabas" / "testing")
-    run("make", "wheels", f"DIST={folder}")  # It fails if a wheel lacks the C extension.
+    """Each project has a subfolder, because each is uploaded by itself."""
+    run(sys.executable, "-m", "build", "--sdist", "--outdir", folder / "barnabas", ROOT)
+    run(sys.executable, "-m", "build", "--wheel", "--outdir", folder / "pytest-barnabas", ROOT / "barnabas" / "testing")
+    run("make", "wheels", f"DIST={folder}/barnabas")  # It fails if a wheel lacks the C extension.
 
 
 def try_wheels(folder: Path, version: str, scratch: Path) -> None:
     """Installs both wheels into separate environments, as a user does, and runs a test with the fixture."""
-    [wheel] = folder.glob(f"barnabas-*_{platform.machine()}.whl")
-    [fixture] = folder.glob("pytest_barnabas-*.whl")
+    [wheel] = folder.glob(f"barnabas/*_{platform.machine()}.whl")
+    [fixture] = folder.glob("pytest-barnabas/*.whl")
     for name, package in (("broker", wheel), ("tests", fixture)):
         run(sys.executable, "-m", "venv", "--without-pip", scratch / name)
         run(sys.executable, "-m", "pip", "--python", scratch / name / "bin" / "python", "install", package)
@@ -92,7 +93,8 @@ def build_image(sources: Path, version: str, folder: Path) -> None:
             raise ReleaseError(f"{image} does not return the record that it was given")
     finally:
         run("docker", "rm", "--force", "--volumes", container)
-    run("docker", "save", "--output", folder / "image.tar", image)
+    architecture = run("docker", "image", "inspect", "--format={{.Architecture}}", image).strip()
+    run("docker", "save", "--output", folder / f"image-{architecture}.tar", image)
 
 
 def build_chart(sources: Path, version: str, folder: Path) -> None:
@@ -129,7 +131,7 @@ def build(tag: str | None, scratch: Path) -> str:
     build_python_packages(python)
     print("trying the wheels", flush=True)
     try_wheels(python, version, scratch)
-    run("tar", "-xzf", python / f"barnabas-{version}.tar.gz", cwd=scratch)
+    run("tar", "-xzf", python / "barnabas" / f"barnabas-{version}.tar.gz", cwd=scratch)
     sources = scratch / f"barnabas-{version}"
     print("building the chart", flush=True)
     build_chart(sources, version, containers)

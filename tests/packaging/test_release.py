@@ -12,7 +12,7 @@ from ops.release import ReleaseError, build, lock, publish
 from ops.release.versions import changelog_problem, chart_version, image_tag, outdated_copies
 from protocol import exchange
 from tests.packaging.programs import ROOT, commit_all, run
-from tests.support.needs import needs
+from tests.support.needs import needs, needs_tool
 
 
 def test_the_chart_and_the_manual_have_the_version_of_the_package():
@@ -86,19 +86,50 @@ def test_a_release_refuses_another_tag_and_uncommitted_files(monkeypatch):
         build.check_sources("1.2.0", "v1.2.1")
 
 
-def test_only_the_build_of_a_tag_is_published(monkeypatch, tmp_path):
+@pytest.fixture
+def sent(monkeypatch):
+    """The commands of `publish` for Docker and the registry, and the images of a pushed chart. None of them runs."""
     commands = []
-    monkeypatch.setattr(publish, "run", lambda *words, stdin="": commands.append(" ".join(map(str, words))))
+
+    def record(*words, stdin=""):
+        if words[0] == "tar" or words[1] in ("package", "template"):
+            return run(*words)
+        commands.append(" ".join(map(str, words)))
+        if words[:2] == ("helm", "push"):
+            commands.extend(set(re.findall(r"image: .*", run("helm", "template", "kafka", words[2]))))
+
+    monkeypatch.setattr(publish, "run", record)
     for name, value in zip(publish.VARIABLES, ("127.0.0.1:1/Team", "user", "secret"), strict=True):
         monkeypatch.setenv(name, value)
+    return commands
+
+
+def test_only_the_build_of_a_tag_is_published(sent, tmp_path):
     (tmp_path / "VERSION").write_text("1.2.0+g1a2b3c4d\n")
     with pytest.raises(ReleaseError, match="not built from the tag"):
         publish.publish(tmp_path)
-    assert commands == []
+    assert sent == []
+
+
+@pytest.mark.extended
+def test_the_published_chart_names_the_image_for_both_processors(sent, tmp_path):
+    needs_tool(shutil.which("helm") is not None, "helm")
+    build.build_chart(ROOT, "1.2.0", tmp_path)
     (tmp_path / "VERSION").write_text("1.2.0\n")
     publish.publish(tmp_path)
-    assert "docker push 127.0.0.1:1/team/barnabas:1.2.0" in commands
-    assert not [command for command in commands if "secret" in command]
+    image = "127.0.0.1:1/team/barnabas:1.2.0"
+    assert f"docker manifest create --amend {image} {image}-amd64 {image}-arm64" in sent
+    assert [each for each in sent if each.startswith("image:")] == [f'image: "{image}"']
+    assert not [command for command in sent if "secret" in command]
+
+
+def test_publishing_waits_for_the_long_tests_and_both_images():
+    jobs = yaml.safe_load((ROOT / ".github" / "workflows" / "release.yml").read_text())["jobs"]
+    assert jobs["python"]["needs"] == jobs["containers"]["needs"] == ["test", "build"]
+    assert jobs["test"]["strategy"]["matrix"]["target"] == ["ci", "ci-long"]
+    assert (
+        tuple(each["architecture"] for each in jobs["build"]["strategy"]["matrix"]["include"]) == publish.ARCHITECTURES
+    )
 
 
 def test_workflows_run_only_make_and_write_only_to_publish():

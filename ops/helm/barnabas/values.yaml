@@ -6,7 +6,7 @@
 layout: combined
 
 image:
-  # Build the image from the Dockerfile, and push it to a registry that your cluster can reach.
+  # A published chart names its image. In a clone, build the Dockerfile, and push the image to your own registry.
   repository: barnabas
   # The default is the chart's appVersion.
   tag: ""
