@@ -2,6 +2,7 @@
 
 import os
 import re
+import shutil
 import sys
 from contextlib import ExitStack
 from pathlib import Path
@@ -109,6 +110,15 @@ def test_three_nodes_survive_the_loss_of_any_one(reader):
     reader.type(CREATE_USER + USE)
     assert '"value": "2"' in reader.administer("barnabas config get topic orders min.insync.replicas")
     reader.check_loss_of_each_node()
+
+    reader.nodes[1].kill()
+    formatting = f"barnabas format -t {CLUSTER_ID} -c server1.properties"
+    reader.type(f"{formatting} --standalone --ignore-formatted")
+    shutil.rmtree(reader.site.directory / "data1")
+    assert "use --no-initial-controllers" in reader.type(f"! {formatting} --standalone 2>&1")
+    reader.type(f"{formatting} --no-initial-controllers")
+    reader.start(1)
+    assert "one order" in reader.type(USE)
 
 
 def test_an_open_cluster_is_secured_and_survives_the_loss_of_any_node(reader):

@@ -321,7 +321,7 @@ def test_data_of_several_nodes_is_not_ignored_by_one(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(logs, "configure", lambda levels, as_json: None)
-    for voters in ("localhost:9093", "localhost:9093,other:9093"):
+    for voters in ("localhost:9093", "localhost:9093,127.0.0.1:1"):
         file = properties(tmp_path, voters)
         run("format", "-t", CLUSTER_ID, "-c", file, "--standalone", "--processes", "3")
         capsys.readouterr()
