@@ -303,3 +303,16 @@ tests:
             exp_annotations:
               summary: "The cluster differs from its file"
               description: "The state of the file is withheld; `barnabas doctor` names the reason."
+
+  - name: "records between two commits of a busy group are no backlog"
+    interval: 15s
+    input_series:
+      - {series: 'kafka_consumergroup_lag{consumergroup="busy", topic="t", partition="0"}', values: "2000x40"}
+      - {series: 'kafka_consumergroup_current_offset{consumergroup="busy", topic="t", partition="0"}', values: "0+6000x40"}
+      - {series: 'kafka_consumergroup_lag{consumergroup="slow", topic="t", partition="0"}', values: "2000x40"}
+      - {series: 'kafka_consumergroup_current_offset{consumergroup="slow", topic="t", partition="0"}', values: "0+100x40"}
+    promql_expr_test:
+      - expr: count by (consumergroup) (last_over_time(ALERTS{alertstate="firing"}[10m]))
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{consumergroup="slow"}', value: 1}

@@ -168,8 +168,12 @@ groups:
   - name: kafkaExporter
     rules:
       - alert: TooLargeConsumerGroupLag
-        expr: max without (instance, pod, partition) (kafka_consumergroup_lag) > 1000
-        for: 10s
+        # A busy group is many records behind between two commits, but only seconds.
+        expr: >-
+          max without (instance, pod, partition) (
+            kafka_consumergroup_lag unless kafka_consumergroup_lag < delta(kafka_consumergroup_current_offset[2m])
+          ) > 1000
+        for: 2m
         labels: {severity: warning}
         annotations:
           summary: "A consumer group falls behind"
