@@ -53,6 +53,7 @@ from client.topics import describe_topics, find_hidden_topics
 from common.quantities import pluralize
 from protocol.errors import ErrorCode
 from protocol.extensions.controllers_status import CONTROLLERS_KEY
+from protocol.extensions.gateway_status import GATEWAY_ERROR_KEY
 from protocol.extensions.log_recovery import RECOVERY_STATUS_KEY, RecoveryStatus
 from protocol.extensions.safeguards import SAFEGUARDS_KEY, Safeguard
 from protocol.extensions.scrub_status import SCRUB_STATUS_KEY, ScrubStatus
@@ -78,6 +79,7 @@ CONFIGS: Final = frozenset(
         "metrics.port",
         "metrics.host",
         STORE_ERROR_KEY,
+        GATEWAY_ERROR_KEY,
         "barnabas.backup.interval.ms",
         *STATUS_KEYS,
     }

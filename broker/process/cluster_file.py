@@ -35,7 +35,7 @@ from config.node_config import NodeConfig
 from protocol.errors import ApiError, DecodeError
 from protocol.extensions.apply_status import ApplyState, ApplyStatus
 from protocol.ids import METADATA_TOPIC_NAME
-from protocol.internal_topics import INTERNAL_TOPICS
+from protocol.internal_topics import INTERNAL_TOPICS, SCHEMAS_TOPIC
 from protocol.schema import Message
 
 if TYPE_CHECKING:
@@ -143,7 +143,7 @@ class ClusterFile:
             pause_s = min(COMPARE_PAUSE_FACTOR * (clock.monotonic() - begun_s), RETRY_MAX_S)
 
     async def _until_outdated(self, report: ApplyReport) -> None:
-        """The metadata does not show a new schema, so a report of differences also expires."""
+        """This broker may have no replica of the registry's topic, so a report of differences also expires."""
         clock = self._environment.clock
         differs, expiry_s = _state_of(report) is not ApplyState.APPLIED, clock.monotonic() + RETRY_MAX_S
         while await self._modification_times(list(self._modified)) == self._modified:
@@ -157,7 +157,9 @@ class ClusterFile:
             name: sum(len(each.replicas) for each in topic.partitions.values())
             for name, topic in image.topics.by_name.items()
         }
-        return image.cluster, image.configs, image.acls, image.scram, image.client_quotas, replicas
+        schemas = self._node.broker.replicas.find(SCHEMAS_TOPIC, 0)
+        schemas_end = None if schemas is None else schemas.log.high_watermark
+        return image.cluster, image.configs, image.acls, image.scram, image.client_quotas, replicas, schemas_end
 
     async def _modification_times(self, paths: list[str]) -> dict[str, int | None]:
         def read() -> dict[str, int | None]:

@@ -70,6 +70,8 @@ class GatewayLauncher:
         self._backoff = Backoff(RESTART_PAUSE_S, RESTART_PAUSE_MAX_S)
         self.urls: dict[str, str] = {}
         """By service name."""
+        self.problems: list[str] = []
+        """The configured services that are not served, each with the reason."""
 
     async def bind(self) -> None:
         """Binds the ports of the node's services. Raises StartupError or ConfigError."""
@@ -88,7 +90,8 @@ class GatewayLauncher:
             protocols = protocols_of(binding)
             listener = listener_for(self._config, endpoints, protocols)
             if listener is None:
-                logger.warning("there is no %s: %s", _title(binding), _unavailable_reason(binding, protocols))
+                self.problems.append(f"there is no {_title(binding)}: {_unavailable_reason(binding, protocols)}")
+                logger.warning("%s", self.problems[-1])
                 del self._bound[bound]
                 bound.close()
             else:

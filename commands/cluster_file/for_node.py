@@ -94,14 +94,18 @@ class _Attempt:
         try:
             report = self._apply_all()
         except ClientError as error:
-            lost_broker = isinstance(error, RefusedError) and error.code == ErrorCode.INVALID_REPLICATION_FACTOR
-            may_pass = is_temporary(error) or lost_broker or isinstance(error, UnsettledError)
-            report = ApplyReport(problems=[str(error)], is_temporary=may_pass)
+            report = ApplyReport(problems=[str(error)], is_temporary=self._may_pass(error))
         if report.problems and self._request.action is Action.APPLY and not self._request.is_new_cluster:
             # A problem elsewhere in the file must not cost the records that the file wants to keep.
             with suppress(ClientError):
                 self._apply(retention_part(self._client, self._wanted))
         return replace(report, changes=[*map(str, self._made)])
+
+    def _may_pass(self, error: ClientError) -> bool:
+        code = error.code if isinstance(error, RefusedError) else None
+        if code == ErrorCode.SECURITY_DISABLED:
+            return not self._request.is_new_cluster  # In a rolling restart, the controller may follow later.
+        return code == ErrorCode.INVALID_REPLICATION_FACTOR or is_temporary(error) or isinstance(error, UnsettledError)
 
     def _apply_all(self) -> ApplyReport:
         request, wanted = self._request, self._wanted
@@ -157,7 +161,10 @@ def _registry(request: ApplyRequest) -> Registry:
     named = os.environ.get(VARIABLE, "").strip() if request.reads_environment else ""
     if url := named or properties.get(REGISTRY_URL) or request.registry_url:
         return Registry(url, access_of(properties))
-    raise ClientError(f"The file has schemas, but this node has no registry: set gateway.registry.port or ${VARIABLE}")
+    raise ClientError(
+        f"The file has schemas, but this node has no registry: set gateway.registry.port or ${VARIABLE}. "
+        "If the port is set, `barnabas doctor` and the log say why it is not served"
+    )
 
 
 class NodeGoneError(Exception):

@@ -7,6 +7,7 @@ from contextlib import ExitStack
 import pytest
 
 from barnabas.testing import Broker
+from broker.process.cluster_file import RETRY_MAX_S
 from client.schemas.registry import Registry
 from tests.apply.support import WITH_ACLS, Target, rows
 from tests.support.cluster import BROKER, COMBINED, Cluster, running_cluster
@@ -21,6 +22,7 @@ from tests.support.waiting import poll, wait_until
 pytestmark = pytest.mark.extended
 
 ACCOUNTS = "topics: {accounts: {partitions: 6, config: {cleanup.policy: compact}}}"
+SCHEMA = """topics: {orders: {value-schema: {text: '"int"'}}}"""
 YEAR = "topics: {ledger: {replicas: 2, config: {retention.ms: 31536000000}}}"
 
 
@@ -82,6 +84,32 @@ def test_a_restart_undoes_no_deletion_and_everybody_sees_that(node, file, tmp_pa
 
     file.write_text("topics: [")
     check_state("failed", ["warning"])
+
+
+def test_a_schema_that_is_applied_by_hand_ends_the_warning(node, file, tmp_path):
+    file.write_text("topics: {orders: {}}")
+    target = Target(node.start().bootstrap, tmp_path, node.registry_url)
+    with Registry(node.registry_url) as registry:
+        registry.subjects()  # Its topics exist from now on, so the schema changes no metadata.
+    file.write_text(SCHEMA)
+    until_state(target, "pending")
+    assert target.apply(SCHEMA).code == 0
+    wait_until(
+        lambda: node.log_text().count(f"{file} is applied") == 2, "a comparison before its time", RETRY_MAX_S / 2
+    )
+
+
+def test_doctor_reports_a_registry_that_has_no_listener(node, file, tmp_path):
+    file.write_text("topics: {orders: {}}")
+    node.start().stop()
+    file.write_text(SCHEMA)
+    (tmp_path / "registry.properties").write_text("kafkastore.security.protocol=SSL")
+    node.properties["gateway.registry.config"] = str(tmp_path / "registry.properties")
+    target = Target(node.start().bootstrap, tmp_path)
+    until_state(target, "failed")
+    found = {each["kind"]: each for each in rows(target.commands.run("doctor"))}
+    assert "no schema registry: it needs a SSL listener" in found["gateway-service-missing"]["text"]
+    assert "If the port is set, `barnabas doctor`" in found["cluster-file-failed"]["text"]
 
 
 def test_a_waiting_producer_gets_the_declared_topic(node, file, tmp_path):

@@ -27,6 +27,7 @@ from protocol.acls import ResourceType as AclResourceType
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.apply_status import APPLY_STATUS_KEY
 from protocol.extensions.controllers_status import CONTROLLERS_KEY
+from protocol.extensions.gateway_status import GATEWAY_ERROR_KEY
 from protocol.extensions.log_recovery import RECOVERY_STATUS_KEY, RecoveryStatus
 from protocol.extensions.safeguards import SAFEGUARDS_KEY
 from protocol.extensions.scrub_status import SCRUB_START_KEY, SCRUB_STATUS_KEY
@@ -185,6 +186,8 @@ def _status(resource: Resource, context: AnyContext) -> list[Config]:
         entries = {**entries, SAFEGUARDS_KEY: msgspec.json.encode(active).decode()}
     if isinstance(context.node, NodeServices) and (status := context.node.log_reporter.status()) != RecoveryStatus():
         entries = {**entries, RECOVERY_STATUS_KEY: msgspec.json.encode(status).decode()}
+    if isinstance(context.node, NodeServices) and context.node.gateway_problems:
+        entries = {**entries, GATEWAY_ERROR_KEY: "; ".join(context.node.gateway_problems)}
     for key in dict.fromkeys(resource.configuration_keys or ()):
         rate = re.fullmatch(re.escape(SCRUB_START_KEY) + "([0-9]{1,18})", key)
         if (rate or key == SCRUB_STATUS_KEY) and isinstance(context.node, NodeServices):

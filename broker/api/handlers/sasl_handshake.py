@@ -25,4 +25,6 @@ def handle(
     response = SaslHandshakeResponse(error_code=code, mechanisms=list(connection.security.mechanisms))
     if code == ErrorCode.NONE:
         return response
+    if not request.mechanism:  # as the gateway does
+        return connection.refuse_login("it has only asked which SASL mechanisms are enabled", response)
     return connection.refuse_login(f"SASL mechanism {request.mechanism[:40]}: {code.message}", response)

@@ -495,3 +495,10 @@ def test_only_slow_consumers_get_advice_on_polling(facts, expected):
     snapshot = healthy()
     group(**facts)(snapshot)
     assert [(each.severity, "max.poll" in each.remedy) for each in findings(snapshot)] == expected
+
+
+@pytest.mark.parametrize(("min_isr", "expected"), [("1", [("min-isr-one", Severity.NOTE)]), ("2", [])])
+def test_three_replicas_of_which_one_may_acknowledge_get_a_note(min_isr, expected):
+    snapshot = healthy()
+    at(snapshot, 1).configs["min.insync.replicas"] = min_isr
+    assert [(each.kind, each.severity) for each in findings(snapshot)] == expected
