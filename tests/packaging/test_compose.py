@@ -36,7 +36,7 @@ def compose(**variables: str) -> dict[str, Any]:
     def value(match: re.Match[str]) -> str:
         return variables.get(match[1]) or match[2]
 
-    return dict(yaml.safe_load(re.sub(r"\$\{(\w+):-([^}]*)\}", value, COMPOSE_FILE.read_text())))
+    return dict(yaml.safe_load(re.sub(r"\$\{(\w+):?-([^}]*)\}", value, COMPOSE_FILE.read_text())))
 
 
 def image_environment() -> dict[str, str]:

@@ -23,7 +23,7 @@ NODES = ("node1", "node2", "node3")
 def compose() -> dict[str, Any]:
     """The file as Compose reads it, without variables; `$$` is a dollar."""
     text = (ROOT / "docker-compose.secure.yml").read_text()
-    return dict(yaml.safe_load(re.sub(r"\$\{\w+:-([^}]*)\}", r"\1", text).replace("$$", "$")))
+    return dict(yaml.safe_load(re.sub(r"\$\{\w+:?-([^}]*)\}", r"\1", text).replace("$$", "$")))
 
 
 def environ_of(node: str) -> dict[str, str]:
@@ -88,3 +88,10 @@ def test_the_password_of_the_cluster_file_is_the_one_that_clients_get(tmp_path: 
         passwords.add(read_declarations(str(file)).users["app"].read_password())
     (password,) = passwords
     assert f'password="{password}";' in (tmp_path / "clients/app.properties").read_text()
+
+
+def test_the_nodes_and_the_tools_mount_the_folder_of_the_cluster_file() -> None:
+    """A mounted file would hide edits, and the remedies of `doctor` name the nodes' path."""
+    folder = Path(environ_of("node1")["KAFKA_BARNABAS_APPLY_FILE"]).parent
+    for name in (*NODES, "tools"):
+        assert f"./ops/compose:{folder}:ro" in compose()["services"][name]["volumes"]
