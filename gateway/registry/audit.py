@@ -18,7 +18,7 @@ _RESULTS: Final = ("id", "version", "compatibility", "mode")
 def log_change(request: Request, user: str, response: object) -> None:
     fields: dict[str, object] = {
         "principal": f"User:{user}",
-        "address": (request.scope.get("client") or [""])[0],
+        "address": (request.scope.get("client") or [""])[0].removeprefix("::ffff:"),
         "client_id": request.header("user-agent"),
         "action": f"{_VERBS[request.method]}-{_NOUNS[request.path[0]]}",
         **request.names,

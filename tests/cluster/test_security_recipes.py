@@ -1,5 +1,6 @@
 """Follows docs/security.md with the page's own files and commands. Only addresses and directories are replaced."""
 
+import json
 import os
 import re
 import shutil
@@ -46,6 +47,8 @@ class Reader:
         own = {"node.id": node_id, "log.dirs": self.site.directory / f"data{node_id}", "metrics.port": -1}
         for key in {"listeners", "ssl.keystore.location"} & values.keys():
             own[key] = re.sub(r"(host|node)1", rf"\g<1>{node_id}", values[key])
+        if "gateway.registry.port" in values:
+            own["gateway.registry.port"] = self.site.localize(f"host{node_id}.example:8081").partition(":")[2]
         self.write(f"server{node_id}", values | own)
 
     def start(self, node_id):
@@ -129,7 +132,7 @@ def test_an_open_cluster_is_secured_and_survives_the_loss_of_any_node(reader):
             reader.write_node(node_id, values)
             reader.start(node_id)
 
-    values = properties(*blocks("operate", "Several nodes", "properties"))
+    values = properties(*blocks("operate", "Several nodes", "properties")) | {"gateway.registry.port": 8081}
     reader.write("admin", on_two_hosts(9092))
     reader.start_three(values)
     reader.type(blocks("security", "Several nodes", "sh")[0])
@@ -141,7 +144,15 @@ def test_an_open_cluster_is_secured_and_survives_the_loss_of_any_node(reader):
     reader.write("admin", ADMIN | on_two_hosts(19092))
     reader.write("alice", ALICE | on_two_hosts(9192))
     reader.type(CREATE_USER + USE)
+    reader.administer(*blocks("security", "Securing an open cluster", "sh"))
+    reader.write("registry", properties(*blocks("gateway", "Security", "properties")))
+    values["gateway.registry.config"] = reader.site.directory / "registry.properties"
     for key in ("listeners", "listener.security.protocol.map", "controller.listener.names"):
         values[key] = ",".join(each for each in values[key].split(",") if not re.match(r"PLAINTEXT|CONTROLLER\b", each))
     restart_all(values | {"super.users": values["super.users"].removesuffix(";User:ANONYMOUS")})
+    post = "curl -sS --cacert certificates/ca.pem -u registry:secret -H content-type:application/json -d @schema.json"
+    (reader.site.directory / "schema.json").write_text(json.dumps({"schema": '"int"'}))
+    for node_id in NODES:
+        response = reader.type(f"{post} https://host{node_id}.example:8081/subjects/of-{node_id}/versions")
+        assert json.loads(response).get("id") == 1, response
     reader.check_loss_of_each_node()

@@ -18,4 +18,4 @@ def blocks(page: str, title: str, language: str) -> list[str]:
 
 
 def properties(block: str) -> dict[str, str]:
-    return dict(line.split("=", 1) for line in block.splitlines() if line)
+    return dict(line.split("=", 1) for line in block.splitlines() if line and not line.startswith("#"))
