@@ -56,4 +56,6 @@ class ServiceMachine(ServerProcess):
         self.checkout = service["WorkingDirectory"]
         self.spawn({"KAFKA_METRICS_PORT": "-1"}, command=shlex.split(service["ExecStart"]))
         self.await_ready()
-        assert (self.directory / "var/lib" / service["StateDirectory"] / "meta.properties").exists()
+        data = self.directory / "var/lib" / service["StateDirectory"]
+        assert (data / "meta.properties").exists()
+        assert data.stat().st_mode & 0o777 == int(service["StateDirectoryMode"], 8) == 0o750
