@@ -217,14 +217,16 @@ wheel: setup
 
 # Zig cross-compiles for other processors, and for a glibc as old as the one that our dependencies' wheels target.
 # Debian's Python includes PROCESSOR-linux-gnu/pythonX.Y/pyconfig.h, and has only this machine's. Both processors can
-# use it, as they do with any other Python: they have the same sizes and byte order.
+# use it, as they do with any other Python: they have the same sizes and byte order. Zig needs -mcrc32 for
+# an instruction that the C code uses only after it has checked the processor.
 wheels: setup
 	@$(INSTALL) ziglang
 	zig=$$($(BIN)/python -c 'import pathlib, ziglang; print(pathlib.Path(ziglang.__file__).with_name("zig"))'); \
 	headers=$$(mktemp -d); trap 'rm -r "$$headers"' EXIT; \
 	for processor in x86_64 aarch64; do \
 		ln -s /usr/include/$$(uname -m)-linux-gnu "$$headers/$$processor-linux-gnu"; \
-		CC="'$$zig' cc -s -target $$processor-linux-gnu.2.17 -idirafter '$$headers'" \
+		features=$$(test $$processor = aarch64 || echo -mcrc32); \
+		CC="'$$zig' cc -s $$features -target $$processor-linux-gnu.2.17 -idirafter '$$headers'" \
 			_PYTHON_HOST_PLATFORM=manylinux_2_17_$$processor \
 			$(BIN)/pip wheel --quiet --no-deps --wheel-dir $(DIST) . \
 			&& ls $(DIST)/barnabas-*-manylinux_2_17_$$processor.whl \

@@ -44,7 +44,7 @@ def make_encoder(language, url, topic):
         return lambda order: avro(order, context)
     if language == "protobuf":
         kind = protobuf_class()
-        protobuf = ProtobufSerializer(kind, registry)
+        protobuf = ProtobufSerializer(kind, registry, {"use.deprecated.format": False})
         return lambda order: protobuf(kind(big=order["big"], qty=order["qty"], city=order["city"]), context)
     return lambda order: json.dumps({**order, "price": None}).encode()
 
