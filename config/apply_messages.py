@@ -52,8 +52,11 @@ class PeerRequest(msgspec.Struct, frozen=True):
 class ApplyReport(msgspec.Struct, frozen=True, kw_only=True):
     changes: list[str] = []
     withheld: list[str] = []
+    skipped: list[str] = []
     warnings: list[str] = []
     problems: list[str] = []
     """Why the file is not applied, or not completely."""
+    possible_topics: list[str] = []
+    """The words of an invalid file, any of which may declare a topic."""
     is_temporary: bool = False
     """Whether a later attempt may succeed."""

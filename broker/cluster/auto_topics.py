@@ -160,6 +160,7 @@ class AutoTopics:
     ) -> None:
         if self._cluster_file.defers_auto_creation:
             topics = [topic for topic in topics if topic.name in COORDINATOR_TOPICS]  # Clients ask again.
+        topics = [topic for topic in topics if topic.name not in self._cluster_file.unknown_topics]
         declared = self._cluster_file.topics
         new = [declared.get(topic.name, topic) for topic in topics if topic.name not in self._in_flight]
         if not new:

@@ -21,6 +21,8 @@ class ClusterFileState:
         self._since_s = 0.0
         self.topics: Mapping[str, CreateTopicsRequest.CreatableTopic] = {}
         """The declared topics, as they must be created."""
+        self.unknown_topics: set[str] = set()
+        """Names that the file may declare, while it is invalid. They are not auto-created."""
         self.defers_auto_creation = False
         """Set until `topics` is known, and while an empty cluster gets the file: its defaults must come first."""
 

@@ -196,6 +196,7 @@ class ClusterFile:
             report = ApplyReport(problems=[f"the process that applies it has failed: {error}"], is_temporary=True)
         self._is_new &= bool(report.problems)
         self._state.defers_auto_creation = self._is_new
+        self._state.unknown_topics = set(report.possible_topics) - self._state.topics.keys() - INTERNAL_TOPICS.keys()
         self._publish(report)
         if self._is_enabled:
             self._log(report, is_repeated=action is Action.COMPARE)
@@ -210,7 +211,7 @@ class ClusterFile:
                 state=_state_of(report),
                 is_new_cluster=self._is_new,
                 file=self._file,
-                reason=some_of(report.problems + report.withheld),
+                reason=some_of(report.problems + report.withheld or report.skipped),
             )
             self._state.update(status)
 

@@ -88,7 +88,7 @@ def plan_acls(client: Client, wanted: Sequence[Acls], users: Collection[str], pl
     if (existing := existing_acls(client)) is None:
         if wanted:
             plan.missing.update(map(acls_digest, wanted))
-            plan.warnings.append(
+            plan.skipped.append(
                 "the ACLs are not stored: the cluster has no authorizer, so everybody may do everything"
             )
         return

@@ -43,6 +43,8 @@ class Plan:
     steps: list[Callable[[], object]] = field(default_factory=list)
     """In an order that is safe to interrupt."""
     warnings: list[str] = field(default_factory=list)
+    skipped: list[str] = field(default_factory=list)
+    """What the file declares, but this cluster has no use for. So one file serves a laptop and production."""
     undeclared: list[str] = field(default_factory=list)
     """What the cluster has beyond the file, about things that the file names."""
     problems: list[str] = field(default_factory=list)

@@ -7,6 +7,7 @@ and whatever addresses the node advertises.
 from __future__ import annotations
 
 import os
+import re
 import socket
 from contextlib import ExitStack, suppress
 from pathlib import Path
@@ -25,7 +26,7 @@ from client.settings import REGISTRY_URL
 from client.topics import CLUSTER_DEFAULT
 from commands.cluster_file.changes import Change, Plan, is_temporary
 from commands.cluster_file.declarations import Declarations, read_declarations
-from commands.cluster_file.document import STANDARD_INPUT
+from commands.cluster_file.document import BYTES_MAX, STANDARD_INPUT
 from commands.cluster_file.history import History
 from commands.cluster_file.plan import Applier, UnsettledError
 from commands.cluster_file.topics import MAY_DELETE, BrokerUnavailableError, retention_part
@@ -61,12 +62,20 @@ def _attempt(request: ApplyRequest, connected: socket.socket) -> ApplyReport:
     try:
         wanted = read_declarations(request.file)
     except ClientError as error:
-        return ApplyReport(problems=[str(error)])
+        return ApplyReport(problems=[str(error)], possible_topics=_words_of(request.file))
     send_to_node(_content_of(wanted))
     if request.action is Action.READ:
         return ApplyReport()
     with _NodeClient(connected, request.node_id) as client:
         return _Attempt(request, client, wanted).run()
+
+
+def _words_of(file: str) -> list[str]:
+    try:
+        with open(file, encoding="utf-8", errors="replace") as source:
+            return sorted(set(re.findall(r"[\w.-]+", re.sub(r"(?m)(^|\s)#.*", "", source.read(BYTES_MAX)))))
+    except OSError:
+        return []
 
 
 def _content_of(wanted: Declarations) -> FileContent:
@@ -126,8 +135,10 @@ class _Attempt:
                 waiting.append(f"{each}: waits for a broker that cannot be asked, because it {each.risk}")
             else:
                 withheld.append(f"{each}: not made, because it {each.risk}")
-        warnings = plan.warnings + plan.undeclared
-        return ApplyReport(withheld=withheld, warnings=warnings, problems=waiting, is_temporary=bool(waiting))
+        warnings = plan.warnings + plan.skipped + plan.undeclared
+        return ApplyReport(
+            withheld=withheld, skipped=plan.skipped, warnings=warnings, problems=waiting, is_temporary=bool(waiting)
+        )
 
     def _apply(self, part: Declarations, registry: Registry | None = None) -> Plan:
         brokers, existed = self._request.running_brokers, self._history.existed

@@ -59,13 +59,15 @@ def _run_apply(options: argparse.Namespace) -> int:
         if plan.changes:
             show((each._asdict() for each in plan.changes), _COLUMNS, form)
         sys.stdout.flush()
-        warn(*plan.warnings, *plan.undeclared)
+        warn(*plan.warnings, *plan.skipped, *plan.undeclared)
         plan.warnings.clear()
         for problem in plan.problems:
             print(f"barnabas: {escape_lines(problem)}", file=sys.stderr)
         if plan.problems:
             raise ClientError("Nothing was changed.")
-        if not plan.changes:
+        if not plan.changes and plan.skipped:
+            note("The cluster has the rest of the file.", form)
+        elif not plan.changes:
             note(
                 "The cluster has all that the file declares, and more."
                 if plan.undeclared

@@ -15,7 +15,7 @@ from tests.support.kafka_commands import started
 from tests.support.librdkafka import DEADLINE_S, producer
 from tests.support.manual import blocks
 from tests.support.metrics_page import scrape
-from tests.support.node import BarnabasNode
+from tests.support.node import BarnabasNode, running_node
 from tests.support.ports import free_ports, free_range
 from tests.support.waiting import poll, wait_until
 
@@ -110,6 +110,32 @@ def test_doctor_reports_a_registry_that_has_no_listener(node, file, tmp_path):
     found = {each["kind"]: each for each in rows(target.commands.run("doctor"))}
     assert "no schema registry: it needs a SSL listener" in found["gateway-service-missing"]["text"]
     assert "If the port is set, `barnabas doctor`" in found["cluster-file-failed"]["text"]
+
+
+def test_everybody_sees_that_acls_are_skipped_without_an_authorizer(file, tmp_path):
+    file.write_text(text := "acls: [allow: User:shop read topic orders]")
+    with running_node(tmp_path, {"barnabas.apply.file": str(file)}) as node:
+        target = Target(node.bootstrap, tmp_path)
+        assert "no authorizer" in until_state(target, "applied")["cluster_file_reason"]
+        (found,) = (each for each in rows(target.commands.run("doctor")) if each["kind"] == "cluster-file-applied")
+        assert found["severity"] == "note" and "no authorizer" in found["text"]
+        assert "matches the file" not in str(target.apply(text, "--table"))
+
+
+def test_a_topic_that_an_invalid_file_names_is_not_auto_created(node, file, tmp_path):
+    file.write_text("topics: {orders: {}}")
+    node.start().stop()
+    file.write_text(f"{ACCOUNTS}\nusers: [")
+    target = Target(node.start().bootstrap, tmp_path)
+    until_state(target, "failed")
+    writer = producer(node.bootstrap, {"topic.metadata.refresh.interval.ms": 200})
+    for topic in ("accounts", "undeclared"):
+        writer.produce(topic, b"10", b"alice")
+    wait_until(lambda: writer.flush(0.1) <= 1, "a record is written")
+    assert [each["topic"] for each in target.commands.rows("topic list")] == ["orders", "undeclared"]
+    file.write_text(ACCOUNTS)
+    assert writer.flush(DEADLINE_S) == 0
+    assert target.apply(ACCOUNTS, "--dry-run")[:2] == (0, "")
 
 
 def test_a_waiting_producer_gets_the_declared_topic(node, file, tmp_path):

@@ -13,6 +13,7 @@ from protocol.extensions.apply_status import ApplyState, ApplyStatus
 PENDING_MS: Final = 120_000
 """A file is pending for a moment at each start, and between an edit and `barnabas apply`."""
 _REMEDIES: Final = {
+    ApplyState.APPLIED: "if this cluster needs them, set authorizer.class.name, and apply it again",
     ApplyState.PENDING: "see what is missing, and apply it",
     ApplyState.WITHHELD: "take these changes out of the file, or make them",
     ApplyState.FAILED: "correct the file, and apply it",
@@ -22,13 +23,13 @@ _REMEDIES: Final = {
 def find(snapshot: Snapshot) -> Iterator[Finding]:
     alike: dict[tuple[ApplyState, str], list[ApplyStatus]] = {}
     for broker in snapshot.brokers:
-        if (status := broker.cluster_file) is not None and status.state is not ApplyState.APPLIED:
+        if (status := broker.cluster_file) is not None and (status.state is not ApplyState.APPLIED or status.reason):
             alike.setdefault((status.state, status.reason), []).append(status)
     for (state, reason), statuses in alike.items():
         is_recent = state is ApplyState.PENDING and all(each.age_ms < PENDING_MS for each in statuses)
         yield Finding(
             f"cluster-file-{state}",
-            Severity.NOTE if is_recent else Severity.WARNING,
+            Severity.NOTE if is_recent or state is ApplyState.APPLIED else Severity.WARNING,
             f"the cluster file of broker {some(each.broker for each in statuses)} {state.phrase}: "
             f"{reason or 'its log has the reason'}",
             f"{_REMEDIES[state]}: {suggest_command(snapshot, 'apply', names=[statuses[0].file or 'FILE'])}",
