@@ -7,6 +7,7 @@ import sys
 from contextlib import contextmanager
 
 import pytest
+import yaml
 
 from tests.helm.kubernetes import DEADLINE_S, HOST, running_kubernetes
 from tests.helm.test_chart import CHART, EVERYTHING
@@ -249,6 +250,30 @@ def test_hooks_refuse_a_rollback_that_loses_replicas_and_an_upgrade_of_an_unheal
     kubernetes.kubectl("delete", "pod", "kafka-1", "--wait=false")
     helm(kubernetes, "upgrade.allowUnhealthy=true")
     await_healthy(kubernetes)
+
+
+def test_a_tool_that_only_renders_the_chart_installs_it_and_is_refused_unsafe_changes(kubernetes):
+    def render(*options):
+        values = ",".join((*SMALL, *IMAGE, "auth.nodeSecretName=nodes"))
+        return kubernetes.run("helm", "template", "kafka", CHART, f"--set={values}", *options).stdout
+
+    def passes_hook(values):
+        """Argo CD begins each sync with this."""
+        manifests = yaml.safe_load_all(render(f"--set={values}"))
+        (job,) = (each for each in manifests if each and each["metadata"]["name"] == "kafka-check-upgrade")
+        kubernetes.kubectl("replace", "--force", "-f-", stdin=json.dumps(job))
+        ends = {"succeeded", "failed"}
+        return "succeeded" in until(
+            lambda: kubernetes.get("job", "kafka-check-upgrade")["status"].keys() & ends, "its end"
+        )
+
+    assert passes_hook("layout=combined")
+    apply_secret(kubernetes, "nodes", "--from-literal=password=secret")
+    kubernetes.kubectl("apply", "-f-", stdin=render("--no-hooks"))
+    await_healthy(kubernetes)
+    assert passes_hook("brokers.replicas=4")
+    assert not passes_hook("layout=single,upgrade.allowUnhealthy=true")
+    assert "remove the controllers kafka-1, kafka-2" in kubernetes.kubectl("logs", "job/kafka-check-upgrade")
 
 
 def test_the_value_apply_creates_topics_before_the_pods_are_ready(kubernetes):
