@@ -46,7 +46,9 @@ def on_refusal(quorum: Quorum, node: Node, code: int) -> bool:
         _report_refusal(quorum, node, cause, remedy, log_after_s=0.0)
     elif error == ErrorCode.INVALID_VOTER_KEY:
         voter = quorum.membership.voters.get(node.id)
-        if voter is None or voter.key.directory_id is None:
+        if node.id < 0:  # a bootstrap server
+            cause, remedy = "does not have the directory.id that this node expects", _SAME_VOTERS
+        elif voter is None or voter.key.directory_id is None:
             cause, remedy = f"is not controller {node.id}", ": its address in controller.quorum.voters is wrong"
         else:
             cause = f"does not have the directory.id that this node expects, {_text(voter.key.directory_id)}"

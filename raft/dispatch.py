@@ -15,7 +15,7 @@ from protocol.messages.remove_raft_voter import RemoveRaftVoterRequest, RemoveRa
 from protocol.messages.update_raft_voter import UpdateRaftVoterRequest, UpdateRaftVoterResponse
 from protocol.messages.vote import VoteRequest, VoteResponse
 from protocol.schema import Message
-from raft import disagreements, elections, membership, replication
+from raft import disagreements, elections, membership, replication, second_quorum
 from raft.events import RequestArrived, ResponseArrived
 
 if TYPE_CHECKING:
@@ -23,6 +23,9 @@ if TYPE_CHECKING:
 
 
 def on_request(quorum: Quorum, event: RequestArrived) -> None:
+    if (refusal := second_quorum.check_request(quorum, event.message)) is not None:
+        quorum.respond(event.request_id, refusal)
+        return
     match event.message:
         case VoteRequest():
             elections.on_vote_request(quorum, event, event.message)

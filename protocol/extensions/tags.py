@@ -22,6 +22,7 @@ class Tag(IntEnum):
     LOSSES = 10_005
     TRANSACTION_CALL = 10_006
     LAST_COMMIT = 10_007
+    KNOWN_VOTERS = 10_008
 
 
 def set_tag(message: Message, tag: Tag, value: bytes = b"") -> None:

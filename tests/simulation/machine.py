@@ -134,11 +134,14 @@ class Machine:
 
     def replace_disk(self) -> None:
         """Gives the stopped machine an empty disk, formatted with new directory ids."""
+        self.erase_disk()
+        format_directories(self._config, self._format_options, self.disk, self._random, WALL_START_MS)
+
+    def erase_disk(self) -> None:
         assert not self.is_alive
         self.disk = Disk(seed=self._rng.randrange(1 << 30))
         for directory in self.directories:
             self._mount(directory)
-        format_directories(self._config, self._format_options, self.disk, self._random, WALL_START_MS)
 
     @property
     def directory_id(self) -> Uuid:

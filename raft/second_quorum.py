@@ -1,0 +1,60 @@
+"""Keeps a quorum of one apart from an older quorum with the same cluster id.
+
+A voter that loses its disk and is formatted with `--standalone` again elects itself, with an empty log. The others
+still have its address. If they took it for their leader, they would truncate all metadata. So it refuses every voter
+that knows its node id with another directory, without adopting or revealing an epoch. That needs no stored state, and
+so holds across restarts.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from protocol.errors import DecodeError, ErrorCode
+from protocol.extensions.tags import Tag, decode_tag, encode_tag
+from protocol.messages.begin_quorum_epoch import BeginQuorumEpochRequest
+from protocol.messages.fetch import FetchRequest, FetchResponse
+from protocol.messages.vote import VoteRequest, VoteResponse
+from protocol.schema import Message
+from raft import checks, rpc
+from raft.events import QuorumInvariantError
+from raft.voters import ReplicaKey
+
+if TYPE_CHECKING:
+    from raft.quorum import Quorum
+
+
+def add_known_voters(quorum: Quorum, request: FetchRequest) -> None:
+    """Unlike Vote and BeginQuorumEpoch, Kafka's Fetch does not say which directory it is meant for."""
+    if quorum.membership.is_reconfiguration_supported and quorum.is_voter:
+        encode_tag(request, Tag.KNOWN_VOTERS, quorum.membership.voters.keys)
+
+
+def check_request(quorum: Quorum, request: Message) -> Message | None:
+    """Returns the refusal of a request from the other quorum. Stops the node if that quorum has a leader."""
+    if not quorum.is_only_voter or not isinstance(request, VoteRequest | BeginQuorumEpochRequest | FetchRequest):
+        return None
+    own = quorum.config.replica_key
+    is_for_other_disk = any(key.id == own.id and not key.matches(own) for key in _known_voters(request))
+    if not is_for_other_disk or checks.is_wrong_cluster(quorum, request.cluster_id):
+        return None
+    if isinstance(request, BeginQuorumEpochRequest):
+        leader_id = request.topics[0].partitions[0].leader_id
+        raise QuorumInvariantError(
+            f"this node is a quorum of its own, but controller {leader_id} leads another one with the same cluster id, "
+            f"in which node {own.id} had another disk. To join that quorum, move this node's directories aside, and "
+            "format it with --no-initial-controllers instead of --standalone"
+        )
+    response = VoteResponse if isinstance(request, VoteRequest) else FetchResponse
+    return response(error_code=ErrorCode.INVALID_VOTER_KEY)
+
+
+def _known_voters(request: VoteRequest | BeginQuorumEpochRequest | FetchRequest) -> list[ReplicaKey]:
+    if isinstance(request, FetchRequest):
+        try:
+            return decode_tag(request, Tag.KNOWN_VOTERS, list[ReplicaKey]) or []
+        except DecodeError:
+            return []  # A malformed request must not stop Raft.
+    if not rpc.names_metadata_partition(request):
+        return []
+    return [ReplicaKey.of(request.voter_id, request.topics[0].partitions[0].voter_directory_id)]

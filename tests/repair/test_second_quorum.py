@@ -1,0 +1,58 @@
+"""A voter that is formatted as a quorum of its own after losing its disk cannot erase the others' metadata."""
+
+import asyncio
+
+import pytest
+
+from protocol.ids import uuid_to_string
+from tests.support import requests_in_memory as requests
+from tests.support.virtual_cluster import CLUSTER_ID, VirtualCluster
+
+pytestmark = pytest.mark.extended
+
+DYNAMIC = {
+    "controller.quorum.voters": "",
+    "controller.quorum.bootstrap.servers": "10.0.0.1:9093,10.0.0.2:9093,10.0.0.3:9093",
+    "controller.quorum.auto.join.enable": "true",
+}
+
+
+def format_new_disk(machine, directory_id=None):
+    """With a directory id, the machine is the only voter."""
+    machine.erase_disk()
+    voters = directory_id and f"{machine.id}@{machine.host}:9093:{uuid_to_string(directory_id)}"
+    machine.format(CLUSTER_ID, {}, voters, is_left_out=not voters)
+
+
+@pytest.mark.parametrize("starts_alone", [0, 1, 4], ids=["the others run", "the same epoch", "a later epoch"])
+def test_the_rebuilt_node_stops_and_the_others_keep_their_topics(starts_alone, caplog):
+    cluster = VirtualCluster(3, {})
+    first, *others = cluster.machines
+    for machine in cluster.machines:
+        machine.reconfigure(DYNAMIC)
+        format_new_disk(machine, b"1" * 16 if machine is first else None)
+
+    async def test():
+        await requests.create(await cluster.connect(first), "orders", {})
+        await asyncio.sleep(20)
+        for machine in cluster.machines if starts_alone else [first]:
+            machine.end(with_power=True)
+        await asyncio.sleep(1)
+        format_new_disk(first, b"2" * 16)
+        for _ in range(starts_alone - 1):
+            await cluster.start(first)
+            await cluster.stop(first)
+        for _ in range(3):
+            for machine in cluster.machines:
+                if not machine.is_alive:
+                    machine.start()
+                    await asyncio.sleep(3)
+            await asyncio.sleep(40)
+            assert all("orders" in each.node.quorum.cache.image.topics.by_name for each in others)
+            assert not first.is_alive
+        assert "format it with --no-initial-controllers" in caplog.text
+        format_new_disk(first)
+        await cluster.start(first)
+        assert "orders" in first.node.quorum.cache.image.topics.by_name
+
+    cluster.run(test)
