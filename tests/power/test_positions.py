@@ -12,6 +12,7 @@ from protocol.coordinator.partitioning import SHARE_STATE_TOPIC
 from protocol.errors import ErrorCode
 from protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
+from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
 from protocol.messages.share_fetch import ShareFetchRequest, ShareFetchResponse
 from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 from tests.simulation.clients import TOPIC
@@ -300,5 +301,39 @@ def test_a_transactional_producer_continues_if_only_aborted_records_are_lost():
         await producer.send(0, [b"second"])
         await producer.end(is_commit=True)
         assert await cluster.read_ledger() == [[b"first", b"second"], []]
+
+    cluster.run(test)
+
+
+def test_a_tool_that_always_sends_epoch_0_can_move_a_group_once_consumers_have_had_their_time(monkeypatch):
+    monkeypatch.setattr(lost_offsets, "POLL_INTERVAL_MS", 20_000)
+    cluster = PowerCluster(1)
+
+    async def test():
+        await lose_50_of_60(cluster, offset=5)
+        await commit(cluster, 100, 0)
+        assert await committed(cluster) == 10
+        await asyncio.sleep(25)
+        await commit(cluster, 100, 0)
+        assert await committed(cluster) == 100
+
+    cluster.run(test)
+
+
+def test_a_position_that_may_be_old_keeps_the_epoch_that_its_consumer_validates():
+    cluster = PowerCluster(1)
+
+    async def fetch_position():
+        topics = [OffsetFetchRequest.OffsetFetchRequestTopic(name=TOPIC, partition_indexes=[0])]
+        request = OffsetFetchRequest(group_id="billing", topics=topics)
+        (found,) = (await cluster.group().coordinator.ask(request, OffsetFetchResponse, 5)).topics[0].partitions
+        return found.committed_offset, found.committed_leader_epoch
+
+    async def test():
+        await lose_50_of_60(cluster, offset=5)
+        await commit(cluster, 49, 0)
+        assert await fetch_position() == (10, -1)
+        await commit(cluster, 50, 0)
+        assert await fetch_position() == (50, 0)
 
     cluster.run(test)

@@ -40,6 +40,8 @@ EXPIRY_KEY: Final = ("forget-losses",)
 RETRY_MS: Final = 1000
 OLD_POSITIONS_MAX: Final = 10_000
 """Beyond this the oldest is forgotten. Its next commit may then move back too, which skips no record."""
+POLL_INTERVAL_MS: Final = 300_000
+"""A consumer outside a group commits within this time, by default. A later commit without a member is a tool's."""
 NO_EPOCH: Final = -1
 
 
@@ -130,6 +132,9 @@ class LostOffsets:
             )
             if is_old and loss.end_offset >= 0:
                 offset = min(offset, loss.end_offset)
+        # Epoch 0 beyond a loss may be an old position. A client that means it finds that out by validating the epoch.
+        if stored.leader_epoch == 0 and any(0 <= loss.end_offset < offset for loss in losses):
+            return msgspec.structs.replace(stored, committed_offset=offset)
         if offset == stored.committed_offset and not 0 <= stored.leader_epoch < losses[-1].leader_epoch:
             return stored
         # Sarama commits the epoch that it has read with all later offsets, which would then count as old.
@@ -191,7 +196,7 @@ class LostOffsets:
                 for loss in self.losses.of(key.topic, key.partition):
                     if now_ms >= loss.time_ms + RECENT_MS:
                         continue
-                    if self._is_old(request, key, each.committed_offset, each.committed_leader_epoch, loss):
+                    if self._is_old(request, key, each.committed_offset, each.committed_leader_epoch, loss, now_ms):
                         self._report_commit(key, each.committed_offset, loss)
                         each.committed_offset = loss.end_offset
                         each.committed_leader_epoch = NO_EPOCH
@@ -204,7 +209,13 @@ class LostOffsets:
             self.losses.report(Adjustment.OFFSET, _describe(key, offset, loss.end_offset))
 
     def _is_old(
-        self, request: OffsetCommitRequest | TxnOffsetCommitRequest, key: OffsetKey, offset: int, epoch: int, loss: Loss
+        self,
+        request: OffsetCommitRequest | TxnOffsetCommitRequest,
+        key: OffsetKey,
+        offset: int,
+        epoch: int,
+        loss: Loss,
+        now_ms: int,
     ) -> bool:
         if not 0 <= loss.end_offset < offset:
             return False
@@ -225,7 +236,8 @@ class LostOffsets:
                 # The position may be new, and then its records would be processed twice.
                 raise ApiError(ErrorCode.ILLEGAL_GENERATION)
             return True
-        if epoch == 0 and (generation >= 0 or (stored is not None and not is_transactional)):
+        may_be_consumer = stored is not None and not is_transactional and now_ms < loss.time_ms + POLL_INTERVAL_MS
+        if epoch == 0 and (generation >= 0 or may_be_consumer):
             # Some clients always send 0, and must not be held back for good.
             first = self._old_positions.setdefault(key, offset)
             if len(self._old_positions) > OLD_POSITIONS_MAX:
