@@ -395,7 +395,7 @@ def every_key_of_the_broker_that_can_change(b: Client, v: int) -> None:
 @cases("IncrementalAlterConfigs", LAST)
 def every_key_of_all_brokers(b: Client, v: int) -> None:
     for key in BROKER_KEYS.values():
-        if key.update_mode is UpdateMode.PER_BROKER:
+        if key.update_mode is UpdateMode.PER_BROKER and key.name not in OWN_KEYS:
             altered(b, v, BROKER, "", (key.name, SET, "1"), validate_only=True)
         elif is_judged(key):
             judged(b, BROKER, "", key)

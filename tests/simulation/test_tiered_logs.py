@@ -17,6 +17,7 @@ from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsRequest, IncrementalAlterConfigsResponse
 from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 from storage.checkpoints import decode_leader_epochs, decode_offsets
+from storage.manifest import forget_logs
 from tests.support import requests_in_memory as requests
 from tests.support.virtual_cluster import DATA, VirtualCluster
 
@@ -56,6 +57,7 @@ class TieredCluster(VirtualCluster):
                 if name[:20].isdigit() and int(name[:20]) < LOCAL_START:
                     machine.disk.remove(f"{LOG}/{name}")
             machine.disk.sync_dir(LOG)
+            forget_logs(machine.disk, DATA, [NAME])  # Kafka's registration would void the manifest.
         assert self.stored_starts() == {(START, START)}
         await self.start(*self.machines)
 

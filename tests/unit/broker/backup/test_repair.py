@@ -1,11 +1,13 @@
 """The backup finds, reports and repairs damage in the logs and in the store."""
 
 import asyncio
+from unittest.mock import patch
 
 import pytest
 
 from broker.backup import check_jobs, writer
 from storage.backup.points import Gap, point_key
+from storage.log import Log
 from tests.support.virtual_cluster import DATA
 from tests.unit.broker.backup.cluster import run
 from tests.unit.broker.backup.test_points import check_intact
@@ -256,8 +258,9 @@ async def test_another_replica_fills_a_gap(cluster):
     await cluster.until_backed_up()
     for value in VALUES:
         await cluster.produce("orders", value)
-    damage_log(cluster.log("orders"), 2, 70)
-    await cluster.until_state("damaged")
+    with patch.object(Log, "check_last_read"):  # Otherwise the replica is repaired before the backup reads it.
+        damage_log(cluster.log("orders"), 2, 70)
+        await cluster.until_state("damaged")
     leader = cluster.leader("orders")
     await cluster.stop(leader)
     await cluster.start(leader)

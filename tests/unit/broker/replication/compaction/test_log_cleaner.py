@@ -381,7 +381,7 @@ async def test_a_corrupt_batch(
     path.write_bytes(data)
     cleans.cleaner.start()
     await until(lambda: cleans.cleaner.uncleanable)
-    assert path.name in caplog.text and "checksum" in caplog.text
+    assert "cannot read the offsets 9 to 9: a batch does not match its checksum" in caplog.text
     assert path.read_bytes() == data and not leftovers(node)
     assert node.failed_directories == [] and log.failure is None
 
