@@ -102,51 +102,51 @@ ci-long:
 
 test-macos: check unit
 	command -v kcat > /dev/null || brew install kcat
-	$(BIN)/pytest tests/testing tests/clients tests/cluster tests/packaging
+	$(BIN)/pytest tests/features/pytest_plugin tests/features/clients tests/features/cluster tests/packaging/test_*.py
 
 unit: setup
 	$(PYTEST) -m 'not extended and not long' tests/unit
 
 pythons: setup
-	$(BIN)/python -m tests.pythons $(PYTHONS)
+	$(BIN)/python -m tests.packaging.pythons $(PYTHONS)
 
 oldest-libraries: setup
-	$(BIN)/python -m tests.pythons --only-oldest $(BIN)/python
+	$(BIN)/python -m tests.packaging.pythons --only-oldest $(BIN)/python
 
 conformance: setup
-	$(PYTEST) -m '' tests/oracle tests/conformance
+	$(PYTEST) -m '' tests/kafka/oracle tests/kafka/conformance
 
 # Records the cases' requests and Apache Kafka's responses again. Run it after adding or changing a case.
 conformance-table: setup
-	$(BIN)/pytest -n 0 tests/conformance --write-inventory --ignore tests/conformance/test_inventory.py
-	$(BIN)/python -m tests.conformance.table
+	$(BIN)/pytest -n 0 tests/kafka/conformance --write-inventory --ignore tests/kafka/conformance/test_inventory.py
+	$(BIN)/python -m tests.kafka.conformance.table
 
 secured-table: setup
-	$(BIN)/pytest -n 0 tests/conformance/secured --write-secured
+	$(BIN)/pytest -n 0 tests/kafka/conformance/secured --write-secured
 
-# A few of the same commands are in tests/tools.
+# A few of the same commands are in tests/kafka/tools.
 tools-table: setup
-	$(BIN)/python -m tests.tools.table
+	$(BIN)/python -m tests.kafka.tools.table
 
 directories: setup
-	$(BIN)/pytest -n 0 -m '' tests/oracle/directories tests/oracle/compaction/test_random_logs.py --all-versions --random-logs 200
+	$(BIN)/pytest -n 0 -m '' tests/kafka/oracle/directories tests/kafka/oracle/compaction/test_random_logs.py --all-versions --random-logs 200
 
 crash: setup
-	$(PYTEST) -m '' tests/crash
+	$(PYTEST) -m '' tests/faults/crash
 
 # Whole clusters in virtual time: a fixed set, including planted bugs, then random seeds for SECONDS.
 SECONDS ?= 300
 sim: setup
-	$(BIN)/python -m tests.simulation --fixed --random $(SECONDS)
+	$(BIN)/python -m tests.faults.simulation --fixed --random $(SECONDS)
 
 mutants: setup
-	$(BIN)/python -m tests.mutation $(GUARDS)
+	$(BIN)/python -m tests.faults.mutation $(GUARDS)
 
 fuzz: setup
-	$(BIN)/python -m tests.fuzz.compiled --seconds $(SECONDS)
+	$(BIN)/python -m tests.faults.fuzz.compiled --seconds $(SECONDS)
 
 kafka-tests: setup
-	$(BIN)/python -m tests.kafka_suite.run --write --jobs $(WORKERS) $(SUITE)
+	$(BIN)/python -m tests.kafka.upstream_suite.run --write --jobs $(WORKERS) $(SUITE)
 
 bench: setup
 	$(BIN)/python -m bench.run --write $(BENCH)
@@ -164,23 +164,23 @@ stalls: setup
 	$(BIN)/python -m bench.stalls --write $(STALLS)
 
 soak: setup
-	$(BIN)/python -m tests.soak $(SOAK)
+	$(BIN)/python -m tests.faults.soak $(SOAK)
 
 KILLS ?= 200
 soak-kills: setup
-	$(BIN)/python -m tests.cluster.soak --kills $(KILLS)
+	$(BIN)/python -m tests.features.cluster.soak --kills $(KILLS)
 
 soak-secured: setup
-	$(BIN)/python -m tests.cluster.secured_soak --kills $(KILLS)
+	$(BIN)/python -m tests.features.cluster.secured_soak --kills $(KILLS)
 
 soak-transactions: setup
-	$(BIN)/python -m tests.cluster.transactions.kills --kills $(KILLS)
+	$(BIN)/python -m tests.features.cluster.transactions.kills --kills $(KILLS)
 
 ecosystem: setup
-	$(BIN)/python -m tests.ecosystem $(ECOSYSTEM)
+	$(BIN)/python -m tests.kafka.ecosystem $(ECOSYSTEM)
 
 tiering-kafka: setup
-	$(BIN)/pytest -n 0 -m long tests/tiering/test_with_kafka.py
+	$(BIN)/pytest -n 0 -m long tests/features/tiering/test_with_kafka.py
 
 bench-backup: setup
 	$(BIN)/python -m bench.backup $(BACKUP)
@@ -190,17 +190,17 @@ bench-tiering: setup
 
 kerberos: setup
 	$(BIN)/pip install --quiet -e '.[gssapi]'
-	$(BIN)/pytest -m long tests/kerberos
+	$(BIN)/pytest -m long tests/features/kerberos
 
 zookeeper: setup
 	$(BIN)/pip install --quiet -e '.[zookeeper]'
-	$(BIN)/pytest -n 0 -m '' tests/zookeeper --ignore tests/zookeeper/test_discovery.py
+	$(BIN)/pytest -n 0 -m '' tests/features/zookeeper --ignore tests/features/zookeeper/test_discovery.py
 
 discovery: setup
-	$(BIN)/pytest -n 0 -m long tests/zookeeper/test_discovery.py
+	$(BIN)/pytest -n 0 -m long tests/features/zookeeper/test_discovery.py
 
 bridge: setup
-	$(BIN)/pytest -n 0 -m long tests/bridge
+	$(BIN)/pytest -n 0 -m long tests/features/zookeeper_bridge
 
 docs: setup
 	$(BIN)/python -m ops.release.versions
@@ -208,9 +208,9 @@ docs: setup
 	$(BIN)/python -m docs.generators.acl_document
 	$(BIN)/python -m docs.generators.metrics_document
 	cp ops/prometheus/alerts.yml ops/helm/barnabas/files/alerts.yml
-	$(BIN)/python -m tests.conformance.differences
-	$(BIN)/python -m tests.kafka_suite.table
-	$(BIN)/python -m tests.conformance.table
+	$(BIN)/python -m tests.kafka.conformance.differences
+	$(BIN)/python -m tests.kafka.upstream_suite.table
+	$(BIN)/python -m tests.kafka.conformance.table
 
 wheel: setup
 	$(BIN)/pip wheel --quiet --no-deps --wheel-dir $(DIST) .
@@ -249,4 +249,4 @@ publish-containers:
 
 # PYTHON_IMAGE and PROMETHEUS_IMAGE select other images, for machines that cannot reach a registry.
 compose-test: setup
-	$(BIN)/python -m tests.compose $(COMPOSE)
+	$(BIN)/python -m tests.packaging.compose $(COMPOSE)

@@ -12,7 +12,7 @@ from unittest.mock import patch
 
 from barnabas.testing import Broker
 from client.connection import Connection
-from tests.apply.support import Target
+from tests.features.apply.support import Target
 
 
 def measure(target: Target, count: int) -> dict[str, float]:

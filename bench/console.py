@@ -38,8 +38,8 @@ from protocol.ids import TopicPartition
 from protocol.messages.produce import ProduceRequest, ProduceResponse
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
-from tests.console import shop
-from tests.console.tour import EMPTY, OF_TOPIC
+from tests.features.console import shop
+from tests.features.console.tour import EMPTY, OF_TOPIC
 from tests.support.long_runs import say
 from tests.support.node import ROOT
 from tests.support.ports import free_ports

@@ -40,7 +40,7 @@ from gateway.registry.cluster.topic import SchemasTopic
 from gateway.registry.options import Options
 from gateway.registry.state.records import Version, change, schema_key
 from gateway.rest.formats import content_type_of
-from tests.rest.proxy import Proxy
+from tests.features.rest.proxy import Proxy
 from tests.support.node import running_node
 from tests.support.ports import free_ports
 from tests.support.registry import ask

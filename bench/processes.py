@@ -28,7 +28,7 @@ from bench.servers import cpu_clock_s
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.messages.produce import ProduceResponse
-from tests.cluster.test_processes import Host, running
+from tests.features.cluster.test_processes import Host, running
 from tests.support.waiting import wait_until
 from tests.support.wire import ask, frame
 

@@ -132,7 +132,7 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 def _group(item: pytest.Item) -> str | None:
     module = item.nodeid.partition("::")[0]
-    if module.startswith("tests/conformance/"):
+    if module.startswith("tests/kafka/conformance/"):
         return "conformance"  # Its last test reports the differences that no other test has hit.
     assert isinstance(item, pytest.Function)
     fixtures = (found[-1] for found in item._fixtureinfo.name2fixturedefs.values())

@@ -12,7 +12,7 @@ each form a cluster are worse than one that waits. It never starts a new cluster
 (`broker/node/lost_metadata.py`), because they would all become strays.
 
 Startup is fast because it imports little and compiles nothing: message classes and compression libraries load on first
-use. `tests/clients/test_start.py` lists the modules that a ready node must not have loaded.
+use. `tests/features/clients/test_start.py` lists the modules that a ready node must not have loaded.
 
 `serve --processes` is a supervisor. It starts one `serve` per node, with overrides from `config/processes.py`, and
 stops the controller last, because the others need it for a controlled shutdown.

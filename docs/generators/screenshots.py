@@ -20,8 +20,8 @@ from playwright.sync_api import Page
 
 from client.addresses import parse_addresses
 from client.client import Client
-from tests.console import shop
-from tests.console.browser import chromium, serving, tab, visit
+from tests.features.console import shop
+from tests.features.console.browser import chromium, serving, tab, visit
 from tests.support.node import running_node
 from tests.support.ports import free_ports
 from tests.support.queues import PATIENT, busy_queue

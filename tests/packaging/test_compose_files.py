@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from client.addresses import Address
 from config.properties import UsesZooKeeperError, load_node_config
-from tests.compose.files import HERE, PORTS, documents, kafka_services, variables, zookeeper_of
+from tests.packaging.compose.files import HERE, PORTS, documents, kafka_services, variables, zookeeper_of
 from zookeeper.discovery.roster import Member, Presence, Roster, View
 from zookeeper.discovery.settings import OldSettings, Placement
 from zookeeper.discovery.starting import FoundCluster, JoinCluster, StartingNode, decide

@@ -11,7 +11,7 @@ from contextlib import ExitStack
 import pytest
 
 from common.version import __version__
-from tests.cluster.documented_site import CLUSTER_ID, Site
+from tests.features.cluster.documented_site import CLUSTER_ID, Site
 from tests.packaging.programs import ROOT, commit_all, run
 from tests.packaging.service_machine import ServiceMachine
 from tests.support.manual import blocks, section

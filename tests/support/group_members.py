@@ -23,7 +23,7 @@ from protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoord
 from protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
 from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
 from protocol.schema import Message
-from tests.simulation.check_groups import EpochHistory
+from tests.faults.simulation.check_groups import EpochHistory
 
 R = TypeVar("R", bound=Message)
 Address = tuple[str, int]

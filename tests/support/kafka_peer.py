@@ -42,15 +42,15 @@ ROOT = Path(__file__).resolve().parents[2]
 PROGRAMS = {
     VERSION: (
         "tests/support/*.java",
-        "tests/oracle/[!s]*/*.java",
-        "tests/oracle/security/*.java",
-        "tests/client_events/programs/*.java",
-        "tests/cluster/**/*.java",
-        "tests/ecosystem/*.java",
+        "tests/kafka/oracle/[!s]*/*.java",
+        "tests/kafka/oracle/security/*.java",
+        "tests/faults/client_events/programs/*.java",
+        "tests/features/cluster/**/*.java",
+        "tests/kafka/ecosystem/*.java",
         "bench/*.java",
     ),
-    EARLIER: ("tests/ecosystem/*.java", "tests/oracle/storage/*.java"),
-    "3.6.2": ("tests/ecosystem/WordsAndPairs.java",),
+    EARLIER: ("tests/kafka/ecosystem/*.java", "tests/kafka/oracle/storage/*.java"),
+    "3.6.2": ("tests/kafka/ecosystem/WordsAndPairs.java",),
 }
 """Patterns of the sources that are compiled with each version."""
 

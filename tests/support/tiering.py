@@ -39,7 +39,7 @@ def aiven_settings(folder: Path) -> dict[str, str]:
     libs = libraries(f"aiven-{PLUGIN_VERSION}", artifacts)
     moved = libs.with_name("moved-classes")
     if not any(moved.rglob("*.class")):
-        subprocess.run(["javac", "-d", moved, ROOT / "tests/tiering/ByteBufferInputStream.java"], check=True)
+        subprocess.run(["javac", "-d", moved, ROOT / "tests/features/tiering/ByteBufferInputStream.java"], check=True)
     return {
         **QUICK_TIERING,
         "remote.log.storage.system.enable": "true",

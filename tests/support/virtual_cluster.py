@@ -7,9 +7,9 @@ import random
 from collections.abc import Awaitable, Callable, Mapping
 from unittest.mock import patch
 
-from tests.simulation.loop import Life, LifeClock, VirtualLoop
-from tests.simulation.machine import Machine
-from tests.simulation.network import Network
+from tests.faults.simulation.loop import Life, LifeClock, VirtualLoop
+from tests.faults.simulation.machine import Machine
+from tests.faults.simulation.network import Network
 from tests.support.node_in_memory import Client
 
 PORT = 9092

@@ -1,6 +1,6 @@
 """How often a start waits for the disk. Syncs run one at a time, and each takes 10 ms on some disks.
 
-tests/crash checks that everything that must be durable is durable."""
+tests/faults/crash checks that everything that must be durable is durable."""
 
 from __future__ import annotations
 

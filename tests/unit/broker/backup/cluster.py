@@ -12,7 +12,7 @@ from protocol.records.record import Record
 from storage.backup.chain import Chain
 from storage.backup.data_objects import check_range
 from storage.remote.location import parse_url
-from tests.simulation.object_store import SimulatedStore
+from tests.faults.simulation.object_store import SimulatedStore
 from tests.support.virtual_cluster import VirtualCluster
 
 URL = "s3://bucket/backup"

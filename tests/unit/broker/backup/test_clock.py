@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from storage.backup.points import PointHeader
 from storage.backup.times import time_of, with_next_time
-from tests.simulation.loop import LifeClock
+from tests.faults.simulation.loop import LifeClock
 from tests.unit.broker.backup.cluster import run
 
 HOUR_MS = 3_600_000

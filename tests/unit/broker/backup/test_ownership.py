@@ -18,7 +18,7 @@ from protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsRespon
 from protocol.messages.create_acls import CreateAclsRequest, CreateAclsResponse
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
 from storage.backup.state import full_point
-from tests.simulation.object_store import _Requests
+from tests.faults.simulation.object_store import _Requests
 from tests.support.node import ROOT
 from tests.unit.broker.backup.cluster import BackupCluster, run
 

@@ -13,8 +13,8 @@ from restore.verification import verify
 from storage.backup.state import full_point
 from storage.producer_snapshot import encode_snapshot
 from storage.remote.location import parse_url
-from tests.simulation.loop import LifeClock
-from tests.simulation.object_store import _Requests
+from tests.faults.simulation.loop import LifeClock
+from tests.faults.simulation.object_store import _Requests
 from tests.support import requests_in_memory as requests
 from tests.unit.broker.backup.cluster import run
 from tests.unit.broker.backup.test_repair import ROOT, check_stays_damaged, flipped

@@ -1,5 +1,5 @@
 """AlterClientQuotas: entities, keys and values, and the records that they produce. Its answers are compared with Apache
-Kafka's in tests/conformance/test_client_quotas.py."""
+Kafka's in tests/kafka/conformance/test_client_quotas.py."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
 """Eligible leader replicas across changes of min.insync.replicas, and in metadata that earlier versions wrote.
 
-`tests/elections` explores sequences of events on one partition.
+`tests/faults/elections` explores sequences of events on one partition.
 """
 
 from __future__ import annotations

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from broker.replication.replica import Replica
 from broker.tiering.metadata_topic import key_of
 from protocol.errors import ErrorCode
-from tests.simulation.object_store import StoreFaults
+from tests.faults.simulation.object_store import StoreFaults
 from tests.support import requests_in_memory as requests
 from tests.unit.broker.tiering.tiered_cluster import FAILED_COPY_DELAY_S, TOPIC, TieredCluster, on_cluster
 

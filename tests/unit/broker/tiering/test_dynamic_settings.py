@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from broker.metadata.image import ResourceType
-from tests.simulation.object_store import StoreFaults
+from tests.faults.simulation.object_store import StoreFaults
 from tests.unit.broker.tiering.test_tiered_topics import SEGMENT_BYTES, on_cluster
 from tests.unit.broker.tiering.tiered_cluster import TieredCluster, values
 

@@ -11,7 +11,7 @@ from protocol.records.batch import iter_batches
 from storage.remote import upload_pacer
 from storage.remote.errors import InvalidKeyError
 from storage.remote.segment_jobs import CopySegment
-from tests.simulation.object_store import StoreFaults
+from tests.faults.simulation.object_store import StoreFaults
 from tests.support import requests_in_memory as requests
 from tests.unit.broker.tiering.tiered_cluster import TOPIC, TieredCluster, on_cluster, value_at, values
 

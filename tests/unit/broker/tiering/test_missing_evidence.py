@@ -15,7 +15,7 @@ from protocol.errors import ErrorCode
 from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from storage.remote.errors import StoreError
 from storage.remote.partition_state import Lineage
-from tests.simulation.object_store import SimulatedStore
+from tests.faults.simulation.object_store import SimulatedStore
 from tests.support import requests_in_memory as requests
 from tests.support.virtual_cluster import DATA
 from tests.unit.broker.tiering.tiered_cluster import TOPIC, TieredCluster, on_cluster, values

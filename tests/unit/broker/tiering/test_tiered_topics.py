@@ -14,7 +14,7 @@ from protocol.ids import TopicPartition
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.records.batch import iter_batches
 from storage.producer_snapshot import decode_snapshot
-from tests.simulation.object_store import StoreFaults
+from tests.faults.simulation.object_store import StoreFaults
 from tests.support import requests_in_memory as requests
 from tests.support.files_check import damage_in
 from tests.support.virtual_cluster import DATA

@@ -21,7 +21,7 @@ from protocol.messages.produce import ProduceRequest, ProduceResponse
 from protocol.records.batch import iter_batches
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
-from tests.simulation.object_store import SimulatedStore
+from tests.faults.simulation.object_store import SimulatedStore
 from tests.support import requests_in_memory as requests
 from tests.support.virtual_cluster import VirtualCluster
 

@@ -28,7 +28,7 @@ from storage.checkpoints import (
     encode_offsets,
 )
 from storage.directory_names import DirectoryKind, marked_name
-from tests.released.test_directories import KEPT
+from tests.features.upgrades.test_directories import KEPT
 from tests.support.memory_files import MemoryFiles, SimulatedCrashError
 from tests.support.small_node import CLUSTER_ID, METADATA, directory_id, write_metadata
 from tests.unit.commands.node.damaged_nodes import PLAIN_ID, TOPICS, apply_plan, check, planned, sound_node

@@ -1,4 +1,4 @@
-"""Members of consumer groups subscribe to topics by expressions of RE2. `tests/oracle/groups` asks re2j itself."""
+"""Members of consumer groups subscribe to topics by RE2 expressions. `tests/kafka/oracle/groups` asks re2j itself."""
 
 from __future__ import annotations
 

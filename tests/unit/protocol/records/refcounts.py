@@ -15,7 +15,7 @@ from contextlib import suppress
 from importlib.machinery import ExtensionFileLoader
 from importlib.util import module_from_spec, spec_from_loader
 
-from tests.fuzz import compiled
+from tests.faults.fuzz import compiled
 
 REPEATS = 50
 INPUTS_MAX = 20

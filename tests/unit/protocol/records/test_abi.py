@@ -12,7 +12,7 @@ import pytest
 
 from ops.build_native import SOURCE, TARGET
 from protocol.records.native import native
-from tests.pythons import NAMES, version
+from tests.packaging.pythons import NAMES, version
 from tests.support.needs import needs, needs_linux
 from tests.support.node import ROOT
 

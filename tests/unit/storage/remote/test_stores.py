@@ -23,8 +23,8 @@ from storage.remote.location import StoreLocation, parse_url
 from storage.remote.manifest import ByteRange
 from storage.remote.opening import open_store
 from storage.remote.segment_jobs import DownloadRange
-from tests.simulation.loop import VirtualLoop
-from tests.simulation.object_store import SimulatedStore
+from tests.faults.simulation.loop import VirtualLoop
+from tests.faults.simulation.object_store import SimulatedStore
 from tests.support.memory_files import MemoryFiles
 from tests.unit.storage.remote.store_contract import check_contract, keys
 

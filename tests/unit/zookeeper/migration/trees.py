@@ -1,4 +1,4 @@
-"""The znodes of Apache Kafka clusters, as recorded by tests/zookeeper/record.py."""
+"""The znodes of Apache Kafka clusters, as recorded by tests/features/zookeeper/record.py."""
 
 from __future__ import annotations
 

@@ -14,7 +14,7 @@ from protocol.metadata.security import RemoveAccessControlEntryRecord
 from protocol.metadata.topics import PartitionChangeRecord
 from protocol.records.walk import NATIVE
 from storage.validation import AppendOrigin, validate_assigned
-from tests.simulation.idle_partitions import IdlePartitions
+from tests.faults.simulation.idle_partitions import IdlePartitions
 from tests.support.needs import needs
 from tests.support.wire import frame
 from tests.unit.broker import transactions

@@ -17,7 +17,7 @@ from protocol.messages.describe_producers import DescribeProducersRequest
 from protocol.messages.elect_leaders import ElectLeadersRequest
 from protocol.messages.list_partition_reassignments import ListPartitionReassignmentsRequest
 from protocol.schema import Message
-from tests.conformance.client import plain
+from tests.kafka.conformance.client import plain
 
 CODE = ErrorCode.REQUEST_TIMED_OUT
 

@@ -57,7 +57,7 @@ class HeldMarkers:
 
 
 class KafkaPartitions:
-    """Partitions whose leaders neither sync nor recover transactions. tests/power has the real ones."""
+    """Partitions whose leaders neither sync nor recover transactions. tests/faults/power has the real ones."""
 
     can_recover = False
 

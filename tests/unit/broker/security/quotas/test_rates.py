@@ -1,5 +1,5 @@
 """Quota arithmetic, compared with a model of Apache Kafka's classes: SampledStat and Rate with their ring of samples,
-QuotaUtils and TokenBucket. tests/oracle/metrics/test_quota_arithmetic.py runs the real classes."""
+QuotaUtils and TokenBucket. tests/kafka/oracle/metrics/test_quota_arithmetic.py runs the real classes."""
 
 from __future__ import annotations
 

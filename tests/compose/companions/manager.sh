@@ -1,3 +1,0 @@
-#!/bin/sh
-# The client of tests/bridge, which works as Kafka Manager does. It reads its commands from standard input.
-exec java -cp '/opt/libs:/opt/libs/*' CuratorTool "$ZK_HOSTS"

@@ -1,0 +1,56 @@
+"""No client fares worse on Barnabas than kafka.md records for Apache Kafka."""
+
+import os
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from tests.faults.client_events.deployment import Deployment
+from tests.faults.client_events.outcomes import CONTINUES, is_worse
+from tests.faults.client_events.scenarios import REPAIR, SCENARIOS
+from tests.faults.client_events.table import NAMES, read_table
+from tests.support.launcher import ROOT
+
+pytestmark = [pytest.mark.extended, pytest.mark.timeout(1200)]
+
+STALL_S = 120
+"""Twice the time that Apache Kafka had, and less than the five minutes after which most libraries refresh metadata."""
+SHORT = {("delete_topic", "off"), ("replace_topic", "on"), ("restart_in_turn", "on"), ("kill_one", "off")}
+ALL_CELLS = [(role, name) for role in ("producer", "consumer") for name in NAMES]
+BETTER_THAN_KAFKA = {
+    "a topic is replaced by a longer one": [("consumer, new", "kafka-go")],
+    "power failure of all nodes": ALL_CELLS,
+    "power failure, and the logs grow again": ALL_CELLS,
+}
+"""Cells that must continue: Barnabas keeps old positions off new records."""
+CASES = [
+    pytest.param(name, auto_creation, marks=() if (name, auto_creation) in SHORT else pytest.mark.long)
+    for name in SCENARIOS
+    for auto_creation in ("off", "on")
+]
+
+
+def find_worse(deployment, event, auto_creation):
+    allowed = read_table().get((event, auto_creation))
+    if event == REPAIR:
+        allowed = {cell: {CONTINUES} for cell in read_table()["rolling restart", auto_creation]}
+    assert allowed, f"kafka.md lacks {event!r}: record it as README.md says"
+    allowed |= {cell: {CONTINUES} for cell in BETTER_THAN_KAFKA.get(event, ())}
+    outcomes = deployment.observe(STALL_S, lambda cell, outcome: not is_worse(outcome, allowed[cell]))
+    assert outcomes.keys() == allowed.keys()
+    return [
+        f"{event}: {library} ({role}) {outcome}; expected: {' or '.join(sorted(allowed[role, library]))}"
+        for (role, library), outcome in outcomes.items()
+        if is_worse(outcome, allowed[role, library])
+    ]
+
+
+@pytest.mark.parametrize(("name", "auto_creation"), CASES)
+def test_no_client_fares_worse_than_on_kafka(tmp_path, name, auto_creation):
+    checkout = Path(os.environ.get("NODE_CHECKOUT", ROOT))
+    deployment = Deployment(tmp_path, auto_creates=auto_creation == "on", checkout=checkout)
+    with closing(SCENARIOS[name](deployment)) as events:
+        for event in events:
+            worse = find_worse(deployment, event, auto_creation)
+            assert not worse, "\n".join([*worse, f"The logs are in {tmp_path}."])

@@ -1,0 +1,140 @@
+"""Neither an absent replica nor a repair brings a deleted key back."""
+
+import asyncio
+import random
+from unittest.mock import patch
+
+import pytest
+
+from protocol.records.batch import iter_batches
+from tests.faults.repair.cluster import VALUES, on_cluster
+from tests.faults.simulation.power_cluster import LEDGER
+from tests.faults.simulation.repair import run_fsck
+from tests.faults.simulation.transactional_producer import NEWER
+
+COMPACTED = {"cleanup.policy": "compact", "delete.retention.ms": 1000}
+
+
+async def overwrite(cluster, rounds=4):
+    """Lets the cleaner make several passes."""
+    for _ in range(rounds):
+        for value in VALUES[:9]:
+            assert not await cluster.put(b"other", value)
+        await asyncio.sleep(2)
+
+
+@on_cluster()
+async def test_a_tombstone_stays_until_every_replica_has_it(cluster):
+    await cluster.set(COMPACTED)
+    await cluster.put(b"customer", b"address")
+    await cluster.stop(cluster.nodes[3])
+    await cluster.put(b"customer", None)
+    await overwrite(cluster)
+    assert not cluster.safeguards(1)
+    with patch("broker.replication.compaction.kept_tombstones.SHORTEST_WAIT_S", 3):
+        await cluster.until(lambda: cluster.safeguards(1) == {"tombstones-kept"}, 5)
+    assert all(b"customer" in cluster.folder(each).content() for each in (1, 2))
+    await cluster.boot(3)
+    await overwrite(cluster)
+    assert not any(b"customer" in cluster.folder(each).content() for each in cluster.nodes)
+    assert not cluster.safeguards(1)
+
+
+@on_cluster()
+async def test_an_abort_marker_stays_until_every_replica_has_it(cluster):
+    await cluster.set({"delete.retention.ms": 1000}, LEDGER)
+    producer = await cluster.transactional_producer(NEWER)
+    await producer.send(0, [b"aborted"])
+    await cluster.stop(cluster.nodes[3])
+    await producer.end(is_commit=False)
+    for _ in range(4):
+        await cluster.set({"cleanup.policy": "delete"}, LEDGER)
+        await producer.send(0, VALUES[:10])
+        await producer.end(is_commit=True)
+        await cluster.set(COMPACTED, LEDGER)
+        await asyncio.sleep(2)
+    content = cluster.folder(1, LEDGER).content()
+    assert b"aborted" not in content and int.from_bytes(content[:8]) == 1
+
+
+@pytest.mark.parametrize("uncompacted", [(1,), (2, 3)])
+@on_cluster()
+async def test_a_repair_does_not_undo_compaction(cluster, uncompacted):
+    """The hole has the tombstone, or the value that a removed tombstone has deleted."""
+    for node in uncompacted:
+        cluster.nodes[node].reconfigure({"log.cleaner.enable": "false"})
+        await cluster.damage("stopped", lambda: None, node)
+    await cluster.set(COMPACTED)
+    for value in (b"address", None):
+        await cluster.put(b"customer", value)
+        for number in range(8):
+            await cluster.put(b"%d %r" % (number, value is None), VALUES[number])
+    await overwrite(cluster)
+    expected = cluster.folder(2).table()
+    await cluster.damage("stopped", lambda: cluster.folder(1).delete(1 if uncompacted == (1,) else 0))
+    await cluster.until(lambda: not cluster.log(1).needs_repair)
+    assert cluster.folder(1).table() == expected and len(expected) == 17
+
+
+@on_cluster(1)
+async def test_nothing_is_compacted_across_a_hole(cluster):
+    await cluster.set({})
+    await overwrite(cluster, 2)
+    cluster.folder(1).flip(1, 7, 64)
+    damaged = cluster.folder(1).content()
+    await cluster.set(COMPACTED)
+    await asyncio.sleep(70)
+    assert cluster.folder(1).content() == damaged and cluster.safeguards(1) == {"segment-damaged"}
+
+
+async def fill_table(cluster, settings=None):
+    """Leaves three compacted segments with gaps, and returns the table."""
+    await cluster.set(COMPACTED | (settings or {}))
+    for number, value in enumerate(VALUES):
+        await cluster.put(b"%d" % (number if number % 8 != 1 else 1), value)
+    await cluster.until(lambda: all((cluster.log(each).first_dirty_offset or 0) >= 24 for each in cluster.nodes))
+    await asyncio.sleep(2)
+    return cluster.folder(1).table()
+
+
+@pytest.mark.parametrize("state", ["killed", "stopped"])
+@on_cluster()
+async def test_the_old_file_of_a_compacted_segment_does_not_explain_its_loss(cluster, state):
+    table = await fill_table(cluster, {"file.delete.delay.ms": 600_000})
+    assert cluster.folder(1).files(".deleted")
+    await cluster.damage(state, lambda: cluster.nodes[1].disk.tamper(cluster.folder(1).files()[0], None))
+    await cluster.until(lambda: all(cluster.folder(each).table() == table for each in cluster.nodes), 10)
+
+
+@on_cluster()
+async def test_a_shortened_compacted_segment_is_noticed_after_a_crash(cluster):
+    table, folder = await fill_table(cluster), cluster.folder(1)
+    await cluster.damage("killed", lambda: folder.change(1, lambda data: data[: next(iter_batches(data)).size]))
+    await cluster.until(lambda: folder.table() == table, 10)
+
+
+@pytest.mark.parametrize(("accepted", "lost"), [(1, 2), (2, 0), (1, 1)])
+@on_cluster()
+async def test_a_loss_that_one_replica_has_accepted_does_not_spread(cluster, accepted, lost):
+    def accept():
+        cluster.folder(1).delete(accepted)
+        run_fsck(cluster.nodes[1], random.Random(0), 0, is_only_replica=True)
+
+    table = await fill_table(cluster)
+    await cluster.damage("stopped", accept)
+    if accepted != lost:
+        await cluster.stop(cluster.nodes[2])
+    cluster.folder(3).delete(lost)
+    await cluster.scrub()
+    await cluster.until(lambda: not cluster.log(3).needs_repair, 10)
+    assert cluster.folder(3).table() == table != cluster.folder(1).table()
+
+
+@on_cluster()
+async def test_compacted_replicas_that_all_have_holes_repair_each_other(cluster):
+    table = await fill_table(cluster)
+    for node in cluster.nodes:
+        await cluster.stop(cluster.nodes[node])
+        cluster.folder(node).delete(node - 1)
+    await cluster.boot()
+    await cluster.until(lambda: all(cluster.folder(each).table() == table for each in cluster.nodes), 30)

@@ -1,0 +1,77 @@
+"""A damaged metadata log comes back from the other voters, and its node helps to elect no shorter one."""
+
+import asyncio
+
+import pytest
+
+from protocol.errors import ErrorCode
+from tests.faults.repair.cluster import on_cluster
+
+METADATA = "__cluster_metadata"
+SNAPSHOTS = {"metadata.log.max.record.bytes.between.snapshots": "1500", "metadata.max.retention.bytes": "1"}
+
+
+def flip_name(folder, name):
+    folder.flip(0, folder.content().index(name))
+
+
+@pytest.mark.parametrize("kind", ["bit", "zeros"])
+@on_cluster()
+async def test_a_damaged_voter_waits_for_the_voter_that_has_its_records(cluster, kind):
+    await cluster.stop(cluster.nodes[2])
+    for name in ("orders", "second", "third", "fourth"):
+        await cluster.create(name, [1, 3])
+    await cluster.crash(1, 3, loses_power=False)
+    folder = cluster.folder(3, METADATA)
+    at = folder.content().index(b"orders")
+    folder.flip(0, at) if kind == "bit" else folder.change(0, lambda data: data[:at] + bytes(50) + data[at + 50 :])
+    for _ in range(2):
+        for node in (2, 3):
+            cluster.nodes[node].start()
+        await asyncio.sleep(10)
+        assert not any(cluster.nodes[each].node.quorum.raft.is_leader for each in (2, 3))
+        await cluster.crash(2, 3)
+    await cluster.boot()
+    assert all("orders" in each.quorum.cache.image.topics.by_name for each in cluster.running)
+    await cluster.until(lambda: not folder.disk.exists("/data/lost-metadata-end"), 5)
+    await cluster.crash(1)
+    await cluster.until(lambda: any(each.quorum.raft.is_leader for each in cluster.running), 20)
+
+
+@pytest.mark.parametrize("wait_s", [5, 65], ids=["beside older files", "the only one"])
+@on_cluster(settings=SNAPSHOTS)
+async def test_a_damaged_snapshot_is_replaced(cluster, wait_s):
+    await asyncio.sleep(wait_s)
+    await cluster.damage("stopped", lambda: cluster.folder(1, METADATA).flip(-1, suffix=".checkpoint"))
+    assert await cluster.put(None, b"later") == ErrorCode.NONE
+
+
+@on_cluster(1)
+async def test_a_running_node_writes_its_metadata_again(cluster):
+    flip_name(cluster.folder(1, METADATA), b"events")
+    await cluster.scrub()
+    await cluster.damage("stopped", lambda: None)
+    assert await cluster.put(None, b"later") == ErrorCode.NONE
+
+
+@on_cluster()
+async def test_a_voter_that_gets_damaged_records_makes_the_leader_check(cluster):
+    leader = cluster.controller.id
+    away = cluster.nodes[leader % 3 + 1]
+    await cluster.stop(away)
+    await cluster.create("orders", [leader])
+    flip_name(cluster.folder(leader, METADATA), b"orders")
+    await cluster.boot(away.id)
+    assert "orders" in away.node.quorum.cache.image.topics.by_name
+
+
+@on_cluster(1)
+async def test_the_only_voter_does_not_cut_off_its_topics(cluster):
+    machine, folder = cluster.nodes[1], cluster.folder(1, METADATA)
+    await cluster.stop(machine)
+    flip_name(folder, b"events")
+    damaged = folder.content()
+    machine.is_damaged = True
+    machine.start()
+    await cluster.until(lambda: machine.start_failures, 5)
+    assert "fsck --repair" in machine.start_failures[0] and folder.content() == damaged

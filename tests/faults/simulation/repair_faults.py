@@ -1,0 +1,130 @@
+"""Faults that damage running and stopped nodes, two replicas at once, and voters. Only the cluster repairs them."""
+
+from broker.metadata.raft_log import DIRECTORY_NAME
+from storage.checkpoints import LOG_START_OFFSET_CHECKPOINT, PARTITION_METADATA
+from storage.manifest import LogManifest, read_manifest
+from storage.segment import INDEX, LOG, SUFFIXES, TIME_INDEX, TRANSACTION_INDEX
+from tests.faults.simulation.check import all_replicas_of, replicas_of
+from tests.faults.simulation.damage import Damage, choose_name, damage_file
+from tests.faults.simulation.damage_faults import DamageFaults
+
+REPAIR_S = 90.0
+SEGMENT_DAMAGE = ("flip", "flip", "flip", "zeros", "cut", "delete", "delete with indexes", "index", "index", "other")
+
+
+class RepairFaults(DamageFaults):
+    async def _damage_replicas(self):
+        rng, world = self._rng, self._world
+        if not await self._settle():
+            return None
+        names = [each.topic_partition for each in replicas_of(world.brokers[0].node) if each.log.size_bytes]
+        if not names:
+            return None
+        name, damaged, taken = rng.choice(sorted(names)), [], range(0)
+        holders = [each for each in world.brokers if each.node.broker.replicas.find(*name) is not None]
+        for machine in rng.sample(holders, rng.choice((1, 2))):
+            log = machine.node.broker.replicas.find(*name).log
+            ends = [*(each.base_offset for each in log.segments[1:]), 2**62]
+            places = [
+                (segment, range(segment.base_offset, end))
+                for segment, end in zip(log.segments, ends, strict=True)
+                if segment.size and (end <= taken.start or segment.base_offset >= taken.stop)
+            ]
+            if places:
+                segment, taken = rng.choice(places)
+                await self._while_in_any_state(machine, self._damage_segment, log, segment, may_stop=not damaged)
+                damaged.append(machine)
+        if damaged and rng.random() < 0.5:
+            await self._make_leader(damaged[0], name)
+        await self._scrub(damaged)
+        return f"{name} on {damaged}" if damaged else None
+
+    async def _while_in_any_state(self, machine, damage, *arguments, may_stop=True):
+        state = self._rng.choice(("running", "killed", "stopped")) if may_stop else "running"
+        if state != "running":
+            await self._stop(machine, is_clean=state == "stopped")
+        machine.is_damaged = True
+        self._world.disk_damage_times.append(self._world.loop.now)
+        self._world.say(f"{machine} is {state}: {damage(machine.disk, *arguments)}")
+        if state != "running":
+            self._start(machine)
+
+    def _damage_segment(self, disk, log, segment):
+        rng, kind, path = self._rng, self._rng.choice(SEGMENT_DAMAGE), segment.path()
+        if not disk.exists(path) or not (data := disk.read_bytes(path)):
+            return "nothing"
+        at = rng.randrange(len(data))
+        if kind == "zeros":
+            disk.tamper(path, data[:at] + bytes(len(data[at : at + 512])) + data[at + 512 :])
+        elif kind == "cut":
+            disk.tamper(path, data[:at])
+        elif kind.startswith("delete") and segment.base_offset in self._listed_segments(disk, log):
+            for each in filter(disk.exists, map(segment.path, (LOG,) if kind == "delete" else SUFFIXES)):
+                disk.tamper(each, None)
+        elif kind == "index":
+            path = rng.choice(list(filter(disk.exists, map(segment.path, (INDEX, TIME_INDEX, TRANSACTION_INDEX)))))
+            damage_file(disk, path, rng.choice(list(Damage)), rng)
+        elif kind == "other":
+            path = f"{log.log_dir}/{LOG_START_OFFSET_CHECKPOINT}"
+            if log.failure is not None and self._listed_segments(disk, log):
+                path = rng.choice((path, f"{log.directory}/{PARTITION_METADATA}"))
+            if disk.exists(path):
+                damage_file(disk, path, rng.choice(list(Damage)), rng)
+        else:
+            kind = "flip"
+            disk.tamper(path, data[:at] + bytes([data[at] ^ 1 << rng.randrange(8)]) + data[at + 1 :])
+        return f"{kind} in {path} at {at}"
+
+    @staticmethod
+    def _listed_segments(disk, log):
+        """A segment is listed with the first checkpoint after its sync, as docs/repair.md says."""
+        return read_manifest(disk, log.log_dir)[1].get(log.topic_partition, LogManifest()).segments
+
+    async def _damage_voter(self):
+        """Afterwards the leader of the quorum may die, so that the damaged voter's vote is needed."""
+        if not await self._settle():
+            return None
+        machine = self._rng.choice(self._world.brokers)
+        await self._while_in_any_state(machine, self._damage_metadata, f"{machine.directories[0]}/{DIRECTORY_NAME}")
+        if self._rng.random() < 0.5:
+            self._kill_controller()
+        await self._scrub([machine])
+        return str(machine)
+
+    def _damage_metadata(self, disk, directory):
+        paths = [each for each in disk.file_paths(directory) if each.endswith((LOG, ".checkpoint"))]
+        path = choose_name(filter(disk.file_size, paths), self._rng)
+        damage_file(disk, path, Damage.FLIPPED, self._rng)
+        return f"flip in {path}"
+
+    async def _scrub(self, machines):
+        """One of the nodes may die in the middle of its repair."""
+        world = self._world
+        for is_last in (False, True):
+            if not await self._wait_until(lambda: all(each.is_started for each in machines), REPAIR_S):
+                world.violation(f"{machines} do not start: {[each.start_failures[-1:] for each in machines]}")
+                return
+            for machine in machines:
+                machine.scrub()
+            await world.sleep(0.01)
+            if not is_last and machines and self._rng.random() < 0.3:
+                await world.sleep(self._rng.uniform(0, 0.3))
+                await self._stop(machines[0], is_clean=False)
+                self._start(machines[0])
+            elif await self._wait_until(lambda: all(map(_is_repaired, machines)), REPAIR_S):
+                break
+            else:
+                world.violation(f"not repaired: {[each.node.broker.replicas.safeguards.listed() for each in machines]}")
+        for machine in machines:
+            world.counts["repairs"] += machine.node.broker.repairs.repairs
+            machine.is_damaged = False
+        world.replica_check.read_again()
+
+
+def _is_repaired(machine):
+    return (
+        machine.is_started
+        and not machine.node.broker.scrubber.status().is_running
+        and not machine.node.broker.repairs._cases
+        and not any(each.log.needs_repair for each in all_replicas_of(machine.node))
+    )

@@ -1,0 +1,159 @@
+"""The seeds that run regularly: the fixed set, those that found bugs, and one for each planted bug."""
+
+from __future__ import annotations
+
+import random
+from typing import Final
+
+from tests.faults.simulation.plan import (
+    BACKUPS,
+    COMBINED,
+    DAMAGED_BACKUPS,
+    ELECTIONS,
+    FOCUSED,
+    POWER,
+    QUEUES,
+    REPAIRS,
+    SCHEDULED,
+    TIERED,
+    UNRELIABLE_STORES,
+    UNRELIABLE_TIERED_STORES,
+    draw_plan,
+)
+from tests.faults.simulation.planted import PLANTED
+from tests.faults.simulation.world import Result, World
+
+SHORT: Final = (
+    4, 10, 13, 3, 9, 16, 27, 31, 39, 2003725, FOCUSED[2], QUEUES[1], QUEUES[3], SCHEDULED[1], ELECTIONS[9],
+    ELECTIONS[23], BACKUPS[0], BACKUPS[1], TIERED[2], TIERED[3], COMBINED[310], COMBINED[330], COMBINED[332],
+    DAMAGED_BACKUPS[0], UNRELIABLE_STORES[1], REPAIRS[0], REPAIRS[1],
+)  # fmt: skip
+"""In `make test-all`, and a few in `make test`. Together they have most faults and every size of a cluster."""
+FIXED: Final = (
+    *range(1, 101),
+    *FOCUSED[:30],
+    *QUEUES[:30],
+    *SCHEDULED[:30],
+    *ELECTIONS[:60],
+    *BACKUPS[:40],
+    *UNRELIABLE_STORES[:40],
+    *TIERED[:20],
+    *UNRELIABLE_TIERED_STORES[:20],
+    *COMBINED[:40],
+    *DAMAGED_BACKUPS[:40],
+    *POWER[:40],
+    *REPAIRS[:40],
+)
+"""In `make sim`."""
+
+REGRESSIONS: Final[dict[int, str]] = {
+    1726: "a leader that alone knew of its removal did not stand again, and nobody else could be elected",
+    1756: "a coordinator that was cut off and replaced told a copier a position from before",
+    2766: "a topic created while its leader's disk was full stayed without a log there",
+    6122: "a copier, fenced in the end by what its dead predecessor had sent, was followed by nobody",
+    6594: "a broker had a whole snapshot in the place of a torn log, and did not start",
+    7033: "a timer of a coordinator whose log had gone with its directory failed",
+    220254: "a power cut left the time index of an earlier start to a segment that was synced and rolled",
+    230010: "a follower whom the controller had refused while its fetch waited was never proposed again",
+    240582: "a new coordinator showed an assignment that was not committed, and the next one made it anew",
+    261267: "a topic made anew while its old log was offline had two logs in the end, and the node did not start",
+    1000358: "the checker missed that an empty group began anew as a classic one, as its first answers were lost",
+    2000300: "the checker took a member for an owner whose answer came after the end of its session",
+    2000976: "a follower that cut its log was never told the high watermark, since the divergence had carried it",
+    2002377: "a truncation was not synced, and a power cut left the removed batches behind new ones",
+    3000023: "fsck took the leader epochs of a log for damaged whose new start a crash had not let it write down",
+    3000264: "fsck took a log for damaged from which a power cut had taken records that were deleted already",
+    3000464: "the checker compared batches that a follower had below the start of its log",
+    3000629: "fsck took the leader epochs of a log for damaged that a clean stop had left as a crash had",
+    7000051: "a replica whose first segment was deleted became the leader, and raised the log start of all replicas",
+    7000073: "the only replica was renamed as stray because of a flipped bit in its topic id, and began again empty",
+    7500010: "a broker whose clock was behind deleted remote segments that the newest point needed",
+    7500021: "a damaged backup-id stopped all uploads, and so the check that would have repaired it",
+    7500249: "a proof outlived its point, which the store had lost and whose number was used again",
+    7500317: "the check of a backup did not read the producers of a remote segment, as a restore does",
+    7500434: "the manual did not say how to repair a changed cluster id, which fsck cannot notice",
+    9000002: "a voter did not start with a damaged bootstrap snapshot, which it no longer needed",
+}
+"""The seeds of fixed failures, with their causes."""
+
+CAUGHT_BY: Final = {
+    "ack-before-isr": 9,
+    "high-watermark-too-far": 12,
+    "no-truncation": 3,
+    "reads-beyond-commit": 5,
+    "vote-not-synced": 1,
+    "votes-twice": 3,
+    "votes-for-shorter-logs": 1,
+    "metadata-not-synced": 1,
+    "commits-without-majority": 2,
+    "flush-does-nothing": 1,
+    "sequence-not-checked": 5,
+    "producers-forgotten": 25,
+    "gaps-at-the-start": 1,
+    "unclean-election": 3,
+    "all-are-eligible": 1,
+    "unclean-stop-overlooked": 1,
+    "removed-replicas-eligible": 1,
+    "empty-disk-leads": 2,
+    "stale-epoch-accepted": 9,
+    "snapshot-forgets-configs": 1,
+    "coordinators-do-not-wait": 31,
+    "zombies-not-fenced": 1,
+    "epoch-not-bumped": 12,
+    "stable-offset-too-far": 1,
+    "open-transactions-forgotten": 1,
+    "followers-forget-aborts": 1,
+    "pending-offsets-shown": 2,
+    "aborted-offsets-kept": 2,
+    "undecided-compacted": 21,
+    "aborted-records-win": 1,
+    "aborts-forgotten": 1,
+    "replacements-not-synced": 1,
+    "deletions-go-at-once": 1,
+    "owners-not-awaited": 5,
+    "old-members-commit": 32,
+    "backoff-forgotten": 1,
+    "delay-halved": 1,
+    "locks-end-together": 1,
+    "holes-count-as-done": 2,
+    "dead-letters-dropped": 1,
+    "updates-forgotten": 1,
+    "snapshots-pruned": 4,
+    "deposed-leaders-write": 2,
+    "cut-without-pause": 29,
+    "compacted-range-alone": 38,
+    "expired-within-the-window": 1,
+    "live-objects-deleted": 1,
+    "epochs-not-raised": 1,
+    "proven-without-data": 1,
+    "deleted-before-copy-finished": 1,
+    "failed-upload-finished": 1,
+    "failed-copies-stay": 1,
+    "late-writes-not-awaited": 1,
+    "deleted-topics-stay": 1,
+    "follower-forgets-epochs": 1,
+    "remote-aborts-forgotten": 1,
+    "remote-metadata-not-synced": 2,
+    "lost-segments-overlooked": 6,
+    "trims-too-far": 1,
+    "offsets-belong-to-names": 1,
+}
+"""The seed that last caught each planted bug. A change to the order of events can require another seed, which `python
+-m tests.faults.simulation.search` finds."""
+SEARCHED: Final = tuple(range(1, 49))
+
+
+def run_planted(name: str, seed: int) -> Result:
+    bug = PLANTED[name]
+    plan = bug.plan(draw_plan(random.Random(seed)))
+    with bug.plant():
+        return World(seed, plan).run()
+
+
+def catch(name: str) -> Result | None:
+    """Returns a run that catches the planted bug, out of a fixed number of attempts."""
+    for seed in (CAUGHT_BY[name], *SEARCHED):
+        result = run_planted(name, seed)
+        if not result.is_good:
+            return result
+    return None

@@ -1,0 +1,41 @@
+"""The soak fails on what it is meant to find."""
+
+import pytest
+
+from tests.faults.soak.verdict import GRACE_S, false_alarms, log_alarms, trends
+
+EVENTS = [
+    {"name": "kill", "begun": 100, "at": 130, "is_fault": True},
+    {"name": "verify", "begun": 300, "at": 330, "is_fault": False},
+]
+
+
+@pytest.mark.parametrize(
+    ("at", "kind", "count"),
+    [
+        (99, "any", 1),
+        (110, "any", 0),
+        (131, "any", 0),
+        (131 + GRACE_S, "any", 1),
+        (310, "any", 1),
+        (110, "traceback", 1),
+    ],
+)
+def test_only_a_recent_fault_justifies_an_alarm(at, kind, count):
+    assert len(false_alarms([{"at": at, "source": "log", "kind": kind, "text": ""}], EVENTS)) == count
+
+
+def test_the_alarms_in_a_log():
+    lines = (
+        "WARNING node slow",
+        "ERROR   node broker 2 failed",
+        "INFO    kafka.authorizer.logger Principal = User:a is Denied operation = READ",
+        "ERROR   node failed\n    Traceback (most recent call last):",
+    )
+    log = "".join(f"2026-07-14 09:12:44.218 {line}\n" for line in lines)
+    assert [each["kind"] for each in log_alarms("node1", log)] == ["node broker N failed", "denied", "traceback"]
+
+
+def test_a_leak_differs_from_a_cache_that_fills():
+    samples = [{"at": at, "name": "node1", "memory_mb": min(at, 50), "descriptors": at} for at in range(120)]
+    assert [each.resource for each in trends(samples) if each.is_growing] == ["descriptors"]

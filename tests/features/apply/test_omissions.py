@@ -1,0 +1,103 @@
+"""`apply` and `export` say what they leave out, and a dry run writes nothing."""
+
+import pytest
+import yaml
+
+from barnabas.testing import Broker
+from commands.cluster_file import access, history
+from commands.cluster_file.declarations import read_declarations
+from commands.cluster_file.document import COMMA_HINT, NOT_EXPANDED, FileError
+from tests.features.apply.support import WITH_ACLS, Target, rows
+
+SCHEMA = """topics: {orders: {value-schema: {text: '"int"', compatibility: BACKWARD}}}"""
+
+
+@pytest.fixture(scope="module")
+def broker():
+    with Broker(WITH_ACLS | {"log.retention.hours": "-1", "message.max.bytes": "5000000"}) as broker:
+        yield broker
+
+
+@pytest.fixture
+def target(broker, tmp_path):
+    broker.reset()
+    return Target(broker.bootstrap_servers, tmp_path, broker.schema_registry_url)
+
+
+@pytest.fixture
+def read(tmp_path):
+    def read(text):
+        (tmp_path / "cluster.yaml").write_text(text)
+        return read_declarations(str(tmp_path / "cluster.yaml"))
+
+    return read
+
+
+@pytest.mark.extended
+def test_a_permission_that_was_taken_out_is_named(target):
+    target.apply("acls:\n- allow: User:shop read,write topic orders\n- allow: User:other read topic orders")
+    done = target.apply("acls:\n- allow: User:shop read topic orders", "--table")
+    assert done.code == 0 and "User:shop keeps ACLs that are not in the file: allow write topic orders;" in done.errors
+    assert "other" not in done.errors and "matches" not in done.out + done.errors
+
+
+@pytest.mark.extended
+def test_schemas_and_inherited_settings(target):
+    assert [each["kind"] for each in rows(target.apply(SCHEMA, "--dry-run"))] == ["topic", "schema", "schema"]
+    assert target.export() == "{}\n"
+    assert target.commands.text("kafka-topics --list").split() == []
+    for text in (SCHEMA, SCHEMA.replace("int", "long")):
+        assert target.apply(text).errors.startswith("Applied")
+    assert "the newer version 2 stays the latest" in target.apply(SCHEMA, "--dry-run").errors
+    done = target.commands.run(f"export{target.registry}")
+    assert "schema ids" in done.errors and "max.message.bytes=5000000" in done.errors
+    assert yaml.safe_load(done.out)["topics"]["orders"]["config"] == {"retention.ms": -1}
+
+
+@pytest.mark.long
+def test_more_acls_than_a_request_takes(target):
+    text = "acls:\n" + "".join(f"- allow: User:u{n} produce,consume topic t{n} group g{n}\n" for n in range(2100))
+    assert target.apply(text).code == 0
+    assert target.apply(text, "--dry-run")[:2] == (0, "")
+
+
+def test_denials_come_first_and_the_acls_of_the_cluster_last(read, monkeypatch):
+    monkeypatch.setattr(access, "ACLS_PER_REQUEST", 2)
+    lines = read("acls: [deny: User:a alter cluster, allow: User:b read topic t, deny: User:c read topic t]").acls
+    acls = [(pattern, entry) for line in lines for pattern, (entry,) in line.entries.items()]
+    batches = [[entry.principal for (entry,) in each.values()] for each in access.acl_batches(acls)]
+    assert batches == [["User:c"], ["User:b", "User:a"]]
+
+
+def test_a_file_with_more_entries_than_digests_is_remembered_whole(read, monkeypatch):
+    monkeypatch.setattr(history, "DIGESTS_MAX", 1)
+    wanted = read("acls: [allow: User:a read topic t, allow: User:b read topic t, allow: User:c read topic t]")
+    record = history.History(wanted, []).record(set())
+    assert record.count(",") == 1
+    assert history.History(wanted, [record]).existed == set(map(history.acls_digest, wanted.acls))
+
+
+@pytest.mark.parametrize(
+    ("text", "hint"),
+    [
+        ("topics: {a: {config: {cleanup.policy: compact,delete}}}", COMMA_HINT),
+        ("acls:\n- {allow: User:shop produce,consume topic orders}", COMMA_HINT),
+        ("topics:\n  a:\n    partitions: ${COUNT}", NOT_EXPANDED),
+        ("topics: {a: {partitions: ${COUNT}}}", NOT_EXPANDED),
+        ("topics:\n  ${STAGE}-orders:", NOT_EXPANDED),
+    ],
+)
+def test_an_error_names_its_likely_cause(read, text, hint):
+    with pytest.raises(FileError) as raised:
+        read(text)
+    assert hint in str(raised.value)
+
+
+def test_a_variable_gets_a_warning_except_in_a_schema(read):
+    (warning,) = read(SCHEMA.replace("int", "${DOC}") + "\nacls:\n- allow: User:${NAME} read topic a").warnings
+    assert f"cluster.yaml:3: {NOT_EXPANDED}" in warning
+
+
+def test_the_state_of_a_restore_in_an_old_export_is_ignored(read):
+    wanted = read("cluster: {config: {barnabas.restore.leader.epoch: 1000}}")
+    assert wanted.cluster.values == {} and "is ignored" in wanted.warnings[0]

@@ -1,0 +1,165 @@
+"""Runs the shell recipes of docs/operate.md as written, on the manual's own cluster, also with another node down.
+
+Addresses are replaced, questions are answered with --yes, waits are shortened, and systemctl is the test's own start
+and stop.
+"""
+
+import os
+import re
+import shlex
+import signal
+import subprocess
+import sys
+from contextlib import ExitStack
+
+import pytest
+
+from tests.features.cluster.documented_site import NODE_FILES, Site
+from tests.support.node import ROOT
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.extended
+
+SECTIONS = {
+    text.partition("\n")[0]: re.findall(r"^ *```sh\n(.*?)^ *```", text, re.M | re.S)
+    for text in (ROOT / "docs/operate.md").read_text().split("\n## ")
+}
+RECIPES = {
+    # The node that is down in the second run, and whether the recipe must then refuse.
+    "From one node to three": (3, True),
+    "Adding a broker": (2, True),
+    "Removing a node": (2, True),
+    "Replacing a node": (2, False),
+    "Rebalancing": (2, True),
+    "A full disk": (2, False),
+    "Records that are too large": (2, False),
+    "Restarting a node": (3, True),
+    "Upgrading": (3, True),
+}
+STARTS = ("One node", "Several nodes", "Several cores", "systemd")
+"""These start nodes, as the fixture below, the last test and tests/packaging/test_installations.py do."""
+ASKS = ("add-controller", "reassign", "rebalance", "decommission", "unregister", "delete", "trim")
+COMBINED = (
+    NODE_FILES["operate-2"]
+    + "broker.session.timeout.ms=4000\n"
+    + "".join(
+        f"{topic}.num.partitions=3\n"
+        for topic in ("offsets.topic", "transaction.state.log", "share.coordinator.state.topic")
+    )
+)
+BROKER = re.sub(r",CONTROLLER://\S+|,controller|controller.quorum.auto.*\n", "", COMBINED)
+
+
+def commands_of(section):
+    for block in SECTIONS[section]:
+        for line in block.replace("\\\n", " ").splitlines():
+            yield [word for word in shlex.split(line, comments=True) if word != "&&"]
+
+
+class Operator:
+    def __init__(self, site):
+        self.site = site
+        self.nodes = {1: site.start(COMBINED, formatting="--standalone")}
+        self.nodes |= {each: site.start(COMBINED, each, "--no-initial-controllers") for each in (2, 3)}
+        self.directory = site.directory / "node1"
+
+    def until_healthy(self, voters):
+        wait_until(lambda: self.site.run("cluster", "info").count('"role": "voter"') == voters - 1, "the voters")
+        wait_until(lambda: '"is_healthy": true' in self.site.run("cluster", "health", check=False), "health")
+
+    def follow(self, section):
+        """Returns the output of the command that has refused, or None."""
+        for words in commands_of(section):
+            if words[0] == "barnabas":
+                code, output = self.run(words[1:])
+                assert code in (0, 1) and "Traceback" not in output, output
+                if code:
+                    return output
+            elif "systemctl" in words:
+                node_id = int(words[1][len("host")]) if words[0] == "ssh" else 1
+                self.nodes[node_id].stop()
+                if {"start", "restart"} & set(words):
+                    self.nodes[node_id].log_file.unlink()
+                    self.nodes[node_id] = self.site.start(COMBINED, node_id)
+            else:
+                assert "wheels" in " ".join(words), words  # tests/packaging/test_installations.py runs these.
+        return None
+
+    def run(self, words):
+        words = [self.site.localize(word).replace("10m", "5s") for word in words]
+        words += ["--yes"] * (words[1] in ASKS and "--dry-run" not in words)
+        environment = {**os.environ, "BARNABAS_BOOTSTRAP_SERVER": self.site.bootstrap, "PYTHONPATH": str(ROOT)}
+        with subprocess.Popen(
+            [sys.executable, "-m", "barnabas", *words],
+            cwd=self.directory,
+            env=environment,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        ) as process:
+            try:
+                output, _ = process.communicate(timeout=5 if "--watch" in words else 120)
+            except subprocess.TimeoutExpired:
+                process.send_signal(signal.SIGINT)
+                output, _ = process.communicate()
+                assert "--watch" in words, f"{words} does not end: {output}"
+                return 0, output
+        return process.returncode, output
+
+
+def test_every_recipe_is_run():
+    assert {title for title, blocks in SECTIONS.items() if blocks} == {*RECIPES, *STARTS}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("has_failure", [False, True], ids=["healthy", "another node down"])
+@pytest.mark.parametrize("section", RECIPES)
+def test_a_recipe_succeeds_or_refuses_with_the_reason(tmp_path, section, has_failure):
+    down, must_refuse = RECIPES[section]
+    with ExitStack() as stack:
+        site = Site(tmp_path, stack)
+        operator = Operator(site)
+        operator.until_healthy(voters=3)
+        if section == "Removing a node":
+            operator.nodes[4] = site.start(BROKER, 4)
+        site.run("topic", "create", "old-events", "events", "-p", "4")
+        site.use_all_features("before")
+        (operator.directory / "big.json").write_text("x" * 2_000_000)
+        if section == "Adding a broker":
+            operator.nodes[4] = site.start(BROKER, 4)
+        elif section == "Replacing a node":
+            operator.nodes[4] = site.start(COMBINED, 4, "--no-initial-controllers")
+            operator.directory = site.directory / "node4"
+        if has_failure:
+            operator.nodes[down].kill()
+            wait_until(lambda: f'"fenced": [{down}]' in site.run("cluster", "health", check=False), "it is fenced")
+
+        refusal = operator.follow(section)
+
+        sys.stdout.write(f"{refusal}\n")
+        if has_failure and must_refuse:
+            assert refusal is not None and re.search(rf"(broker|controller|node)s? {down}\b", refusal, re.I)
+        else:
+            assert refusal is None
+        site.run("produce", "orders", "after")
+        assert {"plain-before", "after"} <= set(site.run("consume", "orders", "-e", "-f", "%v\n").split())
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("section", ["One node", "Several cores"])
+def test_the_recipes_that_start_a_node_alone(tmp_path, section):
+    with ExitStack() as stack:
+        site = Site(tmp_path, stack)
+        (words,) = commands_of(section)
+        port = site.bootstrap.rpartition(":")[2]
+        words = [re.sub(r"(0\.0\.0\.0|my-host\.example):9092", site.bootstrap, word) for word in words]
+        text = re.sub(r"log\.dirs=.*", "log.dirs=data\nmetrics.port=-1", NODE_FILES["operate-1"])
+        (tmp_path / "server.properties").write_text(site.localize(text))
+        quiet = {f"KAFKA_{key}_PORT": "-1" for key in ("METRICS", "CONSOLE", "GATEWAY_REGISTRY", "GATEWAY_REST")}
+        environment = {**os.environ, **quiet, "PYTHONPATH": str(ROOT)}
+        process = stack.enter_context(subprocess.Popen([sys.executable, "-m", *words], cwd=tmp_path, env=environment))
+        stack.callback(process.terminate)
+        brokers = 4 if "--processes" in words else 1
+        wait_until(lambda: f'"brokers": {brokers}' in site.run("cluster", "health", check=False), f"port {port}")
+        site.run("produce", "orders", "one")
+        assert site.run("consume", "orders", "-e", "-f", "%v") == "one"

@@ -1,0 +1,158 @@
+"""Follows docs/security.md with the page's own files and commands. Only addresses and directories are replaced."""
+
+import json
+import os
+import re
+import shutil
+import sys
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from tests.features.cluster.documented_site import CLUSTER_ID, Site
+from tests.packaging.programs import ROOT, run
+from tests.support.manual import blocks, properties, section
+from tests.support.node import NodeWithFile
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.long
+
+SERVER, ADMIN, ALICE = map(properties, blocks("security", "One node, step by step", "properties"))
+CERTIFICATES, CREATE_USER, USE = blocks("security", "One node, step by step", "sh")
+NODES = (1, 2, 3)
+
+
+class Reader:
+    """Works in one directory, which stands for all machines."""
+
+    def __init__(self, directory, stack):
+        self.site, self._stack, self.nodes = Site(directory, stack), stack, {}
+        (directory / "ops").symlink_to(ROOT / "ops")
+
+    def type(self, script, config=""):
+        script = re.sub(r"host\d\.example", "127.0.0.1", self.site.localize(script))
+        path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+        variables = {"PATH": path, "BARNABAS_COMMAND_CONFIG": config, "KAFKA_METRICS_PORT": -1}
+        return run("sh", "-ec", script, cwd=self.site.directory, **variables)
+
+    def administer(self, script):
+        return self.type(script, "admin.properties")
+
+    def write(self, name, values):
+        text = "".join(f"{key}={value}\n" for key, value in values.items())
+        (self.site.directory / f"{name}.properties").write_text(self.site.localize(text))
+
+    def write_node(self, node_id, values):
+        own = {"node.id": node_id, "log.dirs": self.site.directory / f"data{node_id}", "metrics.port": -1}
+        for key in {"listeners", "ssl.keystore.location"} & values.keys():
+            own[key] = re.sub(r"(host|node)1", rf"\g<1>{node_id}", values[key])
+        if "gateway.registry.port" in values:
+            own["gateway.registry.port"] = self.site.localize(f"host{node_id}.example:8081").partition(":")[2]
+        self.write(f"server{node_id}", values | own)
+
+    def start(self, node_id):
+        directory = self.site.directory
+        self.nodes[node_id] = NodeWithFile(directory / f"node{node_id}", directory / f"server{node_id}.properties")
+        self._stack.callback(self.nodes[node_id].kill)
+        self.nodes[node_id].spawn()
+        wait_until(lambda: "Kafka Server started" in self.nodes[node_id].log_since_start(), f"node {node_id} runs")
+
+    def start_three(self, values):
+        _, first, others, _ = blocks("operate", "Several nodes", "sh")[0].replace("CLUSTER_ID", CLUSTER_ID).splitlines()
+        for node_id in NODES:
+            self.write_node(node_id, values)
+            self.type((first if node_id == 1 else others).replace("server.", f"server{node_id}."))
+            self.start(node_id)
+        self.administer(blocks("operate", "Several nodes", "sh")[1].partition(" -b ")[0])
+
+    def check_loss_of_each_node(self):
+        for node_id in NODES:
+            self.administer(f"barnabas cluster can-stop {node_id} --wait --timeout 1m")
+            self.nodes[node_id].kill()
+            self.administer(f"barnabas topic create without-{node_id}")
+            assert "one order" in self.type(USE)
+            self.start(node_id)
+
+
+@pytest.fixture
+def reader(tmp_path):
+    with ExitStack() as stack:
+        yield Reader(tmp_path, stack)
+
+
+def on_two_hosts(port):
+    return {"bootstrap.servers": f"host1.example:{port},host2.example:{port}"}
+
+
+def test_one_node_with_acls_and_quotas(reader):
+    reader.type(CERTIFICATES)
+    reader.write_node(1, SERVER)
+    reader.write("admin", ADMIN)
+    reader.write("alice", ALICE)
+    reader.start(1)
+    reader.type(CREATE_USER)
+    assert "one order" in reader.type(USE)
+    assert "User:billing" in reader.administer(*blocks("security", "ACLs", "sh"))
+    assert "reports" in reader.administer(*blocks("security", "Quotas", "sh"))
+    assert "Nothing is wrong" in reader.administer("barnabas doctor --table")
+
+
+def test_tls_alone(reader):
+    script = blocks("security", "TLS", "sh")[0]
+    assert '"first"' in reader.type(f"trap 'kill $!; wait' EXIT\n{script}")
+
+
+def test_three_nodes_survive_the_loss_of_any_one(reader):
+    reader.type(blocks("security", "Several nodes", "sh")[0])
+    (servers,) = re.findall(r"`(bootstrap\.servers=.*?)`", section("security", "Several nodes"))
+    reader.write("admin", ADMIN | properties(servers))
+    reader.write("alice", ALICE | on_two_hosts(9092))
+    shared = {key: value for key, value in SERVER.items() if not key.startswith(("offsets.", "transaction."))}
+    reader.start_three(shared | properties(*blocks("security", "Several nodes", "properties")))
+    reader.type(CREATE_USER + USE)
+    assert '"value": "2"' in reader.administer("barnabas config get topic orders min.insync.replicas")
+    reader.check_loss_of_each_node()
+
+    reader.nodes[1].kill()
+    formatting = f"barnabas format -t {CLUSTER_ID} -c server1.properties"
+    reader.type(f"{formatting} --standalone --ignore-formatted")
+    shutil.rmtree(reader.site.directory / "data1")
+    assert "use --no-initial-controllers" in reader.type(f"! {formatting} --standalone 2>&1")
+    reader.type(f"{formatting} --no-initial-controllers")
+    reader.start(1)
+    assert "one order" in reader.type(USE)
+
+
+def test_an_open_cluster_is_secured_and_survives_the_loss_of_any_node(reader):
+    def restart_all(values):
+        for node_id in NODES:
+            reader.administer(f"barnabas cluster can-stop {node_id} --wait --timeout 1m")
+            reader.nodes[node_id].stop()
+            reader.write_node(node_id, values)
+            reader.start(node_id)
+
+    values = properties(*blocks("operate", "Several nodes", "properties")) | {"gateway.registry.port": 8081}
+    reader.write("admin", on_two_hosts(9092))
+    reader.start_three(values)
+    reader.type(blocks("security", "Several nodes", "sh")[0])
+    keys = list(SERVER)
+    for key in keys[keys.index("ssl.keystore.type") : keys.index("authorizer.class.name") + 1]:
+        values[key.replace("name.controller", "name.controllers")] = SERVER[key]
+    for block in blocks("security", "Securing an open cluster", "properties"):
+        restart_all(values := values | properties(block))
+    reader.write("admin", ADMIN | on_two_hosts(19092))
+    reader.write("alice", ALICE | on_two_hosts(9192))
+    reader.type(CREATE_USER + USE)
+    reader.administer(*blocks("security", "Securing an open cluster", "sh"))
+    reader.write("registry", properties(*blocks("gateway", "Security", "properties")))
+    values["gateway.registry.config"] = reader.site.directory / "registry.properties"
+    for key in ("listeners", "listener.security.protocol.map", "controller.listener.names"):
+        values[key] = ",".join(each for each in values[key].split(",") if not re.match(r"PLAINTEXT|CONTROLLER\b", each))
+    restart_all(values | {"super.users": values["super.users"].removesuffix(";User:ANONYMOUS")})
+    post = "curl -sS --cacert certificates/ca.pem -u registry:secret -H content-type:application/json -d @schema.json"
+    (reader.site.directory / "schema.json").write_text(json.dumps({"schema": '"int"'}))
+    for node_id in NODES:
+        response = reader.type(f"{post} https://host{node_id}.example:8081/subjects/of-{node_id}/versions")
+        assert json.loads(response).get("id") == 1, response
+    reader.check_loss_of_each_node()

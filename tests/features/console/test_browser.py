@@ -1,0 +1,413 @@
+"""The shop's console in a real Chromium: each page, and all that its scripts do."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final
+
+import pytest
+from confluent_kafka import Producer
+from playwright.sync_api import Browser, Page, Route, expect
+from starlette.routing import compile_path
+
+from client.acls import Entry, Pattern, create_acls
+from client.client import Client
+from client.groups import commit
+from client.quotas import alter_quotas
+from client.schemas.registry import Definition, Registry
+from client.topics import NewTopic
+from client.users import NewPassword, alter_passwords, describe_passwords
+from gateway.console.changes.table import CHANGES
+from gateway.console.views.records import record_at
+from gateway.console.views.table import VIEWS
+from protocol.acls import Operation, PatternType, Permission, ResourceType
+from protocol.ids import TopicPartition
+from protocol.sasl.scram import MECHANISMS
+from tests.features.console import shop
+from tests.features.console.browser import PHONE, faults, log_in, serving, tab, visit
+from tests.features.console.conftest import Served
+from tests.features.console.tour import MARKUP, ODD, RIGHT_TO_LEFT, WITH_DATA
+from tests.support.hanging_transaction import make_hanging
+from tests.support.queues import busy_queue, holding, new_queue
+from tests.support.streams_member import StreamsMember
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.extended
+
+ROWS: Final = "#records tbody tr:not(.opened)"
+FOR_EVER: Final = {"retention.ms": "-1"}
+"""The record of the transaction that hangs is from 1970."""
+USUAL: Final = ("/", "/topics", "/topics/orders", "/group", "/schema", "/transactions", "/access/acls", "/new-topic")
+USERS: Final = ("admin", "reader", "unprivileged")
+
+
+@pytest.fixture(scope="module")
+def producer(served: Served) -> Producer:
+    return Producer({"bootstrap.servers": served.bootstrap, "message.max.bytes": 2_000_000})
+
+
+@pytest.fixture(scope="module")
+def address(served: Served, producer: Producer) -> Iterator[str]:
+    with serving("registry", "-b", served.bootstrap) as registry, served.connect() as client:
+        shop.fill(client, producer, registry)
+        _add_odd_things(client, producer, registry)
+        _add_users(client)
+        _add_newer_groups(client)
+        at_work = Producer(
+            {"bootstrap.servers": served.bootstrap, "transactional.id": ODD, "transaction.timeout.ms": 900_000}
+        )
+        at_work.init_transactions(60)  # It waits until Apache Kafka has ids for producers.
+        make_hanging(served.bootstrap, "ledger", b"for ever")
+        at_work.begin_transaction()
+        at_work.produce("ledger", "at work")
+        at_work.flush()
+        with serving("console", "-b", served.bootstrap, "--schema-registry", registry) as found:
+            yield found
+
+
+def _add_odd_things(client: Client, producer: Producer, registry_url: str) -> None:
+    shop.create(client, NewTopic("odd", 1), NewTopic("ledger", 1, configs=FOR_EVER), NewTopic("news", 2))
+    for value in (MARKUP, json.dumps({MARKUP: MARKUP}), RIGHT_TO_LEFT, "x" * 1_000_000, b"\x00\xff", None, "a\tb"):
+        producer.produce("odd", value, ODD, headers=[(ODD, ODD.encode())])
+    assert producer.flush(60) == 0
+    commit(client, ODD, {TopicPartition("orders", 0): 1})
+    with Registry(registry_url) as registry:
+        registry.register(ODD, Definition(shop.payment_schema({"name": "note", "type": "string", "doc": MARKUP})))
+
+
+def _add_newer_groups(client: Client) -> None:
+    for group in ("workers", "mailers"):
+        new_queue(client, group, "payments")
+    holding(client, "workers", "payments", 3)
+    busy_queue(client, "printers", "print-jobs", MARKUP)
+    StreamsMember(client, "totals", MARKUP, "orders").take(3)
+
+
+def _add_users(client: Client) -> None:
+    for user, kind, name in (
+        ("reader", ResourceType.TOPIC, "orders"),
+        ("reader", ResourceType.GROUP, "analytics"),
+        (ODD, ResourceType.GROUP, ODD),
+    ):
+        entry = Entry(f"User:{user}", "*", Operation.READ, Permission.ALLOW)
+        create_acls(client, Pattern(kind, name, PatternType.LITERAL), [entry])
+    alter_quotas(client, {"user": ODD}, {"producer_byte_rate": 1e6})
+    for user in (*USERS, ODD):
+        alter_passwords(client, user, {MECHANISMS["SCRAM-SHA-256"]: NewPassword(f"of {user}", 4096)})
+    wait_until(lambda: ODD in describe_passwords(client))
+
+
+@pytest.fixture
+def page(browser: Browser, address: str) -> Iterator[Page]:
+    with tab(browser, address, permissions=["clipboard-read", "clipboard-write"]) as opened:
+        yield opened
+
+
+def test_the_tour_has_every_page() -> None:
+    for path in [each.path for each in VIEWS] + [each.path for each in CHANGES]:
+        assert any(compile_path(path)[0].match(each.partition("?")[0]) for each in WITH_DATA), path
+
+
+@pytest.fixture(scope="module")
+def on_desk(browser: Browser, address: str) -> Iterator[Page]:
+    with tab(browser, address) as opened:
+        yield opened
+
+
+@pytest.fixture(scope="module")
+def at_night(browser: Browser, address: str) -> Iterator[Page]:
+    with tab(browser, address, color_scheme="dark", **PHONE) as opened:
+        yield opened
+
+
+def _stops() -> Iterator[object]:
+    """Each takes two seconds, so `make long` has most of them."""
+    for screen in ("on_desk", "at_night"):
+        for each in WITH_DATA:
+            path = each.partition("?")[0]
+            marks = () if screen == "on_desk" and path in USUAL else pytest.mark.long
+            yield pytest.param(screen, each, marks=marks, id=f"{screen}-{path}")
+
+
+@pytest.mark.parametrize(("screen", "each"), list(_stops()))
+def test_a_page_has_its_data_and_no_fault(
+    served: Served, request: pytest.FixtureRequest, screen: str, each: str
+) -> None:
+    page: Page = request.getfixturevalue(screen)
+    assert WITH_DATA[each] in visit(page, each)
+    assert page.locator("main img").count() == 0
+    assert faults(page) == []
+    page.goto("about:blank")  # It would go on asking the console.
+
+
+def test_a_phone_has_the_whole_menu_and_chooses_dead_letters(at_night: Page) -> None:
+    visit(at_night, "/group/dead-letters?id=printers")
+    assert at_night.evaluate("[...document.querySelectorAll('time')].map((each) => each.getClientRects().length)") == [
+        1,
+        1,
+    ]
+    assert at_night.locator(".side nav").evaluate("(menu) => menu.scrollWidth <= menu.clientWidth")
+    at_night.get_by_role("checkbox").first.check()
+    at_night.get_by_role("button", name="Replay chosen").click()
+    expect(at_night.locator("main")).to_contain_text("This sends 1 record to")
+
+
+@pytest.mark.long
+def test_the_main_pages_work_on_a_phone_in_dark_mode(browser: Browser, address: str) -> None:
+    with tab(browser, address, color_scheme="dark", **PHONE) as page:
+        for each in ("/", "/topics", "/group?id=analytics", "/topics/odd"):
+            visit(page, each)
+            assert faults(page) == []
+        page.locator(ROWS).nth(3).tap()
+        expect(page.locator(".record")).to_contain_text("1 MB")
+        assert faults(page) == []
+
+
+def test_axe_finds_a_planted_fault(page: Page) -> None:
+    visit(page, "/new-topic")
+    page.evaluate("document.querySelector('form').append(document.createElement('input'))")
+    assert ["label:" in each for each in faults(page)] == [True]
+
+
+def test_odd_records_stay_text_and_are_copied_as_they_are(page: Page) -> None:
+    assert "مرحبا" in visit(page, "/topics/odd?from=oldest")
+    for row, text in ((0, MARKUP), (2, RIGHT_TO_LEFT), (3, "x" * 1_000_000), (6, "a\tb")):
+        page.locator(ROWS).nth(row).click()
+        page.get_by_role("button", name="Copy").first.click()
+        expect(page.get_by_role("button", name="Copied")).to_be_visible()
+        assert page.evaluate("navigator.clipboard.readText()") == text
+        page.locator(ROWS).nth(row).click()
+    assert page.locator("main img").count() == 0
+
+
+def test_older_records_follow_and_all_can_be_saved(page: Page) -> None:
+    visit(page, "/topics/orders")
+    page.get_by_text("Older").click()
+    expect(page.locator(ROWS)).to_have_count(100)
+    with page.expect_download() as download:
+        page.get_by_text("JSON lines").click()
+    assert len(Path(download.value.path()).read_text().splitlines()) == shop.ORDERS
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("kind", "text", "count"),
+    [("Text", "KRAKÓW", 100), ("Regular expression", r'"id": 1\d,', 10), ("JSON field", "customer.city=Oslo", 100)],
+)
+def test_a_search_continues_automatically(page: Page, kind: str, text: str, count: int) -> None:
+    visit(page, "/topics/orders")
+    page.get_by_label("Kind of search").select_option(label=kind)
+    page.get_by_label("Search", exact=True).fill(text)
+    page.keyboard.press("Enter")
+    expect(page.get_by_text("Everything was searched")).to_be_visible()
+    assert page.locator(ROWS).count() == count and "zone" not in page.url
+
+
+@pytest.mark.long
+def test_a_search_shows_its_progress_stops_and_resumes(page: Page) -> None:
+    held: list[Route] = []
+    page.route("**/*cursor=*", lambda route: held.append(route))
+    visit(page, "/topics/orders?q=Oslo")
+    wait_until(lambda: page.title() and held)  # Playwright handles its events during calls.
+    expect(page.locator("#more")).to_contain_text(f"of {shop.ORDERS} offsets searched")
+    with page.expect_event("requestfailed"):
+        page.get_by_role("button", name="Stop").click()
+    assert page.locator(ROWS).count() <= 50
+    held[0].abort()
+    page.unroute("**/*cursor=*")
+    page.get_by_role("link", name="Search on").click()
+    expect(page.get_by_text("Everything was searched")).to_be_visible()
+    assert page.locator(ROWS).count() == 100
+
+
+def test_live_records_come_on_top_and_the_figures_follow(page: Page, producer: Producer) -> None:
+    visit(page, "/topics/news?from=live")
+    for value in ("first", "second"):
+        producer.produce("news", value)
+        producer.flush()
+        expect(page.locator(ROWS).first).to_contain_text(value)
+    expect(page.locator("#facts")).to_contain_text("2 records")
+    page.keyboard.press("Escape")
+    expect(page.get_by_text("Go on")).to_be_visible()
+
+
+def test_lag_and_its_chart_update_automatically(page: Page, served: Served) -> None:
+    with served.connect() as client:
+        commit(client, "slow", {TopicPartition("odd", 0): 1})
+        visit(page, "/group?id=slow")
+        expect(page.locator(".now b")).to_have_text("6")
+        commit(client, "slow", {TopicPartition("odd", 0): 5})
+    expect(page.locator(".now b")).to_have_text("2")
+    page.locator(".plot svg").hover(position={"x": page.locator(".plot").evaluate("e => e.clientWidth") - 1, "y": 9})
+    expect(page.locator(".pointed")).to_contain_text("2 at ")
+
+
+def test_a_group_without_consumers_has_a_page(page: Page) -> None:
+    assert "is not a consumer group" in visit(page, "/group?id=schema-registry")
+    visit(page, "/groups?q=schema-registry")
+    expect(page.locator("#list td").nth(2)).to_have_text("0")
+
+
+@pytest.mark.long
+def test_the_console_works_with_the_keyboard_alone(page: Page) -> None:
+    visit(page, "/")
+    page.keyboard.type("gt")
+    page.wait_for_url("**/topics")
+    page.keyboard.type("/paym")
+    expect(page.locator("#list tbody tr")).to_have_count(1)
+    assert page.url.endswith("/topics?q=paym")
+    page.keyboard.press("ArrowDown")
+    page.keyboard.press("Enter")
+    page.wait_for_url("**/topics/payments")
+    page.keyboard.type("jjk")
+    page.keyboard.press("Enter")
+    expect(page.locator("#records tbody tr").nth(1)).to_contain_text("avro, schema")
+    page.keyboard.press("?")
+    expect(page.get_by_role("dialog")).to_be_visible()
+    assert faults(page) == []
+
+
+def test_the_theme_can_be_switched_and_stays(page: Page) -> None:
+    colour = "getComputedStyle(document.body).backgroundColor"
+    visit(page, "/topics")
+    light = page.evaluate(colour)
+    page.get_by_role("button", name="Theme").click()
+    visit(page, "/groups")
+    assert page.evaluate(colour) != light
+
+
+def test_a_topic_is_made_written_to_and_deleted_by_hand(page: Page) -> None:
+    visit(page, "/new-topic")
+    page.get_by_label("Name").fill("by-hand")
+    page.get_by_role("button", name="Create").click()
+    expect(page.get_by_text("There are no records here")).to_be_visible()
+    page.get_by_text("Produce").click()
+    page.get_by_label("Value", exact=True).fill("one\ntwo")
+    page.get_by_role("button", name="Write").click()
+    expect(page.get_by_text("The record was written")).to_be_attached()
+    page.get_by_text("Change and send again").click()
+    expect(page.get_by_label("Value", exact=True)).to_have_value("one\ntwo")
+    assert page.get_by_text("The record was written").count() == 0
+    page.get_by_text("Cancel").click()
+    page.get_by_text("Delete").click()
+    page.get_by_role("button", name="Delete the topic").click()
+    page.wait_for_url("**/topics")
+    assert page.get_by_text("by-hand").count() == 0
+
+
+# Schemas.
+
+
+def test_records_with_a_schema_are_searched_and_saved_as_json(page: Page) -> None:
+    for query, count in (("q=cents%3E%3D1037&by=field", 3), ("q=1012", 1), ("q=%22order%22:1%5Cd,&by=regex", 10)):
+        assert '"method":"card"' in visit(page, f"/topics/payments?{query}")
+        expect(page.get_by_text("Everything was searched")).to_be_visible()
+        assert page.locator(ROWS).count() == count
+    (line,) = page.request.get("/topics/payments/download?q=1012").text().splitlines()
+    assert json.loads(json.loads(line)["value"]) == {"order": 12, "cents": 1012, "method": "card"}
+    assert '""cents"":1012' in page.request.get("/topics/payments/download?as=csv").text()
+    assert "cents" not in page.request.get("/topics/payments/download?raw=1").text()
+
+
+@pytest.mark.long
+def test_a_record_is_written_with_a_schema(page: Page, served: Served) -> None:
+    visit(page, "/topics/orders-dead-letters/produce")
+    page.get_by_label("Form of the value").select_option("subject")
+    page.get_by_label("Schema of the value").fill("payments-value")
+    for value, text in (('{"order": 1}', "does not fit schema"), ('{"order": 1, "cents": 2}', '"method": "card"')):
+        page.get_by_label("Value", exact=True).fill(value)
+        page.get_by_role("button", name="Write").click()
+        expect(page.locator("main")).to_contain_text(text)
+    page.get_by_text("avro, schema").click()
+    expect(page.locator("h1")).to_have_text("payments-value")
+    # The record has the second message of its schema.
+    visit(page, "/topics/shipments/produce?like=0-0")
+    page.get_by_role("button", name="Write").click()
+    page.wait_for_url("**/records/0/1")
+    with served.connect() as client:
+        first, again = (record_at(client, TopicPartition("shipments", 0), offset).value for offset in (0, 1))
+    assert first == again
+
+
+@pytest.mark.long
+def test_a_schema_is_checked_before_it_is_registered(page: Page) -> None:
+    def check(schema: str, text: str) -> None:
+        page.get_by_role("textbox", name="Schema").fill(schema)
+        page.get_by_role("button", name="Check").click()
+        expect(page.locator("main")).to_contain_text(text)
+
+    visit(page, "/schemas/new")
+    page.get_by_label("Subject").fill("a/b c")
+    check('{"type": "nonsense"}', "nonsense")
+    assert page.get_by_role("button", name="Register").count() == 0
+    check(shop.payment_schema(), "first version")
+    page.get_by_role("button", name="Register").click()
+    page.get_by_text("New version").click()
+    harder = shop.payment_schema({"name": "iban", "type": "string"})
+    check(harder, "has no default")
+    assert page.get_by_role("button", name="Register").count() == 0
+    visit(page, "/schemas/level?subject=a/b+c")
+    page.get_by_label("FORWARD:").check()
+    page.get_by_role("button", name="Set").click()
+    page.get_by_text("New version").click()
+    check(harder, "is compatible")
+    assert faults(page) == []
+    page.get_by_role("button", name="Register").click()
+    expect(page.locator(".facts")).to_contain_text("2 versions")
+    page.get_by_text("Delete this version").click()
+    page.get_by_role("button", name="Delete the version").click()
+    expect(page.locator(".facts")).to_contain_text("1 version")
+    page.get_by_text("Delete", exact=True).click()
+    page.get_by_label("Delete permanently").check()
+    page.get_by_role("button", name="Delete the subject").click()
+    page.wait_for_url("**/schemas")
+    assert "a/b c" not in page.locator("main").inner_text()
+
+
+# Three users.
+
+
+@pytest.mark.long
+def test_each_of_three_users_sees_only_what_the_cluster_allows(browser: Browser, served: Served, address: str) -> None:
+    """The administrator opens each page first, so that any cache that users shared would have the secrets."""
+    secrets = {"reader": ["payments", "page-views", "ledger", "onerror", "259200000", "authorizer.class.name"]}
+    secrets["unprivileged"] = [*secrets["reader"], "orders", "analytics", "customer"]
+    with (
+        serving("console", "-b", served.for_users) as console,
+        tab(browser, console) as admin,
+        tab(browser, console) as reader,
+        tab(browser, console) as no_acls,
+    ):
+        pages = dict(zip(USERS, (admin, reader, no_acls), strict=True))
+        for user, page in pages.items():
+            assert "Log in" in visit(page, "/topics?sort=name")
+            log_in(page, f"of {user}", user)
+            assert page.url.endswith("/topics?sort=name")
+            page.goto("about:blank")
+        assert "payments" in visit(admin, "/")
+        for each in WITH_DATA:
+            if not each.startswith("/schema"):
+                assert admin.request.get(each).status == 200, each
+                for user, words in secrets.items():
+                    answer = pages[user].request.get(each)
+                    assert answer.status in (200, 400, 403, 404), (user, each)
+                    # A refusal repeats the name that the user has asked for, and a form has examples.
+                    seen = answer.text().replace("orders, orders-*", "")
+                    assert [word for word in words if word in seen and word not in each] == [], (user, each)
+        assert "analytics" in visit(reader, "/") and '"customer"' in visit(reader, "/topics/orders")
+        assert "acl allow User:reader describe topic payments" in visit(reader, "/topics/payments", 403)
+        assert "no topics yet that you may see" in visit(no_acls, "/topics")
+        for each in ("/topics/orders/download", "/topics/orders/records/0/0/value"):
+            assert (reader.request.get(each).status, no_acls.request.get(each).status) == (200, 403)
+        visit(reader, "/topics/orders/delete")
+        reader.get_by_role("button", name="Delete the topic").click()
+        expect(reader.get_by_role("alert")).to_contain_text("No right to delete topic orders")
+        assert faults(reader) == []
+        cookies = admin.context.cookies()
+        admin.get_by_role("button", name="Log out").click()
+        admin.wait_for_url("**/login")
+        assert faults(admin) == []
+        admin.context.add_cookies([{"name": each["name"], "value": each["value"], "url": console} for each in cookies])
+        assert "orders" not in visit(admin, "/topics") and "/login" in admin.url

@@ -1,0 +1,93 @@
+"""Other clusters in a real Chromium: an empty one, one with certificates and a node that is down, and a large one."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+from playwright.sync_api import Browser, expect
+
+from client.addresses import parse_addresses
+from client.client import Client
+from client.settings import settings_of
+from client.topics import NewTopic, topic_names
+from tests.features.console import shop
+from tests.features.console.browser import faults, log_in, serving, tab, visit
+from tests.features.console.conftest import Served
+from tests.features.console.tour import EMPTY, OF_TOPIC
+from tests.support.cluster import running_cluster
+from tests.support.node import running_node
+from tests.support.secured_cluster import ADMIN, PASSWORD, SecuredCluster
+from tests.support.waiting import wait_until
+
+
+@pytest.mark.long
+def test_the_console_of_an_empty_node(browser: Browser, tmp_path: Path) -> None:
+    with running_node(tmp_path, {"console.port": "0"}) as node:
+        address = wait_until(lambda: re.search(r"console is at (http://[\d.:]+)", node.log_text()))[1]
+        with tab(browser, address) as page:
+            for each, text in EMPTY.items():
+                assert text in visit(page, each), each
+                assert each not in ("/", "/topics") or faults(page) == []
+            assert "has no authorizer" in visit(page, "/access/acls")
+            assert "--schema-registry" in visit(page, "/schemas", 404)
+            assert faults(page) == []
+
+
+@pytest.mark.long
+def test_certificates_logins_over_tls_and_a_node_that_is_down(browser: Browser, tmp_path: Path) -> None:
+    with running_cluster(SecuredCluster(tmp_path / "cluster")) as cluster:
+        assert isinstance(cluster, SecuredCluster)
+        first, second, third = cluster.brokers
+        trust = {"ssl.truststore.type": "PEM", "ssl.truststore.location": str(cluster.authority.file)}
+        key = {"ssl.keystore.type": "PEM", "ssl.keystore.location": str(cluster.authority.issue(ADMIN))}
+        by_certificate = {"security.protocol": "SSL", **trust, **key}
+        for name, properties in (("own", by_certificate), ("users", {"security.protocol": "SASL_SSL", **trust})):
+            (tmp_path / name).write_text("".join(f"{key}={text}\n" for key, text in properties.items()))
+        (tmp_path / "password").write_bytes("\ufeffoffen, Sesam\r\n".encode())
+        bootstrap = re.findall(r"BROKERS://([^,]+)", first.extra["listeners"])[0]
+        with Client(parse_addresses(bootstrap), settings_of(by_certificate)) as client:
+            shop.create(client, NewTopic("safe", 3, 3), NewTopic("lonely", 3, 1))
+
+        with (
+            serving("console", "-b", first.bootstrap, "--command-config", str(tmp_path / "users")) as address,
+            tab(browser, address) as page,
+        ):
+            visit(page, "/topics")
+            log_in(page, PASSWORD, ADMIN)
+            expect(page.get_by_text("lonely")).to_be_visible()
+
+        own = ("--command-config", str(tmp_path / "own"), "--password-file", str(tmp_path / "password"))
+        with serving("console", "-b", bootstrap, *own) as address, tab(browser, address) as page:
+            assert "password of its own" in visit(page, "/topics")
+            page.get_by_label("Password").fill("wrong")
+            page.keyboard.press("Enter")
+            expect(page.get_by_role("alert")).to_contain_text("not the password")
+            log_in(page, "offen, Sesam")
+            third.kill()
+            expect(page.get_by_text("1 without a leader")).to_be_visible()
+            expect(page.get_by_text("3 not in sync")).to_be_visible()
+            for each in (*EMPTY, *(f"/topics/lonely{tab}" for tab in OF_TOPIC)):
+                visit(page, each)
+            for each, text in (("/", "critical"), ("/nodes", "fenced"), ("/topics/lonely", "Without a leader")):
+                assert text in visit(page, each)
+                assert faults(page) == []
+            first.kill()
+            second.kill()
+            expect(page.locator("#stale, #silent .problem").locator("visible=true").first).to_be_visible()
+
+
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_five_thousand_topics(browser: Browser, served: Served) -> None:
+    with served.connect() as client:
+        shop.create_many(client, 5000)
+        assert len(topic_names(client)) == 5000
+    with serving("console", "-b", served.bootstrap) as address, tab(browser, address) as page:
+        for each in (*EMPTY, *(f"/topics/topic-4999{tab}" for tab in OF_TOPIC)):
+            visit(page, each)
+            assert faults(page) == []
+        assert "5,000 topics, page 1 of 50" in visit(page, "/topics")
+        page.get_by_label("Find a topic").fill("-499")
+        expect(page.locator("#list tbody tr")).to_have_count(10)

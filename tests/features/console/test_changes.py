@@ -1,0 +1,265 @@
+"""Changes that users make through the console's forms."""
+
+from __future__ import annotations
+
+import re
+from html import unescape
+from typing import Any
+
+from confluent_kafka import Consumer, Producer
+
+from client.acls import EVERYTHING, describe_acls
+from client.groups import commit, committed
+from client.offsets import EARLIEST, LATEST, list_offsets
+from client.produce import write_record
+from client.producer import NewRecord
+from client.quotas import describe_quotas
+from client.topics import NewTopic, describe_topics, topic_names
+from gateway.console.changes.table import CHANGES
+from gateway.console.views.records import record_at
+from protocol.acls import Operation
+from protocol.ids import TopicPartition
+from protocol.records.record import Header, Record
+from tests.features.console import shop
+from tests.features.console.conftest import Served
+from tests.features.console.forms import ORIGIN, filled, send
+from tests.features.console.shop import await_leaders
+from tests.support.asgi import ask
+from tests.support.hanging_transaction import make_hanging
+from tests.support.queues import queue_with_dead_letters, reject_all
+from tests.support.waiting import wait_until
+
+
+def create(served: Served, name: str, **fields: str) -> None:
+    answer = send(served.app, "/new-topic", name=name, **fields)
+    assert (answer.status, answer.headers["location"]) == (303, f"/topics/{name}")
+    with served.connect() as client:
+        await_leaders(client, name)
+
+
+def test_a_topic_is_created_changed_and_deleted(served: Served) -> None:
+    create(served, "letters", partitions="2", policy="compact", settings="retention.ms = 90000\r\n")
+    assert "letters" in ask(served.app, "/topics").text
+    assert send(served.app, "/topics/letters/extend", partitions="3").status == 303
+    assert send(served.app, "/topics/letters/setting?key=retention.ms", value="81234").status == 303
+    settings = ask(served.app, "/topics/letters/settings").text
+    assert "81234" in settings and "compact" in settings
+    assert send(served.app, "/topics/letters/setting?key=retention.ms", value="1", unset="1").status == 303
+    assert "81234" not in ask(served.app, "/topics/letters/settings").text
+    with served.connect() as client:
+        assert len(describe_topics(client, ["letters"])[0].partitions) == 3
+        assert send(served.app, "/topics/letters/delete").headers["location"] == "/topics"
+        assert "letters" not in topic_names(client)
+    assert "letters" not in ask(served.app, "/topics").text
+
+
+def test_a_rejected_form_keeps_its_input_and_says_why(served: Served) -> None:
+    for fields, why in (
+        ({"name": "a/b"}, "a/b"),
+        ({"name": "ab", "partitions": "many"}, "is not a number of partitions"),
+        ({"name": "ab", "settings": "retention.mss=5"}, "did you mean retention.ms?"),
+        ({"name": "ab", "settings": "retention"}, "is not a setting"),
+    ):
+        answer = send(served.app, "/new-topic", **fields)
+        assert answer.status == 400 and why in answer.text
+        assert f'name="name" value="{fields["name"]}"' in answer.text
+
+
+def test_a_record_is_written_where_producers_put_its_key(served: Served) -> None:
+    create(served, "written", partitions="7")
+    producer = Producer({"bootstrap.servers": served.bootstrap, "partitioner": "murmur2_random"})
+    places: dict[str, int] = {}
+
+    def note(error: object, message: Any) -> None:
+        places[message.key().decode()] = message.partition()
+
+    for key in ("alice", "bob", "ü", "a-longer-key"):
+        producer.produce("written", "x", key, on_delivery=note)
+    producer.flush()
+    for key, partition in places.items():
+        answer = send(served.app, "/topics/written/produce", key=key, value="one\r\ntwo", headers="trace=a=b")
+        assert answer.headers["location"].startswith(f"/topics/written/records/{partition}/")
+        record = ask(served.app, answer.headers["location"]).text
+        assert "one\ntwo" in record and "trace" in record and "a=b" in record
+    like = answer.headers["location"].removeprefix("/topics/written/records/").replace("/", "-")
+    assert "one\ntwo" in ask(served.app, f"/topics/written/produce?like={like}").text
+    assert "is set to null" in send(served.app, "/topics/written/produce", value="x", **{"value-form": "null"}).text
+    assert "has no partition 7" in send(served.app, "/topics/written/produce", partition="7").text
+    assert "did you mean written?" in send(served.app, "/topics/written/produce", to="writen").text
+
+
+def test_a_record_that_is_sent_again_keeps_its_bytes(served: Served) -> None:
+    create(served, "dead-letters", partitions="1", settings="retention.ms=-1")
+    create(served, "second-try", partitions="1")
+    headers: list[Header] = [("attempt", b"\0\0\0\1"), ("a=b", None), ("trace", b"1\n2"), ("plain", b" x ")]
+    pairs = ((b"k", None), (b"", b""), (None, b"\nline\r\nend\n"), (b"\xff", b"\0\1"), (b"a\nb", "\n<ü>\t".encode()))
+    with served.connect() as client:
+        for offset, (key, value) in enumerate(pairs):
+            write_record(client, TopicPartition("dead-letters", 0), Record(0, 1, key, value, headers))
+            address = f"/topics/dead-letters/produce?like=0-{offset}"
+            assert send(served.app, address, **{**filled(served.app, address), "to": "second-try"}).status == 303
+            again = record_at(client, TopicPartition("second-try", 0), offset)
+            assert (again.key, again.value, again.headers) == (key, value, headers)
+
+
+def test_dead_letters_are_listed_and_replayed(served: Served) -> None:
+    with served.connect() as client:
+        queue_with_dead_letters(client, "senders", "mails")
+        reject_all(client, "senders", "mails", [NewRecord(None, b"hello")])
+        commit(client, "auditors", {TopicPartition("mails", 0): 0})
+        page = ask(served.app, "/group/dead-letters?id=senders").text
+        assert "Offset rejected by client." in page and "not replayed" in page
+        assert "/group/replay" not in ask(served.read_only, "/group/dead-letters?id=senders").text
+        assert "auditors" in ask(served.app, "/group/replay?id=senders").text
+        assert send(served.app, "/group/replay?id=senders").status == 303
+        assert record_at(client, TopicPartition("mails", 0), 1).value == b"hello"
+        assert "not replayed" not in ask(served.app, "/group/dead-letters?id=senders").text
+
+
+def test_a_topic_that_another_client_just_created_is_shown(served: Served) -> None:
+    assert ask(served.app, "/topics/fresh").status == 404
+    with served.connect() as client:
+        shop.create(client, NewTopic("fresh", 1))
+    assert ask(served.app, "/topics/fresh").status == 200
+
+
+def test_emptying_leaves_the_topic(served: Served) -> None:
+    create(served, "full", partitions="1")
+    send(served.app, "/topics/full/produce", value="x")
+    assert "up to 1 record" in ask(served.app, "/topics/full/empty").text
+    assert send(served.app, "/topics/full/empty").status == 303
+    partition = TopicPartition("full", 0)
+    with served.connect() as client:
+        assert [list_offsets(client, {partition: place})[partition].offset for place in (EARLIEST, LATEST)] == [1, 1]
+    create(served, "compacted", policy="compact")
+    send(served.app, "/topics/compacted/produce", key="a", value="x")
+    assert "can be trimmed" in send(served.app, "/topics/compacted/empty").text
+
+
+def test_offsets_are_set_as_they_were_shown(served: Served) -> None:
+    create(served, "read", partitions="1")
+    for _ in range(5):
+        send(served.app, "/topics/read/produce", value="x")
+    consumer = Consumer({"bootstrap.servers": served.bootstrap, "group.id": "a b&c", "auto.offset.reset": "earliest"})
+    consumer.subscribe(["read"])
+    assert len(consumer.consume(4, 30)) == 4
+    consumer.commit(asynchronous=False)
+    group, partition = "/group/offsets?id=a+b%26c", TopicPartition("read", 0)
+    assert "stop them first" in ask(served.app, f"{group}&to=start").text
+    consumer.close()
+    with served.connect() as client:
+        for place, expected in (
+            ("to=by&at=-1", 3),
+            ("to=offset&at=99", 5),
+            ("to=start", 0),
+            ("to=time&at=0s&partition=0", 5),
+        ):
+            shown = ask(served.app, f"{group}&{place}").text
+            assert f"<b>{expected}</b>" in shown
+            assert send(served.app, f"{group}&{place}").headers["location"] == "/group?id=a%20b%26c"
+            assert committed(client, "a b&c")[partition].offset == expected
+        assert send(served.app, "/group/delete?id=a+b%26c").headers["location"] == "/groups"
+        assert not committed(client, "a b&c")
+    assert "is not a number" in ask(served.app, f"{group}&to=offset&at=x&topic=read").text
+
+
+def test_a_read_only_console_has_no_forms(served: Served) -> None:
+    create(served, "seen")
+    for change in CHANGES:
+        address = change.path.replace("{topic}", "seen")
+        assert "There is no such page" in ask(served.read_only, address).text
+        assert ask(served.read_only, address, "POST", ORIGIN).status == 404
+    for address in ("/topics", "/topics/seen", "/topics/seen/settings", "/topics/seen/partitions", "/access/acls"):
+        page = ask(served.read_only, address).text
+        assert not any(word in page for word in ("New ", "Produce", "Delete", "Change", "Add partitions"))
+
+
+def test_a_form_of_another_page_changes_nothing(served: Served) -> None:
+    create(served, "kept")
+    assert (
+        ask(served.app, "/topics/kept/delete", "POST", {**ORIGIN, "cookie": "barnabas-console=x"}, b"token=x").status
+        == 403
+    )
+    assert "kept" in ask(served.app, "/topics").text
+
+
+def test_a_user_is_created_given_a_new_password_and_deleted(served: Served) -> None:
+    def is_accepted(password: str) -> bool:
+        return send(served.with_logins, "/login", user="a=b c", password=password).status == 303
+
+    assert "not the same" in send(served.app, "/access/users/new", name="a=b c", password="1", again="2").text
+    assert send(served.app, "/access/users/new", name="a=b c", password="1", again="1").status == 303
+    assert "a=b c" in ask(served.app, "/access/users").text and is_accepted("1")
+    refused = send(served.app, "/access/users/new", name="a=b c", password="secret", again="secret").text
+    assert "There is a user" in refused and "secret" not in refused
+    assert send(served.app, "/access/users/password?name=a%3Db+c", password="2", again="2").status == 303
+    wait_until(lambda: is_accepted("2"))
+    assert send(served.app, "/access/users/delete?name=a%3Db+c").status == 303
+    assert "a=b c" not in ask(served.app, "/access/users").text
+    assert ask(served.app, "/access/users/delete?name=nobody").status == 404
+
+
+def test_an_acl_is_added_and_removed_individually(served: Served) -> None:
+    def current_acls() -> set[tuple[str | None, str, str]]:
+        with served.connect() as client:
+            acls = describe_acls(client, EVERYTHING).items()
+        return {(pattern.name, pattern.pattern.name, each.operation.name) for pattern, some in acls for each in some}
+
+    for name in ("logs*", "logs"):
+        fields = {"principal": "anna", "kind": "topic", "name": name, "may-consume": "1"}
+        assert send(served.app, "/access/acls/new", **fields).status == 303
+    literal = {("logs", "LITERAL", "READ"), ("logs", "LITERAL", "DESCRIBE")}
+    assert current_acls() == literal | {("logs", "PREFIXED", "READ"), ("logs", "PREFIXED", "DESCRIBE")}
+    (address,) = (each for each in _links(served, "/access/acls", "Remove") if "prefixed" in each)
+    assert "Tick the operations" in send(served.app, address).text
+    assert send(served.app, address, **{f"may-{Operation.READ.value}": "1"}).status == 303
+    assert current_acls() == literal | {("logs", "PREFIXED", "DESCRIBE")}
+    for wrong, why in (({"host": "example.org"}, "is not an IP address"), ({"kind": "cluster"}, "is about a topic")):
+        assert why in send(served.app, "/access/acls/new", **{**fields, **wrong}).text
+
+
+def test_the_earlier_urls_of_the_acl_pages_still_work(served: Served) -> None:
+    fields = {"principal": "bookmarker", "kind": "topic", "name": "bookmarked", "may-consume": "1"}
+    assert send(served.app, "/access/rights/new", **fields).status == 303
+    (address,) = (each for each in _links(served, "/access/rights", "Remove") if "bookmarked" in each)
+    ticked = {f"may-{each.value}": "1" for each in (Operation.READ, Operation.DESCRIBE)}
+    assert send(served.app, address.replace("/acls/", "/rights/"), **ticked).status == 303
+    wait_until(lambda: "bookmarked" not in ask(served.app, "/access/rights").text)
+
+
+def test_a_quota_is_set_changed_and_removed(served: Served) -> None:
+    def quotas() -> object:
+        with served.connect() as client:
+            return describe_quotas(client, {}, is_strict=False)
+
+    fields = {"user": "anna", "default-client-id": "1", "key": "producer_byte_rate"}
+    assert "is not a size" in send(served.app, "/access/quotas/set", **fields, value="much").text
+    assert "an address alone" in send(served.app, "/access/quotas/set", **fields, value="1", ip="10.0.0.1").text
+    assert send(served.app, "/access/quotas/set", **fields, value="12345678").status == 303
+    (change,) = _links(served, "/access/quotas", "Change")
+    assert filled(served.app, change)["value"] == "12345678"
+    assert send(served.app, change, **{**filled(served.app, change), "value": "2MB"}).status == 303
+    assert quotas() == [({"user": "anna", "client-id": None}, {"producer_byte_rate": 2_000_000})]
+    assert send(served.app, *_links(served, "/access/quotas", "Remove")).status == 303
+    assert quotas() == []
+
+
+def test_only_the_transaction_that_hangs_is_aborted_past_its_coordinator(served: Served) -> None:
+    create(served, "ledger", partitions="1", settings="retention.ms=-1")
+    producer = Producer({"bootstrap.servers": served.bootstrap, "transactional.id": "at work"})
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    producer.produce("ledger", "first")
+    producer.flush()
+    make_hanging(served.bootstrap, "ledger", b"second")
+    (address,) = _links(served, "/transactions/hanging", "Abort")
+    assert ask(served.app, address.replace("offset=1", "offset=0")).status == 404
+    assert send(served.app, address).status == 303
+    assert "No transaction hangs" in ask(served.app, "/transactions/hanging").text
+    assert "Ongoing" in ask(served.app, "/transactions").text
+    assert send(served.app, "/transaction/abort?id=at+work").status == 303
+    assert "Ongoing" not in ask(served.app, "/transaction?id=at+work").text
+
+
+def _links(served: Served, address: str, text: str) -> list[str]:
+    return [unescape(each) for each in re.findall(f'href="([^"]+)">{text}<', ask(served.app, address).text)]

@@ -1,0 +1,224 @@
+"""The pages of a real node, as a browser without scripts sees them."""
+
+from __future__ import annotations
+
+import csv
+import io
+import json
+import re
+import time
+from html import unescape
+
+import pytest
+from confluent_kafka import Consumer, Producer
+from starlette.types import ASGIApp
+
+from client.addresses import parse_addresses
+from client.errors import ClientError
+from client.produce import write_record
+from client.reader import FetchConfig
+from client.records import delete_records
+from client.schemas.wire import framed
+from client.settings import Settings
+from client.topics import NewTopic
+from gateway.console.records import download
+from gateway.console.records.cursor import Cursor, Direction, Span
+from gateway.console.records.fetching import SingleFetcher
+from gateway.console.records.searching import Search
+from gateway.console.serving import console_of
+from protocol.ids import TopicPartition
+from protocol.records.record import Record
+from tests.features.console.conftest import Served
+from tests.features.console.shop import create
+from tests.support.asgi import ask
+from tests.support.registry import record_schema, running_registry
+
+ORDERS = 700
+SCRIPT = "<script>alert(1)</script>"
+
+
+@pytest.fixture(scope="module")
+def app(served: Served) -> ASGIApp:
+    with served.connect() as client:
+        create(client, NewTopic("orders", 3, configs={"retention.ms": "86400000"}), NewTopic("odd", 1))
+    producer = Producer({"bootstrap.servers": served.bootstrap, "compression.type": "lz4", "linger.ms": 5})
+    for number in range(ORDERS):
+        producer.produce("orders", f'{{"id": {number}, "total": {number / 10}}}', f"customer-{number % 50}")
+        if number % 100 == 0:
+            producer.flush()
+    for value in (SCRIPT, "x" * 900_000, "مرحبا", b"\x00\xff", None):
+        producer.produce("odd", value, SCRIPT, headers=[(SCRIPT, SCRIPT.encode())])
+    producer.flush()
+    consumer = Consumer({"bootstrap.servers": served.bootstrap, "group.id": SCRIPT, "auto.offset.reset": "earliest"})
+    consumer.subscribe(["orders"])
+    assert consumer.consume(10, 30)
+    consumer.close()
+    return served.app
+
+
+def values_in(text: str) -> list[str]:
+    return [unescape(re.sub("<.*?>", "", each)) for each in re.findall(r"<bdi>(.*)</bdi></td>\n  </tr>", text)]
+
+
+def whole(app: ASGIApp, address: str) -> list[str]:
+    """Follows the links to further records until there are none."""
+    values: list[str] = []
+    for _ in range(100):
+        answer = ask(app, address)
+        assert answer.status == 200, answer.text
+        values += values_in(answer.text)
+        link = re.search(r'href="([^"]+)" data-way', answer.text)
+        if link is None:
+            return values
+        address = unescape(link[1])
+    raise AssertionError("there is no end")
+
+
+def test_all_records_come_from_either_end(app: ASGIApp) -> None:
+    newest = whole(app, "/topics/orders")
+    assert len({*newest}) == len(newest) == ORDERS
+    assert '"id": 699' in newest[0]
+    assert {*whole(app, "/topics/orders?from=oldest")} == {*newest}
+    assert len(whole(app, "/topics/orders?from=oldest&partition=1")) < ORDERS
+
+
+def test_a_reading_begins_at_an_offset_or_a_time(app: ASGIApp) -> None:
+    everything = whole(app, "/topics/orders?partition=0&from=oldest")
+    assert whole(app, "/topics/orders?partition=0&from=offset&at=5") == everything[5:]
+    assert whole(app, "/topics/orders?partition=0&from=time&at=1h") == everything
+    assert whole(app, "/topics/orders?from=time&at=2090-01-01+10:00&zone=-05:00") == []
+    assert "is not a time" in ask(app, "/topics/orders?from=time&at=soon").text
+
+
+def test_a_search_finds_matching_records(app: ASGIApp) -> None:
+    assert len(whole(app, "/topics/orders?q=CUSTOMER-7")) == ORDERS / 50
+    assert len(whole(app, "/topics/orders?q=total%3E69.85&by=field")) == 1
+    assert len(whole(app, "/topics/orders?q=%5Ecustomer-4%5B0-4%5D%24&by=regex")) == ORDERS / 10
+    assert whole(app, "/topics/orders?q=customer-7&in=value") == []
+    assert "RE2 cannot use" in ask(app, "/topics/orders?q=%28&by=regex").text
+    assert whole(app, "/topics/orders?q=nothing-like-that") == []
+
+
+def test_markup_in_user_data_stays_text(app: ASGIApp) -> None:
+    record = ask(app, "/topics/odd/records/0/0").text
+    for text in (
+        ask(app, "/topics/odd").text,
+        record,
+        ask(app, "/groups").text,
+        ask(app, "/topics/orders/groups").text,
+    ):
+        assert "<script>" not in text and "&lt;script&gt;" in text
+    assert len(ask(app, "/topics/odd").text) < 20_000
+    assert len(ask(app, "/topics/odd/records/0/1").text) > 900_000
+
+
+def test_a_download_is_not_served_as_a_page(app: ASGIApp) -> None:
+    answer = ask(app, "/topics/odd/records/0/0/value")
+    assert (answer.text, answer.headers["content-type"]) == (SCRIPT, "application/octet-stream")
+    assert answer.headers["content-disposition"].startswith("attachment")
+    assert ask(app, "/topics/odd/records/0/0/other").status == 404
+
+
+def test_a_reading_can_be_saved(app: ASGIApp) -> None:
+    lines = ask(app, "/topics/orders/download?as=jsonl").text.splitlines()
+    assert len(lines) == ORDERS and {json.loads(line)["value"] for line in lines} == {*whole(app, "/topics/orders")}
+    assert len(ask(app, "/topics/orders/download?q=customer-7&as=jsonl").text.splitlines()) == ORDERS / 50
+    csv.field_size_limit(1_000_000)
+    rows = list(csv.reader(io.StringIO(ask(app, "/topics/odd/download?as=csv").text)))
+    assert rows[0][-3:] == ["key", "value", "headers"]
+    assert [row[3:] for row in rows[1:2]] == [[SCRIPT, SCRIPT, f"{SCRIPT}={SCRIPT}"]]
+    assert "names no field" in ask(app, "/topics/orders/download?q=x&by=field").text
+
+
+def write(client, topic, value, headers=()):
+    write_record(client, TopicPartition(topic, 0), Record(0, time.time_ns() // 1_000_000, None, value, headers))
+
+
+@pytest.mark.parametrize(("log_start", "offsets", "deleted"), [(3, [0, 3, 4], "2 records"), (6, [0], "4 records")])
+def test_a_download_continues_after_retention_and_counts_the_loss(served, monkeypatch, log_start, offsets, deleted):
+    topic, fetch = f"expiring-{log_start}", SingleFetcher.fetch
+
+    def fetch_after_retention(fetcher, number, offset):
+        if offset == 1:
+            write(client, topic, b"newer than the download")
+            delete_records(client, {TopicPartition(topic, 0): log_start})
+        return fetch(fetcher, number, offset)
+
+    monkeypatch.setattr(download, "FETCH_CONFIG", FetchConfig(partition_bytes=1))  # One batch per fetch.
+    monkeypatch.setattr(SingleFetcher, "fetch", fetch_after_retention)
+    with served.connect() as client:
+        create(client, NewTopic(topic, 1))
+        for _ in range(5):
+            write(client, topic, b"x")
+        *records, last = map(json.loads, ask(served.app, f"/topics/{topic}/download").text.splitlines())
+    assert [each["offset"] for each in records] == offsets
+    assert last == {"error": f"This download is incomplete: Up to {deleted} deleted before being read."}
+
+
+def test_a_download_fails_beyond_the_log(app, served):
+    cursor = Cursor(Direction.FORWARDS, {0: Span(3, 9)})
+    with served.connect() as client, pytest.raises(ClientError, match="truncated"):
+        list(download.lines(client, "odd", cursor, Search(), download.as_json, is_committed=False))
+
+
+def test_a_download_of_matches_says_that_values_were_not_decoded(served):
+    with served.connect() as client:
+        create(client, NewTopic("undecoded", 1))
+        for value in (b"wanted", framed(7, b"\x02")):
+            write(client, "undecoded", value)
+
+    def lines(query):
+        return ask(served.app, f"/topics/undecoded/download?{query}").text.splitlines()
+
+    match, last = map(json.loads, lines("q=wanted"))
+    assert match["value"] == "wanted"
+    assert re.search("incomplete: .* stored bytes, .* offset 1. .* no Schema Registry", last["error"])
+    assert list(csv.reader(lines("q=absent&as=csv")))[1:] == [[last["error"]]]
+    assert [json.loads(line)["offset"] for line in lines("")] == [0, 1]
+    assert lines("q=wanted&in=key") == []
+
+
+def test_a_record_links_to_its_schema_in_a_context_and_by_guid(served, tmp_path):
+    schema = {"schema": '"string"'}
+    with running_registry(tmp_path, served.bootstrap) as registry, served.connect() as client:
+        same_id = registry.register("unrelated-value", record_schema("Unrelated"))
+        assert registry.register(":.team:another-value", schema) == same_id
+        assert registry.register(":.team:linked-value", schema) == same_id
+        with_guid = {"Confluent-Accept-Unknown-Properties": "true"}
+        guid = registry.ask("GET", "/subjects/:.team:linked-value/versions/1", headers=with_guid).json["guid"]
+        create(client, NewTopic("linked", 1))
+        write(client, "linked", framed(same_id, b"\x02a"))
+        write(client, "linked", b"\x02a", [("__value_schema_id", framed(guid, b""))])
+        app = console_of(parse_addresses(served.bootstrap), Settings(), registry_url=registry.url)
+        for offset in (0, 1):
+            (link,) = re.findall(r'href="(/schema\?[^"]+)"', ask(app, f"/topics/linked/records/0/{offset}").text)
+            assert 'name="subject" value=":.team:linked-value"' in ask(app, unescape(link)).text
+
+
+def test_a_missing_record_is_reported(app: ASGIApp) -> None:
+    assert "has no record at offset 99" in ask(app, "/topics/odd/records/0/99").text
+    for address in ("/topics/odd/records/7/0", f"/topics/odd/records/0/{10**30}", f"/topics/odd/records/{10**30}/0"):
+        assert ask(app, address).status == 404
+
+
+def test_settings_are_shown_beside_the_values_they_override(app: ASGIApp) -> None:
+    text = ask(app, "/topics/orders/settings").text
+    own = text[text.index('<tr class="own">') :]
+    assert "retention.ms" in own[:200] and "86400000" in own[:300] and "604800000" in own[:500]
+
+
+def test_a_group_shows_its_lag_and_why(app: ASGIApp) -> None:
+    address = "id=%3Cscript%3Ealert%281%29%3C%2Fscript%3E"
+    assert "<h2>Lag</h2>" in ask(app, f"/group?{address}").text
+    assert "It last rebalanced" in ask(app, f"/group/explanation?{address}").text
+    assert ask(app, "/group?id=nobody").status == 404
+
+
+def test_the_nodes_are_listed(app: ASGIApp) -> None:
+    text = ask(app, "/nodes").text
+    assert "works as Apache Kafka" in text and "active controller" in ask(app, "/nodes/quorum").text
+
+
+def test_the_overview_shows_doctors_findings(app: ASGIApp) -> None:
+    assert "barnabas doctor" in ask(app, "/findings").text
+    assert "Groups by lag" in ask(app, "/").text

@@ -1,0 +1,18 @@
+"""Data directories that released versions wrote, kept to see that they open whole.
+
+`COMMIT.tar.xz` holds the data that this commit wrote: `clean/` after a stop, `killed/` after a kill, and in
+`expected.json` what clients saw then. `clean-store/` and `killed-store/` have the objects of a tiered topic. When the
+files on disk change, one more is made from a checkout of the commit before:
+
+    git worktree add --detach /tmp/before COMMIT
+    .venv/bin/python -m tests.features.upgrades.make /tmp/before
+
+`COMMIT-core.tar.xz` (`--core`) has only what every release supports. These archives contain aborted records, which the
+full ones up to cf06b05 lack.
+
+From e9c24e5 on, the full archives and the backups have the cluster file that the node applied, in `apply/`.
+
+`backups/` has a backup of each format version. `python -m tests.features.upgrades.backup CHECKOUT` adds one.
+
+`clusters/` has directories of several nodes, with metadata that a bug left behind (`stale_elr.py`).
+"""

@@ -1,0 +1,454 @@
+"""The intended differences from Apache Kafka's responses, with reasons; docs/differences.md lists them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from bench.pages import Section
+from tests.kafka.conformance.cases import Case
+
+PAGE = Path("docs/differences.md")
+
+
+def anything(_: Any) -> bool:
+    return True
+
+
+def is_(*values: Any) -> Callable[[Any], bool]:
+    return lambda value: value in values
+
+
+@dataclass(frozen=True)
+class Difference:
+    """Cases and places are regular expressions over `Case.id` and the path of a value."""
+
+    api: str
+    cases: str
+    places: str
+    what: str
+    reason: str
+    kafka: Callable[[Any], bool] = anything
+    here: Callable[[Any], bool] = anything
+    unshown: str = ""
+    """Why no case shows it."""
+    listed_under: str = ""
+    """The API in the document, if the cases of other APIs show this difference too."""
+
+    def covers(self, case: Case, where: str, expected: Any, actual: Any) -> bool:
+        return (
+            self.api in ("every API", case.api)
+            and re.search(self.cases, case.id) is not None
+            and re.search(self.places, where) is not None
+            and self.kafka(expected)
+            and self.here(actual)
+        )
+
+
+DIFFERENCES: tuple[Difference, ...] = (
+    Difference(
+        "every API",
+        "",
+        r"error_message$",
+        "More errors come with a message.",
+        "Apache Kafka often sends only the code; a message helps the user.",
+        kafka=is_(None, ""),
+        here=is_("a text"),
+    ),
+    Difference(
+        "Produce",
+        "wrong_attributes|garbage_inside|wrong_sizes",
+        r"error_code$",
+        "Records that cannot be decompressed or parsed, and unknown codecs, are INVALID_RECORD.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR.",
+        kafka=is_(-1),
+        here=is_(87),
+    ),
+    Difference(
+        "Produce",
+        "garbage_inside",
+        r"^3: |base_offset$",
+        "A record whose headers or lengths do not fit is INVALID_RECORD.",
+        "Apache Kafka does not validate the headers of uncompressed records, and stores data that no client can read.",
+    ),
+    Difference(
+        "Produce",
+        "with_a_sequence_of_an_aborted_transaction",
+        "",
+        "A batch that reuses the sequences of a completed transaction is OUT_OF_ORDER_SEQUENCE_NUMBER.",
+        "Apache Kafka treats it as a duplicate and acknowledges it. That loses records from librdkafka, which reuses "
+        "sequences if it aborts before it knows the outcome of a batch.",
+    ),
+    Difference(
+        "Produce",
+        "sequences_from_before_the_topic_was_there",
+        "",
+        "If a producer's first batch was rejected with a retriable error, its later batches get the same error until "
+        "the first is retried.",
+        "Apache Kafka accepts the second batch as the first. librdkafka then assumes that the first one was written, "
+        "and reports a lost record as delivered.",
+    ),
+    Difference(
+        "Produce",
+        "the_same_partition_twice",
+        "",
+        "If a request names a partition twice, both batches are written, with a result each.",
+        "Apache Kafka loses one of the two without an error.",
+    ),
+    Difference(
+        "CreateAcls",
+        "kinds_that_only_filters_have",
+        r"error_code$",
+        "An ACL with a pattern, operation or permission that only filters have is INVALID_REQUEST; others are created.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR for every ACL of the request.",
+        kafka=is_(-1),
+        here=is_(42),
+    ),
+    Difference(
+        "DeleteAcls",
+        "many_filters_for_all_acls",
+        r"^2: .*error_code$",
+        "A request with more than 20 filters that name neither a resource nor a user is INVALID_REQUEST.",
+        "Each such filter scans all ACLs. Apache Kafka's controller runs any number of them, and serves no other "
+        "request meanwhile.",
+        kafka=is_(0),
+        here=is_(42),
+    ),
+    Difference(
+        "AlterUserScramCredentials",
+        "without_a_password",
+        r"error_code$",
+        "An empty salted password is UNACCEPTABLE_CREDENTIAL.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR.",
+        kafka=is_(-1),
+        here=is_(93),
+    ),
+    Difference(
+        "Fetch",
+        "max_bytes_of_a_partition|max_bytes_of_the_request",
+        r"^[78]: ",
+        "A negative byte limit counts as zero, so only the first batch is returned.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR.",
+    ),
+    Difference(
+        "Fetch",
+        "isolation",
+        r"^[34]: ",
+        "An unknown isolation level counts as read_uncommitted.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR.",
+    ),
+    Difference(
+        "ListOffsets",
+        "isolation",
+        r"^(9|1\d): ",
+        "An unknown isolation level counts as read_uncommitted.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR.",
+    ),
+    Difference(
+        "Fetch",
+        "as_a_follower_that_is_none",
+        "node_endpoints",
+        "The error includes the leader's endpoint for followers too.",
+        "Apache Kafka sends it only to consumers; followers ignore it.",
+    ),
+    Difference(
+        "every API",
+        "",
+        "ShareGroupHeartbeat.*heartbeat_interval_ms$",
+        "A member of a share group that waits for its first partitions gets a short heartbeat interval.",
+        "With Apache Kafka a new group is idle for a whole heartbeat interval.",
+        kafka=is_(5000),
+        here=is_(500),
+        listed_under="ShareGroupHeartbeat",
+    ),
+    Difference(
+        "DescribeShareGroupOffsets",
+        "of_an_unknown_partition",
+        "it waits",
+        "A partition that does not exist gets an immediate response without an offset.",
+        "Apache Kafka gives the same response after half a minute of retries.",
+    ),
+    Difference(
+        "DescribeShareGroupOffsets",
+        "shapes",
+        r"\{empty groups.(group_id|topics.partitions\[\])\}",
+        "An empty group id, or a topic without partitions, has no offsets.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR.",
+    ),
+    Difference(
+        "ShareGroupHeartbeat",
+        "refused|shapes",
+        "error_code$",
+        "A member whose group no longer exists gets UNKNOWN_MEMBER_ID, and rejoins.",
+        "Apache Kafka returns GROUP_ID_NOT_FOUND, which is fatal for clients.",
+        kafka=is_(69),
+        here=is_(25),
+    ),
+    Difference(
+        "JoinGroup",
+        "protocols_twice",
+        "",
+        "If a member names a protocol twice, the first occurrence counts.",
+        "Apache Kafka lets later entries win; no client sends such a list.",
+    ),
+    Difference(
+        "Produce",
+        "without_records",
+        "it waits",
+        "A null records field is INVALID_RECORD.",
+        "Apache Kafka throws an exception and never responds.",
+    ),
+    Difference(
+        "JoinGroup",
+        "a_protocol_without_name",
+        "it waits",
+        "An empty protocol name is treated like any other.",
+        "Apache Kafka fails once the group is complete, and never responds.",
+    ),
+    Difference(
+        "WriteTxnMarkers",
+        "markers_of_no_transaction",
+        r"error_code$",
+        "A marker whose producer id, producer epoch or transaction version is -1 is INVALID_REQUEST.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR.",
+        kafka=is_(-1),
+        here=is_(42),
+    ),
+    Difference(
+        "WriteTxnMarkers",
+        "a_partition_twice",
+        "it waits",
+        "If a marker names a partition twice, it is written once.",
+        "Apache Kafka waits forever for the second write, and never responds.",
+    ),
+    Difference(
+        "AddPartitionsToTxn",
+        "of_no_transaction_at_all",
+        "it waits",
+        "A request without transactions gets an empty response.",
+        "Apache Kafka responds when the last transaction completes, and so never if there is none.",
+    ),
+    Difference(
+        "ConsumerGroupHeartbeat",
+        "a_static_consumer_joins_twice",
+        "",
+        "A static member may repeat its join under the same member id.",
+        "Apache Kafka returns UNRELEASED_INSTANCE_ID, which is fatal for a consumer whose response was lost.",
+    ),
+    Difference(
+        "InitProducerId",
+        "a_replaced_producer_during_a_transaction",
+        r"error_code$",
+        "A producer that was replaced gets PRODUCER_FENCED, also while its successor has an open transaction.",
+        "Apache Kafka aborts that transaction, and so fences the successor too.",
+    ),
+    Difference(
+        "InitProducerId",
+        "^$",
+        "^$",
+        "A producer that repeats its request after a restart of the coordinator gets the same epoch again.",
+        "Apache Kafka 4.4.0 returns PRODUCER_FENCED. The transaction log has the field that fixes it (KAFKA-20357).",
+        unshown="the cases restart no broker; tests/features/operations/test_lost_responses.py does",
+    ),
+    Difference(
+        "EndTxn",
+        "replaced_by_an_older_client",
+        r"(error_code|producer_id|producer_epoch)$",
+        "A producer of transaction.version 2 that was replaced by an older client gets PRODUCER_FENCED.",
+        "Apache Kafka treats its request as a retry and gives it its successor's epoch, so both write as one producer.",
+    ),
+    Difference(
+        "AlterConfigs",
+        "shapes_at_the_controller",
+        r"null resources\.configs\.value",
+        "Controllers reject a null value, as brokers do.",
+        "Apache Kafka's controllers treat it as a deletion; its brokers reject it without forwarding it.",
+        kafka=is_(0),
+        here=is_(42),
+    ),
+    Difference(
+        "IncrementalAlterConfigs",
+        "shapes_at_the_controller",
+        r"null resources\.configs\.value",
+        "Controllers reject a null value, as brokers do.",
+        "Apache Kafka's controllers treat it as a deletion; its brokers reject it without forwarding it.",
+        kafka=is_(0),
+        here=is_(42),
+    ),
+    Difference(
+        "CreateDelegationToken",
+        "shapes",
+        r"null owner_principal_type}\.",
+        "An owner with a name but without a type is treated like any other.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR.",
+    ),
+    Difference(
+        "SaslHandshake",
+        "secured",
+        "",
+        "Clients may re-authenticate immediately.",
+        "Apache Kafka rejects it within a second of the previous re-authentication.",
+    ),
+    Difference(
+        "DescribeConfigs",
+        "a_kind_that_does_not_exist_among_others",
+        "",
+        "An unknown resource type is an error for that resource only.",
+        "Apache Kafka rejects the whole request.",
+    ),
+    Difference(
+        "DescribeConfigs",
+        "the_broker",
+        r"configs\.(barnabas\.|console\.|gateway\.|metrics\.(port|host|names)\b|java\.|org\.apache\.kafka\.)",
+        "There are additional keys: metrics.host, metrics.port, metrics.names, keys that begin with barnabas, "
+        "console or gateway, and the Java system properties from KAFKA_OPTS.",
+        "They configure features that Apache Kafka does not have.",
+    ),
+    Difference(
+        "every API",
+        "a_group|every_key_of_brokers_in_force",
+        r"configs\.barnabas\.share\.",
+        "Groups have additional keys that begin with barnabas.share.",
+        "They set the strict limit, the backoff and the delay of [queues](queues.md).",
+        listed_under="DescribeConfigs",
+    ),
+    Difference(
+        "GetTelemetrySubscriptions",
+        "",
+        r"delta_temporality$",
+        "Clients are asked to push cumulative values, not deltas.",
+        "Prometheus expects cumulative counters.",
+        kafka=is_(True),
+        here=is_(False),
+    ),
+    Difference(
+        "AlterClientQuotas",
+        "wrong_entities",
+        "",
+        "A host name may have a quota before its address is known.",
+        "A DNS lookup would block the controller. A broker that cannot resolve the name logs it.",
+        unshown="it takes a name server",
+    ),
+    Difference(
+        "ApiVersions",
+        "a_tag_twice",
+        "",
+        "Tagged fields out of order close the connection.",
+        "It is not clear which of two is meant.",
+    ),
+    Difference(
+        "ApiVersions",
+        "unknown_version_with_an_old_header",
+        "",
+        "An unknown version gets a response regardless of the header's format.",
+        "Apache Kafka expects a flexible header with every unknown version and disconnects otherwise.",
+    ),
+    Difference(
+        "Metadata",
+        "null_name_without_id|shapes",
+        r"^1: Metadata v\d+(\.|$)|null topics\.name",
+        "A topic with neither a name nor an id is INVALID_TOPIC_EXCEPTION, and the others are as usual.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR for the whole request.",
+    ),
+    Difference(
+        "Metadata",
+        "auto_creation|made_by_asking",
+        r"topics\[0\]\.(error_code|topic_id|partitions)$",
+        "An auto-created topic is already in the first response.",
+        "Apache Kafka returns UNKNOWN_TOPIC_OR_PARTITION, and clients retry after up to a second.",
+        kafka=is_(3, b"\x00" * 16, []),
+    ),
+    Difference(
+        "DescribeTopicPartitions",
+        "an_empty_name",
+        "",
+        "An empty topic name is INVALID_TOPIC_EXCEPTION, and other topics are described as usual.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR for every topic of the request.",
+    ),
+    Difference(
+        "ConsumerGroupHeartbeat",
+        "refused|shapes",
+        "error_code$",
+        "A member whose group no longer exists gets UNKNOWN_MEMBER_ID, and rejoins.",
+        "Apache Kafka returns GROUP_ID_NOT_FOUND, which is fatal for clients.",
+        kafka=is_(69),
+        here=is_(25),
+    ),
+    Difference(
+        "StreamsGroupHeartbeat",
+        "a_lost_answer|two_members_share",
+        "_tasks$",
+        "A member gets its tasks again after a lost response, and after it has revoked tasks.",
+        "Apache Kafka sends them once. A member that misses them keeps its old ones until the next rebalance.",
+        kafka=is_(None),
+    ),
+    Difference(
+        "StreamsGroupHeartbeat",
+        "a_static_member_joins_twice",
+        "",
+        "A static member may repeat its join under the same member id.",
+        "Apache Kafka returns UNRELEASED_INSTANCE_ID, and the application shuts down.",
+    ),
+    Difference(
+        "StreamsGroupHeartbeat",
+        "an_endpoint_without_source_topics",
+        "",
+        "A member with `application.server` is told that source topics are missing, as any other member does.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR.",
+    ),
+    Difference(
+        "StreamsGroupHeartbeat",
+        "nonsense_in_a_topology|shapes",
+        "error_code$",
+        "A topology with a repeated id, a wrong index or a negative epoch is rejected as invalid.",
+        "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR.",
+        kafka=is_(-1),
+        here=is_(130, 131),
+    ),
+)
+
+
+@dataclass(frozen=True)
+class Unserved:
+    """APIs that Apache Kafka advertises on its broker or controller listeners (or both), and this node does not."""
+
+    apis: tuple[str, ...]
+    listeners: tuple[str, ...]
+    reason: str
+
+
+UNSERVED: tuple[Unserved, ...] = (
+    Unserved(
+        ("DescribeDelegationToken", "DescribeUserScramCredentials"),
+        ("controller",),
+        "Apache Kafka's controllers advertise it and then return UNKNOWN_SERVER_ERROR.",
+    ),
+)
+
+seen: set[Difference] = set()
+
+
+def excused(case: Case, where: str, expected: Any, actual: Any) -> bool:
+    for difference in DIFFERENCES:
+        if difference.covers(case, where, expected, actual):
+            seen.add(difference)
+            return True
+    return False
+
+
+def sections() -> list[Section]:
+    by_api = sorted(DIFFERENCES, key=lambda each: each.listed_under or each.api)
+    responses = [f"| {each.listed_under or each.api} | {each.what} | {each.reason} |" for each in by_api]
+    unserved = [f"| {', '.join(each.apis)} | {' and the '.join(each.listeners)} | {each.reason} |" for each in UNSERVED]
+    return [
+        Section(PAGE, "responses", "\n".join(["| API | here | why |", "|---|---|---|", *responses])),
+        Section(PAGE, "unserved", "\n".join(["| APIs | on listeners of the | why |", "|---|---|---|", *unserved])),
+    ]
+
+
+if __name__ == "__main__":
+    for section in sections():
+        section.write()

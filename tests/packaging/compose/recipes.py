@@ -1,0 +1,85 @@
+"""The recipes of docs/containers.md from the page's own text, and docker-compose.tiered.yml.
+
+Only the image's name and the host's ports are replaced.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import yaml
+
+from client.schemas.registry import Definition, Registry
+from tests.packaging.compose.cluster import console_page
+from tests.packaging.compose.engine import IMAGE, ROOT, Check, Project, docker, wait_for
+from tests.support.kafka_commands import Commands
+from tests.support.librdkafka import DEADLINE_S, producer, read_all
+from tests.support.manual import blocks
+from tests.support.ports import free_ports
+
+
+def checks() -> list[Check]:
+    return [Check("recipes/run", _run), Check("recipes/listeners", _listeners), Check("tiered", _tiered)]
+
+
+@contextmanager
+def _container(block: str) -> Iterator[str]:
+    options = re.sub(r"(127\.0\.0\.1):\d+:", r"\1::", block.partition("docker run")[2].replace("\\\n", ""))
+    name = docker("run", "--detach", *shlex.split(options)[:-1], IMAGE).strip()
+    try:
+        wait_for(lambda: docker("inspect", "-f", "{{.State.Health.Status}}", name).strip() == "healthy", "its health")
+        yield name
+    finally:
+        docker("rm", "--force", "--volumes", name)
+
+
+def _run() -> str:
+    with _container(*blocks("containers", "", "sh")) as name:
+        docker("exec", name, "barnabas", "produce", "orders", "one")
+    with _container(*blocks("containers", "The console", "sh")) as name:
+        docker("exec", name, "barnabas", "produce", "orders", "one")
+        log = subprocess.run(["docker", "logs", name], capture_output=True, text=True, check=True).stderr
+        ((port, query),) = re.findall(r"the console is at http://127.0.0.1:(\d+)/(\S+)", log)
+        assert "orders" in console_page(docker("port", name, port).strip(), f"topics{query}")
+    return "both containers are healthy, and the console opens with the key from the log"
+
+
+def _listeners() -> str:
+    port, registry_port = free_ports(2)
+    (text,) = blocks("containers", "For the host and for other containers", "yaml")
+    text = re.sub(r"(127\.0\.0\.1|localhost):9092", rf"\1:{port}", text).replace("image: barnabas", f"image: {IMAGE}")
+    content = yaml.safe_load(text)
+    kafka = content["services"]["kafka"]
+    kafka["environment"] |= {"KAFKA_GATEWAY_HOST": "0.0.0.0", "KAFKA_GATEWAY_REGISTRY_PORT": 8081}
+    kafka["ports"].append(f"127.0.0.1:{registry_port}:8081")
+    with tempfile.TemporaryDirectory() as directory:
+        (file := Path(directory) / "compose.yml").write_text(yaml.safe_dump(content))
+        with Project("listeners", file, {}) as project, Registry(f"http://127.0.0.1:{registry_port}") as registry:
+            project.compose("run", "--rm", "--no-TTY", "app")
+            assert [each.value for each in read_all(f"localhost:{port}", "orders", 1)] == [b"one"]
+            assert registry.register("orders-value", Definition('"int"')) == 1
+    return "a container writes, the host reads, and the registry works behind other published ports"
+
+
+def _tiered() -> str:
+    file = ROOT / "docker-compose.tiered.yml"
+    ports = dict(zip(("NODE_PORT", "CONSOLE_PORT", "S3_CONSOLE_PORT"), map(str, free_ports(3)), strict=True))
+    bootstrap, values = f"localhost:{ports['NODE_PORT']}", [b"%10000d" % number for number in range(500)]
+    with Project("tiered", file, ports) as project:
+        project.compose("up", "--detach", "--wait")
+        Commands(bootstrap).text(*re.findall(r"^# +barnabas (.*)", file.read_text(), re.M))
+        writer = producer(bootstrap)
+        for value in values:
+            writer.produce("events", value)
+        assert writer.flush(DEADLINE_S) == 0
+        listing = ("exec", "--no-TTY", "node", "ls", "/var/lib/barnabas/data/events-0")
+        wait_for(lambda: f"{0:020}.log" not in project.compose(*listing).split(), "the first segment is only remote")
+        assert [each.value for each in read_all(bootstrap, "events", 1)] == values
+        assert "events" in console_page(f"localhost:{ports['CONSOLE_PORT']}", "topics")
+    return f"{len(values)} records are read back, the first ones from the S3 server"
