@@ -6,7 +6,6 @@ from unittest.mock import patch
 
 import pytest
 
-from bench import backup_growth
 from broker.backup import consolidation, uploader, writer
 from broker.backup.coordinator import Coordinator
 from broker.backup.status import RetryError
@@ -14,6 +13,7 @@ from broker.replication.replica import Replica
 from protocol.messages.delete_records import DeleteRecordsRequest, DeleteRecordsResponse
 from restore.verification import verify
 from tests.support import requests_in_memory as requests
+from tests.unit.broker.backup import growth
 from tests.unit.broker.backup.cluster import BackupCluster, run
 
 pytestmark = pytest.mark.extended
@@ -332,7 +332,7 @@ async def test_a_store_that_refuses_deletions_is_reported_until_one_succeeds(clu
 @pytest.mark.parametrize("bytes_per_s", [20_000_000, 200_000])
 def test_consolidation_keeps_up_with_producers_on_every_partition(bytes_per_s):
     partitions = 100 if bytes_per_s > 1_000_000 else 10
-    *_, (state, _) = islice(backup_growth.simulate(partitions, bytes_per_s, None), 4 * writer.POINTS_PER_FULL)
+    *_, (state, _) = islice(growth.simulate(partitions, bytes_per_s), 4 * writer.POINTS_PER_FULL)
     for each in state.partitions.values():
         large_count = sum(one.size for one in each.ranges) // consolidation.SMALL_RANGE_BYTES
         assert len(each.ranges) <= large_count // 2 + writer.POINTS_PER_FULL
