@@ -142,7 +142,7 @@ def _readme_line(results: Results) -> str:
     if replicated:
         ratios = " and ".join(f"{each.ratio:.2f} on {name.partition(': ')[2]}" for name, each in replicated.items())
         return (
-            f"For a write to three replicas, the CPU time over that of {kafka_title(replicated)} is "
+            f"Relative to {kafka_title(replicated)}, the CPU time of a write to three replicas is "
             f"[{ratios}](docs/performance.md#capacity-per-core) ({_python(replicated)})."
         )
     return (
