@@ -142,7 +142,8 @@ class RemoteLogManager:
             await asyncio.sleep(pause_s)
             if interval_s > pause_s:
                 with suppress(TimeoutError):
-                    await asyncio.wait_for(self._is_round_due.wait(), interval_s - pause_s)
+                    async with asyncio.timeout(interval_s - pause_s):
+                        await self._is_round_due.wait()
 
     async def _run_round(self) -> None:
         context = self.context

@@ -147,7 +147,8 @@ class GatewayLauncher:
             self._on_exit()  # The process exits when its standard input closes.
             assert self._changing is not None
             with suppress(TimeoutError):
-                await asyncio.wait_for(asyncio.shield(self._changing), LEAVE_S)
+                async with asyncio.timeout(LEAVE_S):
+                    await asyncio.shield(self._changing)
             process.kill()
             await self._settle()
 

@@ -64,7 +64,8 @@ class KeyedExecutor:
         limit = self._limits.get(key) or self._limits.setdefault(key, _Limit(count))
         limit.users += 1
         try:
-            await (asyncio.wait_for(limit.acquire(), self._wait_s) if limit.locked() else limit.acquire())
+            async with asyncio.timeout(self._wait_s if limit.locked() else None):
+                await limit.acquire()
         except BaseException as error:
             self._leave(key, limit)
             if isinstance(error, TimeoutError):

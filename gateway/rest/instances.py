@@ -111,7 +111,8 @@ class Instance:
     async def do(self, job: Callable[[Consumer], T]) -> T:
         """Returns the result of a job. Raises its errors, or ApiError."""
         try:
-            return await asyncio.wait_for(asyncio.wrap_future(self.submit(job)), JOB_S)
+            async with asyncio.timeout(JOB_S):
+                return await asyncio.wrap_future(self.submit(job))
         except TimeoutError:
             cause = self.consumer.last_error or "its group is still rebalancing"
             raise ApiError(KAFKA_RETRIABLE_ERROR, f"The consumer has not answered in {JOB_S:g} s: {cause}") from None

@@ -93,7 +93,8 @@ class RosterSync:
                 changed.clear()
                 is_settled = await self._poll()
                 with suppress(TimeoutError):
-                    await asyncio.wait_for(changed.wait(), POLL_INTERVAL_S if is_settled else HURRIED_S)
+                    async with asyncio.timeout(POLL_INTERVAL_S if is_settled else HURRIED_S):
+                        await changed.wait()
             await seating
         finally:
             seating.cancel()

@@ -285,7 +285,6 @@ class LogCleaner:
                 logger.exception("looking for logs to compact failed")
             rest_s = min((self._clock.monotonic() - began_s) / INSPECTION_TIME_RATIO, REST_S_MAX)
             wait_s = max(self._config.log_cleaner_backoff_ms / 1000, rest_s)
-            # Not asyncio.wait_for, which can swallow a cancellation that coincides with the event.
             with suppress(TimeoutError):
                 async with asyncio.timeout(min(wait_s, IDLE_S) if self._idle else wait_s):
                     await self._has_news.wait()

@@ -178,7 +178,8 @@ def _first(*values: int | None) -> int:
 async def _delete(request: Request, caller: Caller, instance: Instance) -> Response:
     instance.end()
     with suppress(TimeoutError):  # It ends once its group lets it.
-        await asyncio.wait_for(asyncio.wrap_future(instance.ended), JOINING_S)
+        async with asyncio.timeout(JOINING_S):
+            await asyncio.wrap_future(instance.ended)
     return NO_CONTENT
 
 
