@@ -1,7 +1,7 @@
 """Keeps a quorum of one apart from an older quorum with the same cluster id.
 
 A voter that loses its disk and is formatted with `--standalone` again elects itself, with an empty log. The others
-still have its address. If they took it for their leader, they would truncate all metadata. So it refuses every voter
+still have its address. If they took it for their leader, they would truncate all metadata. So it refuses every node
 that knows its node id with another directory, without adopting or revealing an epoch. That needs no stored state, and
 so holds across restarts.
 """
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 def add_known_voters(quorum: Quorum, request: FetchRequest) -> None:
     """Unlike Vote and BeginQuorumEpoch, Kafka's Fetch does not say which directory it is meant for."""
-    if quorum.membership.is_reconfiguration_supported and quorum.is_voter:
+    if quorum.membership.is_reconfiguration_supported:
         encode_tag(request, Tag.KNOWN_VOTERS, quorum.membership.voters.keys)
 
 

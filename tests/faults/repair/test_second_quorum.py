@@ -56,3 +56,26 @@ def test_the_rebuilt_node_stops_and_the_others_keep_their_topics(starts_alone, c
         assert "orders" in first.node.quorum.cache.image.topics.by_name
 
     cluster.run(test)
+
+
+def test_a_broker_does_not_follow_the_rebuilt_node(caplog):
+    cluster = VirtualCluster(2, {})
+    first, broker = cluster.machines
+    first.reconfigure(DYNAMIC)
+    only_broker = {"process.roles": "broker", "listeners": f"PLAINTEXT://{broker.host}:9092"}
+    broker.reconfigure(DYNAMIC | only_broker | {"controller.quorum.auto.join.enable": "false"})
+    format_new_disk(first, b"1" * 16)
+    format_new_disk(broker)
+
+    async def test():
+        await requests.create(await cluster.connect(first), "orders", {})
+        await asyncio.sleep(20)
+        await cluster.stop(broker, first)
+        format_new_disk(first, b"2" * 16)
+        await cluster.start(first)
+        broker.start()
+        await asyncio.sleep(30)
+        assert b"orders" in broker.disk.read_bytes(f"/data/__cluster_metadata-0/{0:020}.log")
+        assert not broker.is_started and "does not have the directory.id that this node expects" in caplog.text
+
+    cluster.run(test)
