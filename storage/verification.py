@@ -54,6 +54,8 @@ class SegmentVerification:
         self.doubts: list[Defect] = []
         """The defects to compare with other replicas."""
         self.max_timestamp = NO_TIMESTAMP
+        self.last_epoch_start: RecordBatch | None = None
+        """The first batch with the leader epoch of the last one."""
         self.has_wrong_entries = False
         """Concerns the offset index and the time index. Like the next two, it means nothing if there are holes."""
         self.aborted: list[AbortedTransaction] = []
@@ -112,6 +114,8 @@ class SegmentVerification:
             self._doubt(
                 Defect(Evidence.OTHER_EPOCH, batch.base_offset, batch.next_offset, position, position + batch.size)
             )
+        if (start := self.last_epoch_start) is None or start.partition_leader_epoch != batch.partition_leader_epoch:
+            self.last_epoch_start = batch
         self.max_timestamp = max(self.max_timestamp, batch.max_timestamp)
         first, last = batch.base_offset - self._base_offset, batch.last_offset - self._base_offset
         # An entry by Apache Kafka may have the position of one batch, and the offset of a later one.

@@ -23,6 +23,7 @@ from protocol.extensions.files import DAMAGED_METADATA_PREFIX, LOST_METADATA_END
 from protocol.ids import OffsetAndEpoch
 from protocol.messages.control_records import SnapshotFooterRecord
 from protocol.records.batch import RecordBatch
+from raft import quorum_state
 from raft.events import METADATA_TOPIC_PARTITION, UNKNOWN_END
 from raft.log import BOOTSTRAP_SNAPSHOT_ID
 from raft.records import ControlRecord, control_records
@@ -54,11 +55,13 @@ def read_intact_snapshot(files: Files, directory: str, snapshot_id: OffsetAndEpo
     return None
 
 
-def set_damage_aside(files: Files, log_dir: str, node_id: int, *, has_other_voters: bool) -> OffsetAndEpoch | None:
-    """Returns the end that the log had before it lost records, now or at an earlier start. `has_other_voters` is what
+def set_damage_aside(
+    files: Files, log_dir: str, node_id: int, *, has_other_voters: bool, names_other_controllers: bool
+) -> OffsetAndEpoch | None:
+    """Returns the end that the log had before it lost records, now or at an earlier start. The two flags are what
     the configuration shows. Raises CorruptLogError."""
     if files.is_dir(f"{log_dir}/{METADATA_TOPIC_PARTITION}"):
-        _MetadataFiles(files, log_dir).repair(node_id, has_other_voters)
+        _MetadataFiles(files, log_dir).repair(node_id, has_other_voters, names_other_controllers)
     return _read_lost_end(files, log_dir)
 
 
@@ -81,11 +84,13 @@ class _MetadataFiles:
         self._bases = base_offsets_of(self._names)
         parsed = filter(None, map(parse_file_name, self._names))
         self._snapshots = sorted(each.snapshot_id for each in parsed if each.suffix == SUFFIX)
+        self._unconfirmed_epoch = -1
+        """The epoch of the last batch, if the batch before it has another."""
 
     def _path(self, base_offset: int) -> str:
         return f"{self._directory}/{segment.file_name(base_offset, segment.LOG)}"
 
-    def repair(self, node_id: int, has_other_voters: bool) -> None:
+    def repair(self, node_id: int, has_other_voters: bool, names_other_controllers: bool) -> None:
         files, damaged, records, start_offset = self._files, [], None, 0
         for snapshot_id in reversed(self._snapshots):
             if (records := read_intact_snapshot(files, self._directory, snapshot_id)) is not None:
@@ -100,11 +105,18 @@ class _MetadataFiles:
         intact_end, is_broken, is_unwritten = self._find_intact_end(needed, start_offset)
         lost = find_lost_segments(files, self._directory, self._names, start_offset, is_clean=True)
         is_end_lost = any(each >= max(self._bases, default=0) for each in lost)
-        if not (damaged or is_broken or lost):
+        if (election := self._read_election()) is not None:
+            # The checksum does not cover a batch's epoch, but a node stores each epoch before it appends in it.
+            is_end_lost |= self._unconfirmed_epoch > election.epoch
+        if not (damaged or is_broken or lost or is_end_lost):
             return
         later, records = self._read_rest(needed, intact_end, records or [])
         voters = [each.voters for each in records if each.voters is not None]
-        has_other_voters |= bool(voters) and voters[-1].ids != [node_id]
+        if voters:
+            has_other_voters |= voters[-1].ids != [node_id]
+        elif damaged:  # The voters were only in that snapshot.
+            was_follower = election is not None and election.leader_id not in (None, node_id)
+            has_other_voters |= names_other_controllers or was_follower
         is_brief = not later or later[-1].max_timestamp - later[0].max_timestamp <= UNSYNCED_MS_MAX
         is_torn = not later or (is_unwritten and not lost and (is_brief or not has_other_voters))
         is_redundant = all(0 < each.offset <= intact_end for each in damaged)
@@ -135,7 +147,14 @@ class _MetadataFiles:
                 data = file.pread(min(hole.end_position - hole.position, 1 << 20), hole.position)
                 return hole.start_offset, True, _UNWRITTEN in data or hole.end_position == file.size()
             offset = check.next_offset
+            if (batch := check.last_epoch_start) is not None:
+                self._unconfirmed_epoch = batch.partition_leader_epoch if batch.next_offset == offset else -1
         return offset, False, False
+
+    def _read_election(self) -> quorum_state.ElectionState | None:
+        with suppress(FileNotFoundError, quorum_state.QuorumStateError):
+            return quorum_state.decode(self._files.read_bytes(f"{self._directory}/{quorum_state.FILE_NAME}"))
+        return None
 
     def _read_rest(
         self, bases: list[int], offset: int, records: list[ControlRecord]

@@ -36,6 +36,7 @@ from raft.events import MAX_BATCH_SIZE_BYTES, METADATA_TOPIC_PARTITION
 from raft.log import Buffer, EpochStart, LogOutline, NoSpaceError
 from raft.snapshots import (
     DELETED_SUFFIX,
+    SnapshotError,
     file_name,
     read_last_contained_timestamp,
 )
@@ -276,7 +277,10 @@ class KafkaMetadataLog:
     def _timestamp_of(self, snapshot_id: OffsetAndEpoch) -> int:
         if snapshot_id not in self._timestamps:
             reader = SnapshotFileReader(self._log.files, self._log.directory, snapshot_id)
-            self._timestamps[snapshot_id] = read_last_contained_timestamp(reader)
+            try:
+                self._timestamps[snapshot_id] = read_last_contained_timestamp(reader)
+            except SnapshotError:  # The node does not need an older snapshot, and the scrubber removes it.
+                return self._log.files.modified_ms(f"{self.directory}/{file_name(snapshot_id)}")
         return self._timestamps[snapshot_id]
 
     def _log_bytes_between(self, start_offset: int, end_offset: int) -> int:

@@ -148,7 +148,13 @@ class QuorumMember:
         directory = config.metadata_log_dir
         has_other_voters = not config.is_controller or len(config.controller_quorum_voters) > 1
         lost_end = await executor.run(
-            lambda: set_damage_aside(files, directory, config.node_id, has_other_voters=has_other_voters)
+            lambda: set_damage_aside(
+                files,
+                directory,
+                config.node_id,
+                has_other_voters=has_other_voters,
+                names_other_controllers=len(config.controller_quorum_bootstrap_servers) > 1,
+            )
         )
         self.metadata_log = metadata_log = await executor.run(
             lambda: KafkaMetadataLog.open(files, directory, _log_config(config), now_ms=clock.wall_ms)

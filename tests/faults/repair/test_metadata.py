@@ -5,6 +5,7 @@ import asyncio
 import pytest
 
 from protocol.errors import ErrorCode
+from protocol.records.batch import iter_batches
 from tests.faults.repair.cluster import on_cluster
 
 METADATA = "__cluster_metadata"
@@ -75,3 +76,29 @@ async def test_the_only_voter_does_not_cut_off_its_topics(cluster):
     machine.start()
     await cluster.until(lambda: machine.start_failures, 5)
     assert "fsck --repair" in machine.start_failures[0] and folder.content() == damaged
+
+
+@on_cluster()
+async def test_a_changed_epoch_in_the_last_batch_does_not_reach_the_quorum(cluster):
+    def change():
+        folder = cluster.folder(1, METADATA)
+        folder.flip(0, list(iter_batches(folder.content()))[-1].position + 14, mask=4)
+
+    await cluster.damage("stopped", change)
+    assert all(each.quorum.raft.leader_and_epoch.epoch < 1024 for each in cluster.running)
+
+
+@on_cluster(1, {"metadata.log.max.record.bytes.between.snapshots": "1500"})
+async def test_a_node_starts_with_a_damaged_older_snapshot(cluster):
+    for number in range(20):
+        await cluster.create(f"topic-{number}", [1])
+    folder = cluster.folder(1, METADATA)
+
+    def change():
+        for number in range(len(folder.files(".checkpoint")) - 1):
+            folder.change(number, lambda data: bytes(len(data)), suffix=".checkpoint")
+
+    assert len(folder.files(".checkpoint")) > 2
+    await cluster.damage("stopped", change)
+    await asyncio.sleep(70)
+    assert await cluster.put(None, b"later") == ErrorCode.NONE

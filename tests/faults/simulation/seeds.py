@@ -73,6 +73,8 @@ REGRESSIONS: Final[dict[int, str]] = {
     7500317: "the check of a backup did not read the producers of a remote segment, as a restore does",
     7500434: "the manual did not say how to repair a changed cluster id, which fsck cannot notice",
     9000002: "a voter did not start with a damaged bootstrap snapshot, which it no longer needed",
+    9000269: "a voter took itself for the only one, because the voters were in its damaged snapshot",
+    9000296: "a broker believed a flipped leader epoch in its last batch of metadata, and followed no controller",
 }
 """The seeds of fixed failures, with their causes."""
 
