@@ -22,7 +22,7 @@ from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsR
 from protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.messages.produce import ProduceRequest, ProduceResponse
-from protocol.records.batch import RecordBatch, iter_batches
+from protocol.records.batch import HEADER_BYTES, RecordBatch, iter_batches
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
 from protocol.schema import Message, UnsupportedVersionError
@@ -92,6 +92,7 @@ class Client:
         self.is_stopping = False
         self.request_timeout_s = 8.0
         self.expects_damage = False
+        self.changed_headers: set[bytes] = set()
         """Whether faults may damage batches. It then asks again for a batch with a wrong checksum."""
 
     def peer(self, host: str, port: int = BROKER_PORT) -> Peer:
@@ -192,9 +193,13 @@ class Client:
         return answer
 
     def intact(self, records: Any) -> bytes:
-        """Returns the fetched batches, up to the first in which a client would notice damage."""
+        """Returns the fetched batches, up to the first in which a client would notice damage, or whose offset a
+        fault has changed: a broker serves that until it is scrubbed (docs/repair.md)."""
         data = bytes(records or b"")
-        return b"".join(each.buffer for each in valid_batches(data)) if self.expects_damage else data
+        batches = takewhile(
+            lambda each: bytes(each.buffer[:HEADER_BYTES]) not in self.changed_headers, valid_batches(data)
+        )
+        return b"".join(each.buffer for each in batches) if self.expects_damage else data
 
     def heard_of(self, partition: int, epoch: int) -> None:
         """Records a leader epoch learned from another source, which makes the leaders of earlier epochs stale."""

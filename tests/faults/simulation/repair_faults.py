@@ -1,10 +1,13 @@
 """Faults that damage running and stopped nodes, two replicas at once, and voters. Only the cluster repairs them."""
 
 from broker.metadata.raft_log import DIRECTORY_NAME
-from storage.checkpoints import LOG_START_OFFSET_CHECKPOINT, PARTITION_METADATA
+from fsck.repairs.checkpoints import read_offsets
+from protocol.records.batch import HEADER_BYTES
+from storage.checkpoints import LOG_START_OFFSET_CHECKPOINT, PARTITION_METADATA, RECOVERY_POINT_CHECKPOINT
 from storage.manifest import LogManifest, read_manifest
 from storage.segment import INDEX, LOG, SUFFIXES, TIME_INDEX, TRANSACTION_INDEX
 from tests.faults.simulation.check import all_replicas_of, replicas_of
+from tests.faults.simulation.clients import valid_batches
 from tests.faults.simulation.damage import Damage, choose_name, damage_file
 from tests.faults.simulation.damage_faults import DamageFaults
 
@@ -32,7 +35,12 @@ class RepairFaults(DamageFaults):
             ]
             if places:
                 segment, taken = rng.choice(places)
-                await self._while_in_any_state(machine, self._damage_segment, log, segment, may_stop=not damaged)
+                stored, _ = read_offsets(machine.disk, f"{log.log_dir}/{RECOVERY_POINT_CHECKPOINT}")
+                state = await self._while_in_any_state(
+                    machine, self._damage_segment, log, segment, may_stop=not damaged
+                )
+                if state == "killed" and taken.stop > stored.get(name, 0):
+                    taken = range(taken.start, ends[-1])  # Recovery takes it for a torn write, and cuts the log there.
                 damaged.append(machine)
         if damaged and rng.random() < 0.5:
             await self._make_leader(damaged[0], name)
@@ -48,6 +56,7 @@ class RepairFaults(DamageFaults):
         self._world.say(f"{machine} is {state}: {damage(machine.disk, *arguments)}")
         if state != "running":
             self._start(machine)
+        return state
 
     def _damage_segment(self, disk, log, segment):
         rng, kind, path = self._rng, self._rng.choice(SEGMENT_DAMAGE), segment.path()
@@ -72,7 +81,13 @@ class RepairFaults(DamageFaults):
                 damage_file(disk, path, rng.choice(list(Damage)), rng)
         else:
             kind = "flip"
-            disk.tamper(path, data[:at] + bytes([data[at] ^ 1 << rng.randrange(8)]) + data[at + 1 :])
+            changed = data[:at] + bytes([data[at] ^ 1 << rng.randrange(8)]) + data[at + 1 :]
+            batches = list(valid_batches(changed))
+            for batch in (each for each in batches if 0 <= at - each.position < 8):
+                if _are_in_order(batches, log, segment):
+                    return "nothing"  # It has moved within a gap of compaction, which docs/repair.md names as a limit.
+                self._world.changed_headers.add(bytes(batch.buffer[:HEADER_BYTES]))
+            disk.tamper(path, changed)
         return f"{kind} in {path} at {at}"
 
     @staticmethod
@@ -128,3 +143,15 @@ def _is_repaired(machine):
         and not machine.node.broker.repairs._cases
         and not any(each.log.needs_repair for each in all_replicas_of(machine.node))
     )
+
+
+def _are_in_order(batches, log, segment):
+    end = next(
+        (each.base_offset for each in log.segments if each.base_offset > segment.base_offset), log.log_end_offset
+    )
+    offsets = [
+        segment.base_offset,
+        *(offset for each in batches for offset in (each.base_offset, each.next_offset)),
+        end,
+    ]
+    return offsets == sorted(offsets)

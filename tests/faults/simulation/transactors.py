@@ -98,6 +98,7 @@ class TransactorLineage(Lineage):
         producer = self.make_producer(life, LEDGER)
         consumer = Client(*self.part_of(life), topic=LEDGER, life=life)
         consumer.expects_damage = self.expects_damage
+        consumer.changed_headers = self.changed_headers
         if isinstance(self._youngest, Transactor):
             self._positions = self._youngest.positions
         return Transactor(producer, consumer, self._recorder, self._positions)

@@ -223,6 +223,7 @@ class World:
         if self.backup_check is not None:
             self.checks.append(self.backup_check)
             self.store = self.backup_check.store
+        self.changed_headers: set[bytes] = set()
         self.disk_damage_times: list[float] = []
         self.proven_check = ProvenBackupCheck(self) if self.plan.has_backup and self.plan.is_combined else None
         if self.proven_check is not None:
@@ -473,6 +474,7 @@ class World:
         rng = random.Random(self.rng.randrange(1 << 60))
         client = kind(self.loop, name, f"10.0.1.{number}", rng, hosts, **options)
         client.expects_damage = self.plan.is_combined
+        client.changed_headers = self.changed_headers
         self.clients.append(client)
         return client
 
