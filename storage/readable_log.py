@@ -64,6 +64,10 @@ class ReadableLog:
     """The last offsets that were found missing, on evidence that is too weak for a hole."""
     missing_until = 0
     """That matters until the log start offset has reached this."""
+    shared_gaps: frozenset[int] = frozenset()
+    """The segments before which all replicas skip offsets, as after compaction or an accepted loss."""
+    _last_check = (-1, 0)
+    """The offset that `check_last_read` saw last, and how often in a row."""
     last_read_offset: int | None = None
     """Where a reader last began that is behind the latest appends. It may have stopped at a wrong checksum."""
     on_suspicion: Callable[[TopicPartition, int], None] | None = None
@@ -89,7 +93,8 @@ class ReadableLog:
         self.missing = Defect(evidence, start_offset, end_offset)
 
     def _note_gap(self, start_offset: int, end_offset: int) -> None:
-        if not self.config.is_compacted and start_offset >= (self.first_dirty_offset or 0):
+        is_compacted = self.config.is_compacted or start_offset < (self.first_dirty_offset or 0)
+        if not is_compacted and end_offset not in self.shared_gaps:
             self.note_missing(Evidence.GAP, start_offset, end_offset)
             self.suspect(start_offset)
 
@@ -273,6 +278,10 @@ class ReadableLog:
             with suppress(OSError, ApiError, StorageError):  # The readers get these errors too.
                 found = self.read(offset, CHUNK_BYTES, max_offset=self.log_end_offset)
                 self.check_batches(found, found.read())
+            count = self._last_check[1] + 1 if self._last_check[0] == offset else 1
+            if count == 2:
+                self.suspect(offset)  # A reader may discard a whole response, of which only the beginning was checked.
+            self._last_check = offset, count
             self.last_read_offset = None
 
     def aborted_transactions(self, start_offset: int, upper_bound_offset: int) -> list[AbortedTransaction]:

@@ -150,6 +150,16 @@ class LogRepair:
             old.close()
         segment.holes = tuple(holes)
 
+    async def compare_gap(self, peers: Peers) -> None:
+        """A new replica does not know that its topic was once compacted."""
+        log, gap = self._log, self._log.missing
+        if gap is not None and gap.evidence is Evidence.GAP and await peers.all_skip(gap.start_offset, gap.end_offset):
+            log.shared_gaps = frozenset(
+                each for each in (*log.shared_gaps, gap.end_offset) if each > log.log_start_offset
+            )
+            if log.missing == gap:
+                log.missing = None
+
     # Filling.
 
     async def fill_holes(self, peers: Peers) -> str:

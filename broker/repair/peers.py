@@ -92,6 +92,14 @@ class Peers:
             if offset <= end_offset:
                 yield batches
 
+    async def all_skip(self, start_offset: int, end_offset: int) -> bool:
+        """Returns whether there are other replicas, and each confirms that it has no batch in this range."""
+        try:
+            responses = [await self._fetch(each, start_offset, 1) for each in self.ids]
+        except NoSourceError:
+            return False
+        return bool(responses) and all(int.from_bytes(each[:8]) >= end_offset for each in responses)
+
     async def _find_end_of_damage(self, broker_id: int, start_offset: int, end_offset: int) -> int:
         """No response tells where a hole ends, so this is an exponential search."""
         bad, good, step = start_offset, end_offset, 1

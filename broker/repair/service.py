@@ -63,6 +63,7 @@ class RepairService:
         """The offsets that followers were asking for at the last survey, although there are records."""
         self._read: dict[TopicPartition, None] = {}
         """The logs whose last read is to be checked, in order."""
+        self._gaps: set[tuple[TopicPartition, int]] = set()
         self._missing: dict[str, str] = {}
         self._is_stopped = False
         self.repairs = 0
@@ -115,6 +116,7 @@ class RepairService:
     async def survey(self) -> None:
         """Finds the logs that were loaded with holes, and the offsets that a follower or consumer does not get past."""
         manager, lagging, missing = self._manager, set(), {}
+        gaps: set[tuple[TopicPartition, int]] = set()
         now_s, slicer = manager.clock.monotonic(), TimeSlicer(manager.clock)
         self._checked_until_s = {key: until_s for key, until_s in self._checked_until_s.items() if until_s > now_s}
         while manager.directories.damaged:
@@ -123,7 +125,14 @@ class RepairService:
         for replica in list(manager):
             log, name = replica.log, replica.topic_partition
             if log.missing is not None and log.log_start_offset < log.missing_until:
-                missing[str(name)] = f"this replica lacks {log.missing}"
+                is_comparable = log.missing.evidence is Evidence.GAP and not replica.state.is_single
+                if is_comparable:
+                    gaps.add((name, log.missing.end_offset))
+                    if replica not in self._cases:
+                        self.request(replica)
+                # A gap is reported if the other replicas have not confirmed it since the last survey.
+                if not is_comparable or (name, log.missing.end_offset) in self._gaps or str(name) in self._missing:
+                    missing[str(name)] = f"this replica lacks {log.missing}"
             if log.last_read_offset is not None:
                 self._read[name] = None
             for follower in replica.state.followers.values():
@@ -134,6 +143,7 @@ class RepairService:
                         log.suspect(offset)
             await slicer.pause()
         self._lagging, self._missing = lagging, missing
+        self._gaps = gaps
         for replica, case in self._cases.items():
             self._place_leadership(replica, case)
         self._report()
@@ -189,6 +199,7 @@ class RepairService:
                 return
             with closing(Peers(self._manager, replica)) as peers:
                 case.problem = await repair.fill_holes(peers)
+                await repair.compare_gap(peers)
             # The followers cannot get past damage in a batch that only the leader has.
             is_uncommitted = any(each.end_offset > log.high_watermark for each in log.holes)
             case.is_local_problem = peers.is_denied or (is_uncommitted and case.failures > 2)

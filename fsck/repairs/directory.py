@@ -365,7 +365,9 @@ class _Planner:
     def _plan_checkpoints(self, path: str, report: DirectoryReport, gone: Collection[TopicPartition]) -> None:
         planned = {each.topic_partition for each in self._logs[path]}
         lost = [each for each in self._lost_logs(path, report) if each.topic_partition not in planned]
-        ends = {name: log.end_offset for name, log in report.logs.items()}
+        # The node needs the entries of a log that is left, in the manifest too, to find what the log lacks.
+        left = {each.path for each in self._left}
+        ends = {name: log.end_offset for name, log in report.logs.items() if f"{path}/{name}" not in left}
         step = CheckpointStep(self._files, path, ends, self._logs[path], lost, gone, is_clean=report.is_clean)
         self._steps.append(step)
 

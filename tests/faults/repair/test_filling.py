@@ -105,10 +105,13 @@ async def test_fsck_leaves_a_segment_that_only_the_manifest_knows_to_the_other_r
     def change():
         cluster.folder(1).delete(0)
         cluster.folder(1).delete_all(".index")
+        cluster.folder(1).change(-1, lambda data: data[:-10])
+        cluster.nodes[1].disk.write_atomically("/data/cleaner-offset-checkpoint", b"gives fsck something to repair")
         assert "the node had synced it" in str(damage_in(cluster.nodes[1].disk, ["/data"]))
         run_fsck(cluster.nodes[1], random.Random(0), 0)
 
     await cluster.fill()
+    await asyncio.sleep(5)
     await cluster.damage(state, change)
     assert await cluster.read() == VALUES
 
@@ -214,3 +217,30 @@ async def test_a_power_failure_during_a_repair_loses_nothing(cluster, step):
     machine.disk.power_cut()
     await cluster.boot(1)
     await cluster.until(lambda: all(cluster.folder(each).content() == whole for each in cluster.nodes), 30)
+
+
+@on_cluster()
+async def test_a_consumer_that_repeats_a_large_fetch_causes_a_repair(cluster, monkeypatch):
+    monkeypatch.setattr("storage.readable_log.CHUNK_BYTES", 300)
+    await cluster.fill()
+    await asyncio.sleep(6)
+    whole = cluster.folder(1).content()
+    cluster.folder(1).flip(1)
+    for _ in range(12):
+        await cluster.fetch(8)
+        await asyncio.sleep(1)
+    assert cluster.folder(1).content() == whole
+
+
+@on_cluster()
+async def test_a_new_replica_of_a_formerly_compacted_topic_reports_no_gap(cluster, caplog):
+    await cluster.set({"cleanup.policy": "compact"})
+    for number, value in enumerate(VALUES * 2):
+        await cluster.put(b"%d" % number if number % 2 else b"overwritten", value)
+    await asyncio.sleep(5)
+    await cluster.set({"cleanup.policy": "delete"})
+    await cluster.damage("stopped", lambda: cluster.nodes[1].disk.remove_tree("/data/events-0"))
+    for offset in list(range(60)) * 2:
+        await cluster.fetch(offset)
+        await asyncio.sleep(0.3)
+    assert cluster.log(1).shared_gaps and "records-missing" not in caplog.text
