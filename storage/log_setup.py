@@ -92,14 +92,14 @@ def remote_end_offset(files: Files, directory: str) -> int | None:
     return first if epochs is not None and epochs.begin_before(first) else None
 
 
-def rebuild_leader_epochs(epochs: LeaderEpochs, segments: Sequence[Segment]) -> None:
+def rebuild_leader_epochs(epochs: LeaderEpochs, segments: Sequence[Segment], epoch_max: int = 2**31) -> None:
     """Finds the epochs in the headers of all batches. They are marked as changed even if there are none, so that the
     file is written and this happens only once."""
     epochs.clear()
     for segment in segments:
         try:
             for batch in segment.intact_batches(0):
-                if batch.partition_leader_epoch > epochs.latest:
+                if epochs.latest < batch.partition_leader_epoch <= epoch_max:
                     epochs.assign(batch.partition_leader_epoch, batch.base_offset)
         except ApiError as e:
             logger.error("leader epochs: %s", e)

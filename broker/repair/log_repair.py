@@ -21,6 +21,7 @@ from broker.replication.replica_manager import ReplicaManager
 from storage.failures import TransientStorageError
 from storage.holes import Defect, Evidence
 from storage.leftovers import remove_cleaned
+from storage.log_setup import rebuild_leader_epochs
 from storage.log_verification import LogVerifier, SegmentReport
 from storage.lost_segments import mark_lost
 from storage.readable_log import floor_of
@@ -149,6 +150,18 @@ class LogRepair:
             log.segments = [segment if each is old else each for each in log.segments]
             old.close()
         segment.holes = tuple(holes)
+
+    async def rebuild_epochs(self) -> None:
+        """Leaves out the epochs that the partition has not reached."""
+        log, epoch_max = self._log, self._replica.state.leader_epoch
+
+        def rebuild() -> None:
+            rebuild_leader_epochs(log.leader_epochs, log.segments, epoch_max)
+            if log.leader_epochs.latest < 0:  # Without any epoch, the leader would not check for divergence.
+                log.leader_epochs.assign(0, log.local_start_offset)
+
+        await self._change_on_thread(log.active, rebuild)
+        logger.warning("%s: rebuilt the leader epochs, which went beyond the leader's", log.topic_partition)
 
     async def compare_gap(self, peers: Peers) -> None:
         """A new replica does not know that its topic was once compacted."""

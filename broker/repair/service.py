@@ -50,6 +50,11 @@ class _Case:
     has_resigned: bool = False
 
 
+def _has_impossible_epoch(replica: Replica) -> bool:
+    """No checksum covers leader epochs after a crash, and a leader refuses the fetches of such a follower."""
+    return 0 <= replica.state.leader_epoch < replica.log.leader_epochs.latest and not replica.state.is_leader
+
+
 class RepairService:
     def __init__(self, manager: ReplicaManager, history: HistoryFile, assign_directory: AssignDirectory) -> None:
         self._manager = manager
@@ -133,6 +138,8 @@ class RepairService:
                 # A gap is reported if the other replicas have not confirmed it since the last survey.
                 if not is_comparable or (name, log.missing.end_offset) in self._gaps or str(name) in self._missing:
                     missing[str(name)] = f"this replica lacks {log.missing}"
+            if _has_impossible_epoch(replica):
+                self.request(replica, *(each.base_offset for each in log.segments))
             if log.last_read_offset is not None:
                 self._read[name] = None
             for follower in replica.state.followers.values():
@@ -189,6 +196,8 @@ class RepairService:
 
         log, repair, before = replica.log, LogRepair(self._manager, replica, self.note_repair), self.repairs
         try:
+            if _has_impossible_epoch(replica):
+                await repair.rebuild_epochs()
             while case.suspects:
                 base_offset = min(case.suspects)
                 for segment in [each for each in log.segments if each.base_offset == base_offset]:

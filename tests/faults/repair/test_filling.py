@@ -6,6 +6,7 @@ import random
 import pytest
 
 from broker.repair.history import FAULTS_PER_SEGMENT_MAX
+from protocol.records.batch import iter_batches
 from tests.faults.repair.cluster import VALUES, on_cluster
 from tests.faults.simulation.clients import TOPIC
 from tests.faults.simulation.power_cluster import DURABLE, LEDGER, try_commit
@@ -244,3 +245,21 @@ async def test_a_new_replica_of_a_formerly_compacted_topic_reports_no_gap(cluste
         await cluster.fetch(offset)
         await asyncio.sleep(0.3)
     assert cluster.log(1).shared_gaps and "records-missing" not in caplog.text
+
+
+@pytest.mark.parametrize("place", ["checkpoint", "last batch"])
+@on_cluster()
+async def test_a_follower_with_an_epoch_beyond_the_leaders_gets_in_sync_after_a_crash(cluster, place):
+    def change():
+        folder = cluster.folder(2)
+        if place == "checkpoint":
+            folder.change(0, lambda _: b"0\n1\n8 0\n", "-checkpoint")
+            folder.change(-1, lambda _: b"")
+        else:
+            *_, last = iter_batches(folder.disk.read_bytes(folder.files()[-1]))
+            folder.flip(-1, last.position + 15, mask=8)
+
+    await cluster.fill()
+    await cluster.damage("killed", change, node=2)
+    await cluster.write([b"later"])
+    await cluster.until(lambda: cluster.folder(2).content() == cluster.folder(1).content(), 20)

@@ -75,6 +75,7 @@ REGRESSIONS: Final[dict[int, str]] = {
     9000002: "a voter did not start with a damaged bootstrap snapshot, which it no longer needed",
     9000269: "a voter took itself for the only one, because the voters were in its damaged snapshot",
     9000296: "a broker believed a flipped leader epoch in its last batch of metadata, and followed no controller",
+    9000462: "a follower believed a flipped leader epoch after a crash, and its leader refused its fetches",
 }
 """The seeds of fixed failures, with their causes."""
 
