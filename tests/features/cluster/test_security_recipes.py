@@ -47,8 +47,8 @@ class Reader:
         own = {"node.id": node_id, "log.dirs": self.site.directory / f"data{node_id}", "metrics.port": -1}
         for key in {"listeners", "ssl.keystore.location"} & values.keys():
             own[key] = re.sub(r"(host|node)1", rf"\g<1>{node_id}", values[key])
-        if "gateway.registry.port" in values:
-            own["gateway.registry.port"] = self.site.localize(f"host{node_id}.example:8081").partition(":")[2]
+        for key in {"gateway.registry.port", "gateway.rest.port"} & values.keys():
+            own[key] = self.site.localize(f"host{node_id}.example:{values[key]}").partition(":")[2]
         self.write(f"server{node_id}", values | own)
 
     def start(self, node_id):
@@ -139,8 +139,12 @@ def test_an_open_cluster_is_secured_and_survives_the_loss_of_any_node(reader):
     keys = list(SERVER)
     for key in keys[keys.index("ssl.keystore.type") : keys.index("authorizer.class.name") + 1]:
         values[key.replace("name.controller", "name.controllers")] = SERVER[key]
+    reader.write("rest", {"client.security.protocol": "PLAINTEXT"})
+    values |= {"gateway.rest.port": 8082, "gateway.rest.config": reader.site.directory / "rest.properties"}
     for block in blocks("security", "Securing an open cluster", "properties"):
         restart_all(values := values | properties(block))
+        assert sorted(json.loads(reader.type("curl -sS http://host1.example:8082/brokers"))["brokers"]) == [*NODES]
+    del values["gateway.rest.config"]
     reader.write("admin", ADMIN | on_two_hosts(19092))
     reader.write("alice", ALICE | on_two_hosts(9192))
     reader.type(CREATE_USER + USE)
