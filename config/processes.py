@@ -46,6 +46,8 @@ def process_settings(config: NodeConfig, number: int, count: int, host_name: str
             settings[key] = ",".join(kept)
     if number:
         settings["process.roles"] = "broker"
+        if config.controller_quorum_auto_join_enable:
+            settings["controller.quorum.auto.join.enable"] = "false"
     settings["log.dirs"] = ",".join(_inside(config.log_dirs, node_id))
     if config.value("metadata.log.dir"):
         [settings["metadata.log.dir"]] = _inside([config.metadata_log_dir], node_id)
