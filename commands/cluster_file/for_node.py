@@ -62,7 +62,7 @@ def _attempt(request: ApplyRequest, connected: socket.socket) -> ApplyReport:
     try:
         wanted = read_declarations(request.file)
     except ClientError as error:
-        return ApplyReport(problems=[str(error)], possible_topics=_words_of(request.file))
+        return ApplyReport(problems=[str(error)], possible_topics=_possible_keys(request.file))
     send_to_node(_content_of(wanted))
     if request.action is Action.READ:
         return ApplyReport()
@@ -70,12 +70,15 @@ def _attempt(request: ApplyRequest, connected: socket.socket) -> ApplyReport:
         return _Attempt(request, client, wanted).run()
 
 
-def _words_of(file: str) -> list[str]:
+def _possible_keys(file: str) -> list[str]:
+    """Returns the words that begin a line or precede a colon. A topic that only an ACL names is not declared."""
     try:
         with open(file, encoding="utf-8", errors="replace") as source:
-            return sorted(set(re.findall(r"[\w.-]+", re.sub(r"(?m)(^|\s)#.*", "", source.read(BYTES_MAX)))))
+            text = re.sub(r"(?m)(^|\s)#.*|[\"']", "", source.read(BYTES_MAX))
     except OSError:
         return []
+    words = re.findall(r"(\n[ \t]*)?([\w.-]+)([ \t]*:)?", text)
+    return sorted({word for line_start, word, colon in words if line_start or colon})
 
 
 def _content_of(wanted: Declarations) -> FileContent:

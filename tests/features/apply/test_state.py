@@ -125,7 +125,7 @@ def test_everybody_sees_that_acls_are_skipped_without_an_authorizer(file, tmp_pa
 def test_a_topic_that_an_invalid_file_names_is_not_auto_created(node, file, tmp_path):
     file.write_text("topics: {orders: {}}")
     node.start().stop()
-    file.write_text(f"{ACCOUNTS}\nusers: [")
+    file.write_text(f"{ACCOUNTS}\nacls:\n  - allow: User:shop produce topic undeclared\nusers: [")
     target = Target(node.start().bootstrap, tmp_path)
     until_state(target, "failed")
     writer = producer(node.bootstrap, {"topic.metadata.refresh.interval.ms": 200})
