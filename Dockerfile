@@ -5,7 +5,7 @@
 ARG PYTHON_IMAGE=python:3.11-slim-bookworm
 
 FROM ${PYTHON_IMAGE} AS build
-# For the C extension of protocol/records. An image with Debian's Python also needs Debian's Python headers.
+# For the C extension in protocol/native. An image with Debian's Python also needs Debian's Python headers.
 RUN apt-get update \
     && if [ "$(python3 -c 'import sys; print(sys.base_prefix)')" = /usr ]; then headers=libpython3-dev; fi \
     && apt-get install -y --no-install-recommends gcc libc6-dev ${headers:-} \

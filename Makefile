@@ -8,7 +8,7 @@ DIST ?= dist
 # cleared: otherwise every worker would compile all tests on every run.
 PYTEST := PYTHONDONTWRITEBYTECODE= $(BIN)/pytest -n $(WORKERS) --dist loadgroup
 INSTALL := $(BIN)/pip install --quiet --disable-pip-version-check
-NATIVE_SOURCES := hatch_build.py ops/build_native.py $(wildcard protocol/records/*.[ch])
+NATIVE_SOURCES := hatch_build.py ops/build_native.py $(wildcard protocol/native/*.c)
 PACKAGES := admin barnabas broker client commands common config credentials fsck gateway protocol raft restore schemas storage zookeeper
 
 .PHONY: help setup run cluster check format test test-all long unit conformance conformance-table secured-table tools-table crash sim

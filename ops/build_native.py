@@ -1,6 +1,6 @@
-"""Compile the optional helper of protocol/records into a shared library.
+"""Compile the optional C extension in protocol/native into a shared library.
 
-Called by the build hook (hatch_build.py) for wheels and editable installs, and by hand after a change to the C file:
+Called by the build hook (hatch_build.py) for wheels and editable installs, and by hand after a change to a C file:
 `python ops/build_native.py`. Without a compiler or Python's headers, nothing is built and an existing library is
 kept. If there is none, the pure Python version is used. The reason is printed and the installation continues. The
 library uses Python's limited API, so one build works with every Python from 3.11.
@@ -16,8 +16,8 @@ import sys
 import sysconfig
 from pathlib import Path
 
-SOURCE = Path("protocol/records/_native.c")
-TARGET = Path("protocol/records/_native.abi3.so")
+SOURCE = Path("protocol/native/module.c")
+TARGET = Path("protocol/native/_native.abi3.so")
 
 
 def build_native(root: Path, target: Path | None = None) -> Path | None:

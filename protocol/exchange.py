@@ -22,7 +22,7 @@ from protocol.apis import (
 from protocol.errors import DecodeError, ErrorCode
 from protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from protocol.messages.header import RequestHeader, ResponseHeader
-from protocol.records.native import native
+from protocol.native import native
 from protocol.schema import (
     MESSAGE_BYTES_MAX,
     Buffer,

@@ -63,11 +63,11 @@ from protocol.message import (
     request,
     response,
 )
-from protocol.records.native import native
+from protocol.native import native
 from protocol.wire import Buffer
 
 if TYPE_CHECKING:
-    from protocol.records._native import Table
+    from protocol.native._native import Table
 
 __all__ = [
     "BYTES_AT_ONCE",

@@ -1,6 +1,6 @@
 """Describes messages as tables for the C extension, which encodes and decodes them several times faster than Python.
 
-The C code (`protocol/records/_decode.h` and `_encode.h`) handles only well-formed messages, and decodes no unknown
+The C code (`protocol/native/decode.c` and `encode.c`) handles only well-formed messages, and decodes no unknown
 tagged fields. For anything else it returns None, and the generated codecs produce the result or the error. They also do
 all the work if the extension is missing. `tests/unit/protocol/test_tables.py` checks that both agree.
 """
@@ -13,17 +13,17 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 from protocol import fields
 from protocol.compiler import ResolvedField, resolve
 from protocol.message import Message
-from protocol.records.native import native
+from protocol.native import native
 
 if TYPE_CHECKING:
-    from protocol.records._native import Table
+    from protocol.native._native import Table
 
 ERROR_CODE: Final = "error_code"
 """The name of the fields that metrics count: in a response, and in the elements of its arrays at any depth."""
 
 
 class ValueType(IntEnum):
-    """The numbers are shared with _table.h, like those of `Presence`."""
+    """The numbers are shared with table.c, like those of `Presence`."""
 
     BOOL, SIGNED, UNSIGNED, FLOAT, UUID, STRING, BYTES, RECORDS, STRUCT = range(9)
 

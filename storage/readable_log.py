@@ -18,9 +18,9 @@ from typing import Final
 
 from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.ids import OffsetAndEpoch, TopicPartition
+from protocol.native import native as _native
 from protocol.records.batch import HEADER_BYTES
 from protocol.records.compression import DEFAULT_MAX_DECOMPRESSED_BYTES
-from protocol.records.native import native as _native
 from protocol.wire import Buffer
 from storage import transaction_index
 from storage.batch_chain import CHUNK_BYTES, TORN_BATCH

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from protocol.native import native
 from protocol.records.batch import CONTROL_FLAG, HEADER_BYTES
 from protocol.records.control import decode_usual_marker
 from protocol.records.crc import crc32c
-from protocol.records.native import native
 from protocol.wire import Buffer
 from storage.log import Log
 from storage.producer_entry import TRANSACTION_VERSION_UNKNOWN, VERIFIED_BY_LEADER, CommitMarker, TransactionBoundary

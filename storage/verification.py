@@ -13,9 +13,9 @@ from itertools import chain
 from typing import Final, Self
 
 from protocol.errors import DecodeError
+from protocol.native import native as _native
 from protocol.records.batch import CURRENT_MAGIC, RecordBatch
 from protocol.records.control import ControlRecordType, decode_control_key
-from protocol.records.native import native as _native
 from storage.batch_chain import CHUNK_BYTES, BatchChain
 from storage.files import PositionalReader
 from storage.holes import Defect, Evidence

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final, Protocol
 
-from protocol.records.native import native as _native
+from protocol.native import native as _native
 from protocol.wire import Buffer
 
 send_cached: Final[Callable[[int, Buffer, int, int, int], int] | None] = getattr(_native, "send_cached", None)

@@ -12,7 +12,7 @@ import gc
 from collections.abc import Iterator
 from typing import Final
 
-from protocol.records.native import native
+from protocol.native import native
 
 REFERENCES_PER_STEP: Final = 20_000
 """About two milliseconds."""

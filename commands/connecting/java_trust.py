@@ -17,7 +17,7 @@ from types import ModuleType
 from typing import Any, Final
 
 from credentials.host_names import bare_host, is_for_host
-from protocol.records.native import native as _native
+from protocol.native import native as _native
 
 _UNTRUSTED_CHAIN_CODES: Final = frozenset({2, 18, 19, 20, 21})
 """OpenSSL's error codes for a chain that does not end in a trusted, self-signed certificate."""

@@ -2,7 +2,7 @@
 
 OffsetCommitValue has a field for the id only from version 4, which tools such as CMAK and Burrow cannot read. So an
 older value gets a header with the 16 bytes of the id. Kafka's coordinator reads only keys and values, and its log
-cleaner keeps headers. In memory, the id is always in the value. `protocol/records/_topic_id.h` is the C version.
+cleaner keeps headers. In memory, the id is always in the value. `protocol/native/topic_id.c` is the C version.
 """
 
 from __future__ import annotations

@@ -5,7 +5,7 @@
 (no key, timestamp out of range), which the response lists individually. A broken structure raises
 MalformedRecordsError. `decode_records` creates the objects.
 
-Both exist in C (_native.c) and in Python (here and in record.py), with equal results for every input. The C version is
+Both exist in C (walk.c) and in Python (here and in record.py), with equal results for every input. The C version is
 used if it was built. Kafka's counterpart: LogValidator.validateRecord over DefaultRecordBatch.iterator.
 """
 
@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from protocol.errors import DecodeError
-from protocol.records.native import native as _native
+from protocol.native import native as _native
 from protocol.records.record import NO_TIMESTAMP, RawRecord, decode_records_pure
 from protocol.wire import Buffer
 
@@ -26,7 +26,7 @@ INT64_MAX: Final = 2**63 - 1
 NO_KEY: Final = 1
 TIMESTAMP_OUT_OF_RANGE: Final = 2
 
-# Structural faults and their messages. The numbers are shared with _native.c.
+# Structural faults and their messages. The numbers are shared with protocol/native/walk.c.
 SOUND: Final = 0
 BAD_LENGTH: Final = 1
 BAD_FIELD: Final = 2

@@ -19,6 +19,7 @@ from struct import Struct
 from typing import Final, NamedTuple
 
 from protocol.errors import DecodeError
+from protocol.native import native as _native
 from protocol.records.batch import (
     DELETE_HORIZON_FLAG,
     HEADER_BYTES,
@@ -28,7 +29,6 @@ from protocol.records.batch import (
 )
 from protocol.records.builder import COVERED, PREFIX
 from protocol.records.crc import crc32c
-from protocol.records.native import native as _native
 from protocol.records.record import NO_TIMESTAMP, decode_records_pure
 from protocol.wire import Buffer, decode_varint, decode_varlong, encode_varint
 from storage.compaction.output import CleanedSegment
@@ -256,7 +256,7 @@ def _new_batch(batch: RecordBatch, records: list[_DecodedRecord], new_horizon_ms
 
 
 class CompiledKeyMap(KeyMap):
-    """KeyMap with compiled loops (protocol/records/_compaction.h). The pure Python version documents the behavior."""
+    """KeyMap with compiled loops (protocol/native/compaction.c). The pure Python version documents the behavior."""
 
     def _make_table(self, slots: int, size_max: int) -> None:
         self._map = memoryview(zeros(_HEADER_BYTES + slots * ENTRY_BYTES))

@@ -19,7 +19,7 @@ from tests.packaging.programs import ROOT, run
 pytestmark = pytest.mark.extended
 
 PACKAGES = ("barnabas", *APP_PACKAGES)
-HELPER = "protocol/records/_native.abi3.so"
+HELPER = "protocol/native/_native.abi3.so"
 
 
 @pytest.fixture(scope="module")

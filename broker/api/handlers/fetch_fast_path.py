@@ -28,13 +28,13 @@ from protocol.acls import CLUSTER_NAME, Operation, ResourceType
 from protocol.apis import FETCH, request_header_version
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.header import RequestHeader
-from protocol.records.native import native as _native
+from protocol.native import native as _native
 from protocol.schema import decode, decode_prefix
 
 if TYPE_CHECKING:
     from broker.api.throttling import Charges
     from broker.security.authorizer import Authorizer
-    from protocol.records._native import Asked, Fetched
+    from protocol.native._native import Asked, Fetched
 
 
 FLEXIBLE_VERSION: Final = 12

@@ -9,6 +9,7 @@ from broker.coordinator.runtime.shard import TransactionContext
 from protocol.coordinator.group import OffsetCommitValue
 from protocol.coordinator.serde import CoordinatorRecord, encode_key, encode_value
 from protocol.extensions.topic_id_header import TOPIC_ID_HEADER_BYTES, headers_of
+from protocol.native import native
 from protocol.records.batch import (
     HEADER_BYTES,
     NO_PARTITION_LEADER_EPOCH,
@@ -18,7 +19,6 @@ from protocol.records.batch import (
 )
 from protocol.records.builder import COVERED, RecordsBuilder, seal
 from protocol.records.compression import compress
-from protocol.records.native import native
 from protocol.schema import TABLES
 
 RECORD_OVERHEAD_BYTES: Final = 21  # a record's length, attributes, deltas and counts at their widest

@@ -22,9 +22,9 @@ from protocol.coordinator.serde import UnknownRecordTypeError
 from protocol.errors import DecodeError
 from protocol.extensions.topic_id_header import topic_id_in, with_topic_id
 from protocol.ids import TopicPartition
+from protocol.native import native as _native
 from protocol.records.batch import NO_PRODUCER_ID, RecordBatch, iter_batches, read_batch
 from protocol.records.crc import crc32c
-from protocol.records.native import native as _native
 from protocol.records.record import Record
 from protocol.schema import Buffer
 from storage.transaction_index import AbortedTransaction

@@ -24,7 +24,7 @@ from protocol.ids import Uuid
 from protocol.messages.fetch import FetchRequest
 
 if TYPE_CHECKING:
-    from protocol.records._native import Asked
+    from protocol.native._native import Asked
 
 INITIAL_EPOCH: Final = 0
 FINAL_EPOCH: Final = -1

@@ -47,7 +47,7 @@ from tests.support.messages import message_versions, random_message, structs_in
 from tests.support.wire import frame
 
 ROOT: Final = Path(__file__).parents[3]
-MODULE: Final = "protocol.records._native"
+MODULE: Final = "protocol.native._native"
 CHECKED: Final = "-g -fsanitize=address,undefined -fno-sanitize-recover=all -fsanitize-coverage=trace-pc"
 CRC: Final = slice(17, 21)
 EXTREMES: Final = (b"\xff" * 4, b"\x7f\xff\xff\xff", b"\x80\0\0\0", b"\0\0\0\0", b"\xff" * 9 + b"\x01", b"\x80" * 6)

@@ -8,8 +8,8 @@ import pytest
 from broker.api.handlers.produce_append import PartitionAppend
 from broker.replication.directories import flusher
 from protocol.messages.produce import ProduceRequest, ProduceResponse
+from protocol.native import native
 from protocol.records.builder import build_batch
-from protocol.records.native import native
 from protocol.records.record import Record
 from tests.faults.simulation.power_cluster import DURABLE, PowerCluster
 from tests.support.virtual_cluster import DATA

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from protocol.records.native import native
+from protocol.native import native
 from tests.support.certificates import Authority, chain_of
 from tests.support.librdkafka import produce, read_all
 from tests.support.node import BarnabasNode
@@ -28,7 +28,7 @@ for name in ("_bz2", "_ctypes", "_curses", "_dbm", "_lzma", "_posixshmem", "_sql
 """
 """These modules are missing if Python is compiled, as pyenv does, on a machine that lacks their libraries."""
 WITHOUT_HELPER = """
-sys.modules["protocol.records._native"] = None
+sys.modules["protocol.native._native"] = None
 """
 """Installed without a C compiler."""
 

@@ -33,7 +33,7 @@ BUFFER_BYTES_MAX = 8 * 1024 * 1024
 """kern.ipc.maxsockbuf"""
 F_FULLFSYNC = 51
 LINUX_FLOCK, FLOCK = Struct("hhqqi0q"), Struct("qqihh")
-COMPILED = "protocol.records._native"
+COMPILED = "protocol.native._native"
 
 _fcntl, _setrlimit, _getrlimit = fcntl.fcntl, resource.setrlimit, resource.getrlimit
 _bind, _setsockopt, _stat = socket.socket.bind, socket.socket.setsockopt, os.stat

@@ -101,7 +101,7 @@ def run_and_stop(node: type[FakeNode], *arguments: str | Path) -> int:
 
 
 def test_version_says_when_the_c_extension_is_missing(capsys, monkeypatch):
-    monkeypatch.setattr("protocol.records.native.native", None)
+    monkeypatch.setattr("protocol.native.native", None)
     assert run("version", "--json") == OK
     out, err = capsys.readouterr()
     assert json.loads(out)["c_extension"] is False

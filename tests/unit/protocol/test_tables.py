@@ -16,7 +16,7 @@ from protocol.decoder import compile_decoder
 from protocol.errors import DecodeError
 from protocol.messages.fetch import FetchResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
-from protocol.records.native import native
+from protocol.native import native
 from protocol.schema import MESSAGE_BYTES_MAX, EncodeError, decode, encode, encoder_of, join_parts, table_of
 from tests.support.messages import message_versions, mutated, random_message, structs_in
 from tests.support.needs import needs

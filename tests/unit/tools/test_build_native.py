@@ -20,7 +20,7 @@ ROOT = Path(__file__).parents[3]
 def tree(tmp_path: Path) -> Path:
     folder = (tmp_path / SOURCE).parent
     folder.mkdir(parents=True)
-    for source in (ROOT / SOURCE).parent.glob("*.[ch]"):
+    for source in (ROOT / SOURCE).parent.glob("*.c"):
         shutil.copy(source, folder)
     return tmp_path
 

@@ -11,7 +11,7 @@ import abi3info
 import pytest
 
 from ops.build_native import SOURCE, TARGET
-from protocol.records.native import native
+from protocol.native import native
 from tests.packaging.pythons import NAMES, version
 from tests.support.needs import needs, needs_linux
 from tests.support.node import ROOT
@@ -67,7 +67,7 @@ def test_a_dropped_reference_is_noticed(tmp_path):
         pytest.skip("None is immortal")
     needs(shutil.which("cc") is not None, "a C compiler")
     folder = shutil.copytree((ROOT / SOURCE).parent, (tmp_path / SOURCE).parent)
-    source = folder / "_request.h"
+    source = folder / "request.c"
     source.write_text(source.read_text().replace("Py_NewRef(Py_None)", "Py_None"))
     found = find_drift(build(sys.executable, tmp_path, tmp_path / TARGET.name))
     assert {"decode_message", "read_fetch", "read_produce"} <= set(found["drifting"])

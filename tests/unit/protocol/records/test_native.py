@@ -9,15 +9,14 @@ from types import ModuleType
 
 import pytest
 
-import protocol.records
-from protocol.records import native
+from protocol import native
 
 
 class BuiltForAnother:
     """Finds a helper whose start fails, as that of one for another Python does."""
 
     def find_spec(self, name: str, path: object, target: object = None) -> ModuleSpec | None:
-        return ModuleSpec(name, self) if name == "protocol.records._native" else None  # type: ignore[arg-type]
+        return ModuleSpec(name, self) if name == "protocol.native._native" else None  # type: ignore[arg-type]
 
     def create_module(self, spec: ModuleSpec) -> ModuleType | None:
         return None
@@ -36,8 +35,8 @@ def loaded_anew() -> object:
 
 @pytest.fixture(autouse=True)
 def forgotten(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delitem(sys.modules, "protocol.records._native", raising=False)
-    monkeypatch.delattr(protocol.records, "_native", raising=False)
+    monkeypatch.delitem(sys.modules, "protocol.native._native", raising=False)
+    monkeypatch.delattr(native, "_native", raising=False)
 
 
 def test_an_extension_for_another_python_is_not_used(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -47,9 +46,9 @@ def test_an_extension_for_another_python_is_not_used(monkeypatch: pytest.MonkeyP
 
 @pytest.mark.parametrize("edition", [None, native.EDITION - 1, native.EDITION])
 def test_an_extension_from_other_sources_is_not_used(edition: int | None, monkeypatch: pytest.MonkeyPatch) -> None:
-    helper = ModuleType("protocol.records._native")
+    helper = ModuleType("protocol.native._native")
     if edition is not None:
         helper.edition = edition  # type: ignore[attr-defined]
-    monkeypatch.setitem(sys.modules, "protocol.records._native", helper)
-    monkeypatch.setattr(protocol.records, "_native", helper, raising=False)
+    monkeypatch.setitem(sys.modules, "protocol.native._native", helper)
+    monkeypatch.setattr(native, "_native", helper, raising=False)
     assert loaded_anew() is (helper if edition == native.EDITION else None)

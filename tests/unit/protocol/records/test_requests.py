@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from protocol.messages.fetch import FetchRequest
-from protocol.records.native import native
+from protocol.native import native
 from tests.support.needs import needs
 from tests.support.wire import frame
 

@@ -9,8 +9,8 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from protocol.errors import DecodeError
+from protocol.native import native as _native
 from protocol.records import walk
-from protocol.records.native import native as _native
 from protocol.records.record import RawRecord, decode_records_pure, encode_record
 from protocol.records.walk import (
     INT64_MAX,

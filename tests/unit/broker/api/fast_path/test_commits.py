@@ -17,7 +17,7 @@ from protocol.ids import Uuid
 from protocol.messages.offset_commit import OffsetCommitRequest, OffsetCommitResponse
 from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
 from protocol.metadata.configs import ConfigRecord
-from protocol.records.native import native
+from protocol.native import native
 from tests.support.needs import needs
 from tests.unit.broker.mini_node import connected, mini_node
 

@@ -11,8 +11,8 @@ from broker.coordinator.runtime.shard import TransactionContext
 from protocol.coordinator.group import OffsetCommitKey, OffsetCommitValue
 from protocol.coordinator.serde import GROUP_RECORDS, SHARE_RECORDS, TRANSACTION_RECORDS, CoordinatorRecord
 from protocol.ids import Uuid
+from protocol.native import native
 from protocol.records.batch import iter_batches
-from protocol.records.native import native
 from protocol.schema import EncodeError
 from tests.support.messages import random_message, versions_of
 

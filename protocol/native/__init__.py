@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 EDITION: Final = 11
-"""Increase this, here and in _native.c, when a function of the extension is changed or added."""
+"""Increase this, here and in module.c, when a function of the extension is changed or added."""
 
 MISSING: Final = (
     "the C extension is missing, so produce, fetch and compaction take more CPU time. To build it, install a C "
@@ -19,7 +19,7 @@ MISSING: Final = (
 __all__ = ["MISSING", "native"]
 
 try:
-    from protocol.records import _native as native
+    from protocol.native import _native as native
 
     if getattr(native, "edition", 0) != EDITION:
         native = None  # type: ignore[assignment]

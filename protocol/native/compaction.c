@@ -1,4 +1,4 @@
-/* The inner loops of compaction: building the key map and filtering batches. Included by _native.c.
+/* The inner loops of compaction: building the key map and filtering batches. Included by module.c.
  *
  * storage/compaction/key_map.py documents the Python versions, which have the same rules. `map_batches` and
  * `filter_batches` process a piece of a segment as long as its batches are plain: in the current format, valid,

@@ -1,8 +1,8 @@
 /* The C extension: byte loops for which Python is too slow. It is optional; a node behaves the same without it.
  *
- * Each job has its own header, included below. None keeps state between calls. The GIL is held while parsing, which
- * takes microseconds, and released around file and socket calls that may block. ops/build_native.py builds it
- * against the limited API of Python 3.11.
+ * Each job has its own file. They are included below as one translation unit, so that the compiler inlines across them.
+ * None keeps state between calls. The GIL is held while parsing, which takes microseconds, and released around file and
+ * socket calls that may block. ops/build_native.py builds it against the limited API of Python 3.11.
  */
 #define _GNU_SOURCE
 #define PY_SSIZE_T_CLEAN
@@ -36,24 +36,24 @@ static int truncate_bytes(PyObject **bytes, Py_ssize_t size)
     return shorter == NULL ? -1 : 0;
 }
 
-#include "_cursor.h"
-#include "_batch.h"
-#include "_walk.h"
-#include "_verify.h"
-#include "_compaction.h"
-#include "_topic_id.h"
-#include "_latest.h"
-#include "_response.h"
-#include "_request.h"
-#include "_produce.h"
-#include "_fetch.h"
-#include "_table.h"
-#include "_decode.h"
-#include "_encode.h"
-#include "_offsets.h"
-#include "_marking.h"
+#include "cursor.c"
+#include "batch.c"
+#include "walk.c"
+#include "verify.c"
+#include "compaction.c"
+#include "topic_id.c"
+#include "latest.c"
+#include "response.c"
+#include "request.c"
+#include "produce.c"
+#include "fetch.c"
+#include "table.c"
+#include "decode.c"
+#include "encode.c"
+#include "offsets.c"
+#include "marking.c"
 #ifdef __linux__
-#include "_page_cache.h"
+#include "page_cache.c"
 #endif
 
 static PyMethodDef methods[] = {
@@ -92,7 +92,7 @@ static PyMethodDef methods[] = {
     {NULL, NULL, 0, NULL},
 };
 
-/* protocol/records/native.py checks this number. Increase it when a function is changed or added. */
+/* __init__.py checks this number. Increase it when a function is changed or added. */
 enum { EDITION = 11 };
 
 static int set_edition(PyObject *module)

@@ -1,4 +1,4 @@
-/* A table describes one version of one message struct, for _decode.h and _encode.h. protocol/tables.py builds it.
+/* A table describes one version of one message struct, for decode.c and encode.c. protocol/tables.py builds it.
  *
  * Messages are instances of classes with slots, so a field is a pointer at a fixed offset in the object.
  */

@@ -79,7 +79,7 @@ typedef struct {
     size_t length;
 } Window;
 
-#define WINDOW_NAME "protocol.records._native.window"
+#define WINDOW_NAME "protocol.native._native.window"
 #define WINDOW_BYTES ((size_t)64 * 1024 * 1024)
 
 static void close_window(Window *window)

@@ -1,5 +1,5 @@
-/* The inner loop of loading a coordinator: finds the last record of each key. Included by _native.c after
- * _compaction.h. LatestRecords in broker/coordinator/runtime/loader.py documents the Python version.
+/* The inner loop of loading a coordinator: finds the last record of each key. Included by module.c after
+ * compaction.c. LatestRecords in broker/coordinator/runtime/loader.py documents the Python version.
  */
 
 /* A transaction, as laid out in a Python array. */
