@@ -597,7 +597,7 @@ class RaftDriver:
             case AppendAsFollower():
                 self._log.append_as_follower(effect.batches, effect.epoch)
                 self.fetched_records += effect.last_offset - effect.base_offset + 1
-                self._has_appended()
+                self._on_append()
                 self._syncer.awaited_offset = effect.last_offset + 1
                 assert self._log.end_offset == effect.last_offset + 1, (self._log.end_offset, effect)
             case TruncateLog():
@@ -617,14 +617,14 @@ class RaftDriver:
                 if self._shutdown is not None and not self._shutdown.done():
                     self._shutdown.set_result(effect.timed_out)
 
-    def _has_appended(self) -> None:
+    def _on_append(self) -> None:
         if self._is_out_of_space:
             self._is_out_of_space = False
             logger.info("the metadata log has free space again")
 
     def _append_as_leader(self, effect: AppendAsLeader) -> None:
         self._log.append_as_leader(effect.batch, effect.epoch)
-        self._has_appended()
+        self._on_append()
         assert self._log.end_offset == effect.last_offset + 1, (self._log.end_offset, effect)
         self.appended_records += effect.last_offset - effect.base_offset + 1
         if effect.base_offset in self._unawaited:

@@ -97,7 +97,7 @@ def _delete_topics(request: DeleteTopicsRequest, requester: Requester, image: Me
     counts = Counter([*request.topic_names, *((topic.name, topic.topic_id) for topic in request.topics)])
     results: list[DeleteTopicsResponse.DeletableTopicResult] = []
 
-    def is_refused(name: str | None, topic_id: Any, count: int) -> bool:
+    def refuse_if_denied(name: str | None, topic_id: Any, count: int) -> bool:
         if count > 1 or (name is not None and topic_id != ZERO_UUID):
             return False
         found = names_by_id.get(topic_id) if name is None else name
@@ -111,11 +111,11 @@ def _delete_topics(request: DeleteTopicsRequest, requester: Requester, image: Me
 
     left = replace(
         request,
-        topic_names=[name for name in request.topic_names if not is_refused(name, ZERO_UUID, counts[name])],
+        topic_names=[name for name in request.topic_names if not refuse_if_denied(name, ZERO_UUID, counts[name])],
         topics=[
             topic
             for topic in request.topics
-            if not is_refused(topic.name, topic.topic_id, counts[topic.name, topic.topic_id])
+            if not refuse_if_denied(topic.name, topic.topic_id, counts[topic.name, topic.topic_id])
         ],
     )
 

@@ -64,7 +64,7 @@ class ControllerEventQueue:
         try:
             while self._jobs:
                 job = self._jobs[0]
-                if not self._is_done(job.steps, end_s):
+                if not self._run_slice(job.steps, end_s):
                     break
                 if self._jobs and self._jobs[0] is job:
                     self._jobs.popleft()
@@ -75,7 +75,7 @@ class ControllerEventQueue:
         if self._jobs:
             self._next_iteration = asyncio.get_running_loop().call_soon(self._work)
 
-    def _is_done(self, steps: Steps[None], end_s: float) -> bool:
+    def _run_slice(self, steps: Steps[None], end_s: float) -> bool:
         """Continues with the work. Returns False if the slice is over before it is done."""
         try:
             return run_until(steps, self._clock, end_s)

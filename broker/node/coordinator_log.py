@@ -46,7 +46,7 @@ class CoordinatorLog:
         self._executor = executor
         self._required_acks = required_acks
 
-    def is_held_up(self, topic_partition: TopicPartition, go_on: Callable[[], None]) -> bool:
+    def defer_if_busy(self, topic_partition: TopicPartition, go_on: Callable[[], None]) -> bool:
         replica = self._replicas.by_name.get(topic_partition)
         if replica is None or replica.writes is None or not replica.is_writing:
             return False

@@ -84,7 +84,7 @@ class FollowerState:
         has_reached = fetch_offset >= self.last_fetch_leader_end_offset
         return max(self.last_caught_up_s, self.last_fetch_s) if has_reached else self.last_caught_up_s
 
-    def is_still_caught_up(self, now_s: float) -> None:
+    def record_idle_fetch(self, now_s: float) -> None:
         """A shortcut for `record_fetch` when neither the fetch offset nor the log end offset has changed."""
         self.last_caught_up_s = max(self.last_caught_up_s, now_s)
         self.last_fetch_s = max(self.last_fetch_s, now_s)

@@ -43,7 +43,7 @@ class ShareGroup:
     def find(self, partition_id: PartitionId) -> SharePartition | None:
         """Returns a loaded share partition. It closes one whose leadership has ended."""
         partition = self.partitions.get(partition_id)
-        if partition is None or partition.is_still_leader():
+        if partition is None or partition.confirm_leadership():
             return partition
         partition.close(ApiError(self.leadership_error(partition_id)))
         return None

@@ -234,7 +234,7 @@ class SharePartition:
         postponed = () if self._records is None else self._records.runs.postponed
         return self._jobs > 0 or any(run.delivery_count for run in postponed)
 
-    def is_still_leader(self) -> bool:
+    def confirm_leadership(self) -> bool:
         """Whether this broker has led the partition without a break. Two epochs at once may hide another leader."""
         state = self.replica.state
         if state.is_leader and state.leader_epoch == self._seen_epoch + 1:
@@ -547,7 +547,7 @@ class SharePartition:
         records = self._records
         assert records is not None
         self._jobs += 1
-        self.is_still_leader()  # A timer may come before the metadata publisher that notices a new epoch.
+        self.confirm_leadership()  # A timer may come before the metadata publisher that notices a new epoch.
         progress = records.runs.start_offset, records.delivery_complete_count
         batches = change.state_batches()
         written = self._context.persister.write(self.key, self._state_epoch, self._seen_epoch, *progress, batches)

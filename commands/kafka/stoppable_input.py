@@ -40,30 +40,30 @@ class StoppableInput:
         searched = 0  # This many bytes contain neither `end` nor its start.
         while (found := self._read.find(end, searched)) < 0 and len(self._read) < size:
             searched = max(0, len(self._read) - len(end) + 1)
-            if not self._is_more():
+            if not self._read_more():
                 # A piece that a signal has cut off is not a record.
                 return self._take(len(self._read)) if self._is_at_end else b""
         return self._take(size if found < 0 else min(size, found + len(end)))
 
     def exactly(self, size: int, /) -> bytes:
         """Returns the requested number of bytes, or the rest of the input."""
-        while len(self._read) < size and self._is_more():
+        while len(self._read) < size and self._read_more():
             pass
         return self._take(min(size, len(self._read)))
 
     def skip(self, mark: bytes) -> bool:
         """Skips `mark` if the input continues with it, and returns whether it did."""
-        while len(self._read) < len(mark) and mark.startswith(self._read) and self._is_more():
+        while len(self._read) < len(mark) and mark.startswith(self._read) and self._read_more():
             pass
         return self._read.startswith(mark) and bool(self._take(len(mark)))
 
     def peek(self, size: int, /) -> bytes:
         """Returns up to `size` bytes without consuming them. It waits only for the first."""
         if not self._read:
-            self._is_more()
+            self._read_more()
         return bytes(self._read[:size])
 
-    def _is_more(self) -> bool:
+    def _read_more(self) -> bool:
         """Reads more input, and returns whether there was any."""
         if self._is_at_end:
             return False

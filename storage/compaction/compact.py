@@ -102,7 +102,7 @@ class _Pass:
 
     def _map_batch(self, batch: RecordBatch, transactions: TransactionTracker) -> tuple[bool, int]:
         if batch.is_control:
-            transactions.is_needless(batch)
+            transactions.on_control_batch(batch)
             return False, 0
         if transactions.is_aborted(batch):
             return False, 0

@@ -90,7 +90,7 @@ class RecordFilter:
             stays = self._filter_batch(self._in_current_format(batch))
             return None if stays is None else self._shrink_offset_range(RecordBatch(memoryview(stays)))
         if batch.is_control:
-            is_needless = self._transactions.is_needless(batch)
+            is_needless = self._transactions.on_control_batch(batch)
             horizon_ms = batch.delete_horizon_ms
             loses_all = not batch.records_count or (
                 is_needless and horizon_ms is not None and horizon_ms <= self._rules.now_ms

@@ -34,7 +34,7 @@ class TransactionTracker:
         self._met.add(batch.producer_id)
         return batch.producer_id in self._aborted
 
-    def is_needless(self, batch: RecordBatch) -> bool:
+    def on_control_batch(self, batch: RecordBatch) -> bool:
         """Records a control batch. Returns whether the log can do without it."""
         self._begin_up_to(batch.last_offset)
         record = next(batch.records(), None)

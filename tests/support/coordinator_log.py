@@ -109,7 +109,7 @@ class MemoryLog:
 
     # ---- PartitionWriter
 
-    def is_held_up(self, topic_partition: TopicPartition, go_on: Callable[[], None]) -> bool:
+    def defer_if_busy(self, topic_partition: TopicPartition, go_on: Callable[[], None]) -> bool:
         if self.held_up is None:
             return False
         self.held_up.append(go_on)

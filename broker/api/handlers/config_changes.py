@@ -50,21 +50,21 @@ Response = TypeVar("Response", AlterConfigsResponse, IncrementalAlterConfigsResp
 
 
 def alter(
-    request: Request, response: type[Response], is_done_here: Callable[[Any], bool], context: RequestContext
+    request: Request, response: type[Response], handle_locally: Callable[[Any], bool], context: RequestContext
 ) -> HandlerResult:
     """Forwards the changes that must be stored to the controller, and returns a result for every resource.
 
-    `is_done_here` validates a resource or raises ApiError, and returns whether the controller can be skipped. Broker
+    `handle_locally` validates a resource or raises ApiError, and returns whether the controller can be skipped. Broker
     resources are authorized first, because validation reads the files that settings name and reports on them.
     """
 
-    def is_done(resource: Any) -> bool:
+    def handle(resource: Any) -> bool:
         _authorize(resource, context)
-        return is_done_here(resource)
+        return handle_locally(resource)
 
     if any(is_store_key(each.name) for resource in request.resources for each in resource.configs):
-        return _alter_stores(request, response, is_done, context)
-    return _alter(request, response, is_done, context)
+        return _alter_stores(request, response, handle, context)
+    return _alter(request, response, handle, context)
 
 
 def _authorize(resource: NamedResource, context: RequestContext) -> None:
@@ -74,7 +74,7 @@ def _authorize(resource: NamedResource, context: RequestContext) -> None:
 
 
 async def _alter_stores(
-    request: Request, response: type[Response], is_done_here: Callable[[Any], bool], context: RequestContext
+    request: Request, response: type[Response], handle_locally: Callable[[Any], bool], context: RequestContext
 ) -> Any:
     """Like `_alter`, after loading the key stores and certificates that the request names."""
     problems: dict[int, ApiError] = {}
@@ -89,24 +89,24 @@ async def _alter_stores(
             except ConfigError as error:
                 problems[id(resource)] = ApiError(ErrorCode.INVALID_REQUEST, str(error))
             except ApiError:
-                pass  # `is_done_here` reports the same error.
+                pass  # `handle_locally` reports the same error.
 
-    def is_done(resource: Any) -> bool:
-        is_done = is_done_here(resource)
+    def handle(resource: Any) -> bool:
+        is_done = handle_locally(resource)
         if id(resource) in problems:
             raise problems[id(resource)]
         return is_done
 
-    result = _alter(request, response, is_done, context)
+    result = _alter(request, response, handle, context)
     return await result if inspect.iscoroutine(result) else result
 
 
 def _alter(
-    request: Request, response: type[Response], is_done_here: Callable[[Any], bool], context: RequestContext
+    request: Request, response: type[Response], handle_locally: Callable[[Any], bool], context: RequestContext
 ) -> HandlerResult:
     if len(request.resources) > RESOURCES_AT_ONCE:
-        return _alter_slowly(request, response, is_done_here, context)
-    finished, others = run_to_completion(_split_resources(request.resources, is_done_here))
+        return _alter_slowly(request, response, handle_locally, context)
+    finished, others = run_to_completion(_split_resources(request.resources, handle_locally))
     if not others:
         return run_to_completion(_merge_results(request, response(), finished))
     result = context.forward(replace(request, resources=others))
@@ -114,10 +114,10 @@ def _alter(
 
 
 async def _alter_slowly(
-    request: Request, response: type[Response], is_done_here: Callable[[Any], bool], context: RequestContext
+    request: Request, response: type[Response], handle_locally: Callable[[Any], bool], context: RequestContext
 ) -> asyncio.Future[Response]:
     clock = context.node.clock
-    finished, others = await compute_in_slices(_split_resources(request.resources, is_done_here), clock)
+    finished, others = await compute_in_slices(_split_resources(request.resources, handle_locally), clock)
     forwarded = context.forward(replace(request, resources=others)) if others else None
 
     async def respond() -> Response:
@@ -128,7 +128,7 @@ async def _alter_slowly(
 
 
 def _split_resources(
-    resources: Sequence[R], is_done_here: Callable[[R], bool]
+    resources: Sequence[R], handle_locally: Callable[[R], bool]
 ) -> Generator[None, None, tuple[dict[int, ApiError | None], list[R]]]:
     """Splits resources into those finished locally (their errors by request index) and those for the controller."""
     counts = Counter((resource.resource_type, resource.resource_name) for resource in resources)
@@ -139,7 +139,7 @@ def _split_resources(
         try:
             if counts[resource.resource_type, resource.resource_name] > 1:
                 raise ApiError(ErrorCode.INVALID_REQUEST, "each resource must appear at most once")
-            if is_done_here(resource):
+            if handle_locally(resource):
                 finished[index] = None
             else:
                 others.append(resource)

@@ -28,12 +28,12 @@ def handle(request: IncrementalAlterConfigsRequest, context: RequestContext) -> 
     return alter(
         request,
         IncrementalAlterConfigsResponse,
-        lambda resource: _is_done_here(resource, request.validate_only, context),
+        lambda resource: _handle_locally(resource, request.validate_only, context),
         context,
     )
 
 
-def _is_done_here(resource: Resource, validate_only: bool, context: RequestContext) -> bool:
+def _handle_locally(resource: Resource, validate_only: bool, context: RequestContext) -> bool:
     name, changes = (
         resource.resource_name,
         [(each.name, each.config_operation, each.value) for each in resource.configs],

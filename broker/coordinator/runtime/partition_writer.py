@@ -23,7 +23,7 @@ HighWatermarkListener: TypeAlias = Callable[[TopicPartition, int, int], None]
 class PartitionWriter(Protocol):
     """Methods raise ApiError (NOT_LEADER_OR_FOLLOWER, MESSAGE_TOO_LARGE, ...) or StorageError."""
 
-    def is_held_up(self, topic_partition: TopicPartition, go_on: Callable[[], None]) -> bool:
+    def defer_if_busy(self, topic_partition: TopicPartition, go_on: Callable[[], None]) -> bool:
         """Returns whether appends are blocked by other work on the log, such as the end of a directory move. If so,
         `go_on` is called when that is over."""
         ...

@@ -55,7 +55,7 @@ class Flusher:
         """How long syncs took, including their wait for the thread."""
 
     def request(self, replica: Replica, up_to: int | None = None) -> None:
-        """Syncs the log up to `up_to`, or to its end, and then calls the replica's `has_synced`."""
+        """Syncs the log up to `up_to`, or to its end, and then calls the replica's `on_sync`."""
         path = replica.log.log_dir
         queue = self._queues.get(path) or self._queues.setdefault(path, _DirectoryQueue(path))
         queue.waiting[replica] = None if replica in queue.waiting else up_to
@@ -152,7 +152,7 @@ class Flusher:
     def _take_back(self, replica: Replica, job: FlushJob) -> None:
         replica.log.flush_done(job, self._clock.wall_ms())
         if not replica.is_stopped:
-            replica.has_synced()
+            replica.on_sync()
         self._repeat_if_wanted(replica)
 
     def _repeat_if_wanted(self, replica: Replica) -> None:

@@ -113,7 +113,7 @@ class WriteQueue:
             return
         if self._has_grown:
             self._has_grown = False
-            self._replica.has_grown()
+            self._replica.on_append()
         else:
             self._replica.advance_high_watermark()  # A follower's fetch would have moved it meanwhile.
 

@@ -108,11 +108,11 @@ class ReplicaFetcher:
         self.machine.remove((replica.topic_id, replica.topic_partition.partition))
         self._fast.on_changed()
 
-    def has_synced(self, replica: Replica) -> None:
+    def on_sync(self, replica: Replica) -> None:
         if self.machine.synced((replica.topic_id, replica.topic_partition.partition)) and not self._fast.on_synced():
             self._wake()
 
-    def has_stored_start(self, replica: Replica) -> None:
+    def on_start_stored(self, replica: Replica) -> None:
         if self.machine.start_moved((replica.topic_id, replica.topic_partition.partition)):
             self._wake()
 

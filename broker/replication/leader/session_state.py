@@ -259,7 +259,7 @@ class IdlePartition(msgspec.Struct, eq=False):
         self.replica.stats.total_fetch_requests += session.reads - self.counted_reads
         self.counted_reads = session.reads
         if self.follower is not None and self.follower.last_fetch_s < session.last_used_s:
-            self.follower.is_still_caught_up(session.last_used_s)
+            self.follower.record_idle_fetch(session.last_used_s)
 
 
 def _forgotten(request: FetchRequest, *, uses_topic_ids: bool) -> list[PartitionKey]:

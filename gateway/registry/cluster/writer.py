@@ -73,11 +73,11 @@ class Writer:
                 return False  # The broker treated the batch as a duplicate of another registry's.
             between = {each.key: each.value for each in seen if position.offset <= each.offset < offset}
             position = ReadPosition(end, increment_sequence(position.sequence, len(batch)))
-            if between and not self._has_survived(batch, between, position, seen, until_s):
+            if between and not self._keep_or_undo(batch, between, position, seen, until_s):
                 return False
         return True
 
-    def _has_survived(
+    def _keep_or_undo(
         self,
         batch: Sequence[TopicRecord],
         between: dict[bytes | None, bytes | None],

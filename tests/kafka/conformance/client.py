@@ -290,7 +290,7 @@ class Client:
         """Sends a request that has no response; an unexpected one shows at the next `ask`."""
         self.main.send(api, version, values)
 
-    def is_open_after(self, data: bytes, label: str = "raw") -> None:
+    def send_and_probe(self, data: bytes, label: str = "raw") -> None:
         """Sends bytes and then a valid request on a new connection, and records the responses to both."""
         connection = self.connect()
         answers: list[Any] = []

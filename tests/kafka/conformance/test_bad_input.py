@@ -69,7 +69,7 @@ FRAMES: dict[str, bytes] = {
 for _name, _frame in FRAMES.items():
 
     def _steps(b: Client, v: int, frame: bytes = _frame) -> None:
-        b.is_open_after(frame)
+        b.send_and_probe(frame)
 
     cases.add("ApiVersions", _name.replace(" ", "_"), [0], _steps)
 
@@ -80,7 +80,7 @@ def _truncated(b: Client, key: int, version: int) -> None:
     header = request_header_version(key, version)
     for size in sorted({len(body) - 1, len(body) // 2}):
         if 0 <= size < len(body):
-            b.is_open_after(request(key, version, body[:size], header=header), f"{size} of {len(body)} bytes")
+            b.send_and_probe(request(key, version, body[:size], header=header), f"{size} of {len(body)} bytes")
 
 
 for _api in SERVED.values():

@@ -84,7 +84,7 @@ class PatternSearches:
         search = _Search(texts, list(self._topics.image.by_name), self._topics.offset)
 
         def search_next_slice(now_ms: int) -> CoordinatorResult[None]:
-            if search.has_more():
+            if search.scan_next():
                 self._timers.schedule(_key(group_id), 0, search_next_slice)
                 return NOTHING
             self._running.discard(group_id)
@@ -131,7 +131,7 @@ class _Search:
         self._names = iter(names)
         self._names_at_once = max(1, MATCHES_PER_SLICE // max(1, len(self._patterns)))
 
-    def has_more(self) -> bool:
+    def scan_next(self) -> bool:
         """Scans the next names. Returns whether more may remain."""
         names = list(islice(self._names, self._names_at_once))
         for text, pattern in self._patterns.items():

@@ -85,7 +85,7 @@ def _reach(project: Project, file: dict[str, Any], reach: dict[str, Any]) -> str
     together = [each for each in file["services"].values() if zookeeper and zookeeper_of(each) == zookeeper]
     brokers = sum(each.get("deploy", {}).get("replicas", 1) for each in together)
     if brokers:
-        seen.append(_is_one_cluster(project, nodes[0], inside, brokers))
+        seen.append(_check_one_cluster(project, nodes[0], inside, brokers))
     missing = set(reach.get("topics", ())) - through_inside(project, where, inside)
     if missing:
         raise CheckError(f"topics are missing: {missing}")
@@ -99,7 +99,7 @@ def _reach(project: Project, file: dict[str, Any], reach: dict[str, Any]) -> str
     return ", ".join(seen)
 
 
-def _is_one_cluster(project: Project, node: str, bootstrap: str, brokers: int) -> str:
+def _check_one_cluster(project: Project, node: str, bootstrap: str, brokers: int) -> str:
     """The quorum knows all brokers of one ZooKeeper, and the right number of them vote."""
     voters = 3 if brokers >= 3 else 1
     line = ("kafka-metadata-quorum", "--bootstrap-server", bootstrap, "describe", "--replication")

@@ -23,7 +23,7 @@ from tests.support.waiting import until
 from tests.unit.broker.mini_node import batch, connected, fetch, mini_node, produce, values_of
 
 
-def has_no_room(files: DiskFiles, path: str) -> None:
+def raise_disk_full(files: DiskFiles, path: str) -> None:
     """Replaces `DiskFiles.make_dirs`."""
     raise OSError(errno.ENOSPC, "a test", path)
 
@@ -142,7 +142,7 @@ async def test_a_log_without_room_is_created_once_there_is_some(
 ) -> None:
     async with mini_node(tmp_path) as node, connected(node) as client:
         with monkeypatch.context() as full:
-            full.setattr(DiskFiles, "make_dirs", has_no_room)
+            full.setattr(DiskFiles, "make_dirs", raise_disk_full)
             for topic in ("t", "gone", "anew"):
                 await node.create_topic(topic)
             await node.publisher.retry_creation()
@@ -163,7 +163,7 @@ async def test_a_log_that_went_and_came_back_is_not_created_again(
 ) -> None:
     async with mini_node(tmp_path) as node, connected(node) as client:
         with monkeypatch.context() as full:
-            full.setattr(DiskFiles, "make_dirs", has_no_room)
+            full.setattr(DiskFiles, "make_dirs", raise_disk_full)
             topic_id = await node.create_topic("t")
             await node.create_topic("other")
         for replica in (2, 1):
@@ -183,14 +183,14 @@ async def test_leftovers_of_a_failed_creation_do_not_block_the_next(
     """There was space for the topic id, but not for the log or cleanup. Then the topic was deleted and recreated."""
     opened = DiskFiles.open
 
-    def has_no_room(self: DiskFiles, path: str, *, create: bool = False, exclusive: bool = False) -> File:
+    def raise_disk_full(self: DiskFiles, path: str, *, create: bool = False, exclusive: bool = False) -> File:
         if path.endswith(".log"):
             raise OSError(errno.ENOSPC, "a test", path)
         return opened(self, path, create=create, exclusive=exclusive)
 
     async with mini_node(tmp_path) as node, connected(node) as client:
         with monkeypatch.context() as full:
-            full.setattr(DiskFiles, "open", has_no_room)
+            full.setattr(DiskFiles, "open", raise_disk_full)
             full.setattr(DiskFiles, "remove_tree", mock.Mock(side_effect=OSError(errno.ENOSPC, "a test")))
             await node.create_topic("t")
             assert [each.name for each in (tmp_path / "data-0" / "t-0").iterdir()] == ["partition.metadata"]

@@ -216,7 +216,7 @@ async def test_gaps_of_compaction_are_passed(node: MiniNode, a: Member) -> None:
     for offset in (5000, 5002, 90_000):
         data = build_batch([Record(offset, 0, b"k", b"v")], partition_leader_epoch=0)
         replica.log.append_as_follower(data, leader_epoch=0, now_ms=0)
-    replica.has_grown()
+    replica.on_append()
     assert await a.acquire() == [(5000, 5002, 1)]
     assert await a.acquire((5000, 5002, ACCEPT)) == [(90_000, 90_000, 1)]
 

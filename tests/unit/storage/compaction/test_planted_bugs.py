@@ -167,7 +167,7 @@ def markers_behind_the_segments_are_unknown(patch: Patch) -> None:
 
 
 def markers_go_before_their_records(patch: Patch) -> None:
-    patch.setattr(TransactionTracker, "is_needless", lambda self, batch: True)
+    patch.setattr(TransactionTracker, "on_control_batch", lambda self, batch: True)
 
 
 # bugs that only a crash reveals

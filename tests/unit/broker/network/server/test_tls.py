@@ -192,14 +192,14 @@ async def test_new_certificates_are_for_new_connections() -> None:
         old = await harness.connect(NAMELESS.tls())
         successor = Authority()
         security.adopt(security.prepared(successor.identity()))
-        await _is_served(harness, Outgoing("SSL", successor.trust))
+        await _check_served(harness, Outgoing("SSL", successor.trust))
         with pytest.raises(ssl.SSLCertVerificationError):
             await harness.connect(NAMELESS.tls())
         old.send(b"aold")
         assert await old.receive() == b"old"
 
 
-async def _is_served(harness: Harness, security: Outgoing) -> None:
+async def _check_served(harness: Harness, security: Outgoing) -> None:
     client = await harness.connect(security.tls())
     client.send(b"anew")
     assert await client.receive() == b"new"
@@ -243,7 +243,7 @@ async def test_a_damaged_handshake_harms_nobody_else() -> None:
             client.writer.write(damaged + random.randbytes(random.randrange(400)))
             client.writer.write_eof()
         await until(lambda: harness.server.closed_count["PLAINTEXT"] == 100)
-        await _is_served(harness, NAMELESS)
+        await _check_served(harness, NAMELESS)
         assert harness.server.connection_count == 1
 
 

@@ -137,11 +137,11 @@ class Cleaning:
     def go_on(self) -> None:
         self.compactors.may_go_on.set()
 
-    async def is_idle(self) -> None:
+    async def until_idle(self) -> None:
         """Waits until no pass is running."""
         await until(lambda: not self.cleaner._passes)
 
-    async def is_done(self, topic: str) -> None:
+    async def until_done(self, topic: str) -> None:
         """Waits until everything that can be compacted has been compacted."""
         await until(lambda: self.is_clean(topic), f"{topic} is compacted")
 

@@ -23,7 +23,7 @@ async def test_a_follower_goes_on_behind_what_was_removed(tmp_path: Path) -> Non
             await cluster.change("t", isr=[1])
             await fill(client, "t", 50)
             cleans[1].cleaner.start()
-            await cleans[1].is_done("t")
+            await cleans[1].until_done("t")
             expected = await latest(client, "t")
             active = cluster.replica(1, "t").log.active.base_offset
             assert len([offset for offset in await read(client, "t") if offset < active]) == KEYS
@@ -37,7 +37,7 @@ async def test_a_follower_goes_on_behind_what_was_removed(tmp_path: Path) -> Non
             await fill(client, "t", 30)
             expected = await latest(client, "t")
             for each in cleans.values():
-                await each.is_done("t")
+                await each.until_done("t")
             assert await latest(client, "t") == expected
         for each in cleans.values():
             await each.cleaner.stop()

@@ -71,7 +71,7 @@ async def test_only_the_latest_value_of_a_key_stays(cleans: Cleaning, node: Mini
     await fill(client, "t")
     before = await latest(client, "t")
     cleans.cleaner.start()
-    await cleans.is_done("t")
+    await cleans.until_done("t")
     active = replica_of(node, "t").log.active.base_offset
     held = await read(client, "t")
     assert len([offset for offset in held if offset < active]) == KEYS
@@ -83,7 +83,7 @@ async def test_only_the_latest_value_of_a_key_stays(cleans: Cleaning, node: Mini
 async def test_the_dirtiest_log_comes_first(cleans: Cleaning, node: MiniNode, client: WireClient) -> None:
     await fill(client, "t")
     cleans.cleaner.start()
-    await cleans.is_done("t")
+    await cleans.until_done("t")
     cleans.compactors.may_go_on.clear()
     await node.create_topic("u", configs=COMPACTED)
     await node.create_topic("v", configs=COMPACTED)
@@ -104,7 +104,7 @@ async def test_the_dirtiest_log_comes_first(cleans: Cleaning, node: MiniNode, cl
     cleans.compactors.jobs.clear()
     cleans.go_on()
     for topic in "tuv":
-        await cleans.is_done(topic)
+        await cleans.until_done(topic)
     assert cleans.compactors.topics()[:2] in (["u", "v"], ["v", "u"])
     assert cleans.compactors.made == 1, "one after the other"
 
@@ -127,7 +127,7 @@ async def test_a_busy_log_may_have_grown_since_it_was_selected(node: MiniNode, c
 async def test_a_log_is_left_alone_until_enough_is_dirty(cleans: Cleaning, node: MiniNode, client: WireClient) -> None:
     await fill(client, "t")
     cleans.cleaner.start()
-    await cleans.is_done("t")
+    await cleans.until_done("t")
     await configure(node, "t", min_cleanable_dirty_ratio="0.9")
     passes = len(cleans.compactors.jobs)
     await fill(client, "t", 9)
@@ -146,7 +146,7 @@ async def test_young_records_wait(cleans: Cleaning, node: MiniNode, client: Wire
     await until(lambda: replica_of(node, "t").log.first_dirty_offset == young_from)
     assert (await read(client, "t")).keys() >= {*range(young_from, 40)}
     cleans.clock.ahead_s += 1.1 * HOUR_MS / 1000
-    await cleans.is_done("t")
+    await cleans.until_done("t")
 
 
 async def test_a_quiet_topic_is_compacted_in_time(cleans: Cleaning, node: MiniNode, client: WireClient) -> None:
@@ -159,7 +159,7 @@ async def test_a_quiet_topic_is_compacted_in_time(cleans: Cleaning, node: MiniNo
     log = replica_of(node, "t").log
     assert len(log.segments) == 1 and not cleans.compactors.jobs
     cleans.clock.ahead_s += 1.1 * HOUR_MS / 1000
-    await cleans.is_done("t")
+    await cleans.until_done("t")
     assert log.active.base_offset == 2
     assert await read(client, "t") == {1: (b"someone", None)}
     assert b"personal data" not in b"".join(each.read_bytes() for each in Path(log.directory).glob("*.log"))
@@ -173,7 +173,7 @@ async def test_both_policies_together(cleans: Cleaning, node: MiniNode, client: 
     await cleans.hold()
     assert log.delete_old_segments(cleans.clock.wall_ms()) == 0, "retention waits for the pass"
     cleans.go_on()
-    await cleans.is_done("t")
+    await cleans.until_done("t")
     # All that is old was of keys that have newer values. Nothing but the pass has applied retention.
     held = await read(client, "t", log.log_start_offset)
     assert {key for key, _ in held.values()} == {b"0", b"1", b"2"}
@@ -201,13 +201,13 @@ async def test_a_topic_that_is_no_longer_compacted(
     await cleans.hold()
     await configure(node, "t", cleanup_policy="delete")
     cleans.go_on()
-    await cleans.is_idle()
+    await cleans.until_idle()
     assert await read(client, "t") == before and log.first_dirty_offset is None
     assert (await produce(client, "t", record(None, b"without a key"))).error_code == ErrorCode.NONE
     await fill(client, "t", 10)
     # And back again: records without a key are removed.
     await configure(node, "t", cleanup_policy="compact")
-    await cleans.is_done("t")
+    await cleans.until_done("t")
     for _ in range(2):
         assert (await produce(client, "t", record(None, b"without a key"))).error_code == ErrorCode.INVALID_RECORD
     # Many clients discard the message in the response.
@@ -246,7 +246,7 @@ async def test_the_topic_is_deleted_meanwhile(cleans: Cleaning, node: MiniNode, 
     before = {topic: await latest(client, topic) for topic in "tu"}
     cleans.go_on()
     for topic in "tu":
-        await cleans.is_done(topic)
+        await cleans.until_done(topic)
         assert await latest(client, topic) == before[topic]
 
 
@@ -261,7 +261,7 @@ async def test_the_log_moves_to_another_directory(cleans: Cleaning, node: MiniNo
     await until(lambda: replica.log.log_dir == target)
     assert replica.log.first_dirty_offset is None
     cleans.go_on()
-    await cleans.is_done("t")
+    await cleans.until_done("t")
     assert await latest(client, "t") == before
     end = replica.log.active.base_offset
     await until(lambda: checkpointed(node, "t") == end)
@@ -286,7 +286,7 @@ async def test_the_directory_fails(cleans: Cleaning, node: MiniNode, client: Wir
     node.replicas.storage_failed(StorageError(path, "the disk is gone"))
     cleans.go_on()
     for topic in others:
-        await cleans.is_done(topic)
+        await cleans.until_done(topic)
     assert not cleans.cleaner.uncleanable
 
 
@@ -294,7 +294,7 @@ async def test_the_log_is_truncated(cleans: Cleaning, node: MiniNode, client: Wi
     """The log is truncated like a follower's. The compacted part stays clean, and new records after it are dirty."""
     await fill(client, "t")
     cleans.cleaner.start()
-    await cleans.is_done("t")
+    await cleans.until_done("t")
     compacted = replica_of(node, "t").log.first_dirty_offset
     assert compacted is not None
     await fill(client, "t", 30)
@@ -304,7 +304,7 @@ async def test_the_log_is_truncated(cleans: Cleaning, node: MiniNode, client: Wi
     await node.publish(PartitionChangeRecord(topic_id=replica.topic_id, partition_id=0, leader=2))
     await replica.truncate_as_follower(12, replica.state.leader_epoch, is_whole=False)
     cleans.go_on()
-    await cleans.is_idle()
+    await cleans.until_idle()
     assert replica.log.first_dirty_offset == replica.log.active.base_offset <= 12 < compacted
     assert not leftovers(node) and not cleans.cleaner.uncleanable
 
@@ -342,7 +342,7 @@ async def test_a_log_that_cannot_be_compacted(
     await fill(client, "u")
     cleans.compactors.failures["t"] = CompactorDiedError("it was killed by SIGKILL")
     cleans.cleaner.start()
-    await cleans.is_done("u")
+    await cleans.until_done("u")
     await until(lambda: cleans.cleaner.uncleanable)
     assert cleans.cleaner.dead_compactors == 1
     ((replica, cleanable),) = cleans.cleaner.uncleanable.items()
@@ -355,7 +355,7 @@ async def test_a_log_that_cannot_be_compacted(
     for again in range(2, 5):
         cleans.clock.ahead_s += log_cleaner.FIRST_PAUSE_S * 2 ** (again - 2) + 1
         await until(lambda expected=again: tries() == expected)  # type: ignore[misc]
-        await cleans.is_idle()
+        await cleans.until_idle()
     told = [each for each in caplog.records if "cannot be compacted" in each.message and each.levelno >= logging.INFO]
     assert len(told) == 1 and "SIGKILL" in told[0].message, "once is enough"
 
@@ -365,7 +365,7 @@ async def test_a_log_that_cannot_be_compacted(
     assert cleans.cleaner.dead_compactors == 0
     cleans.compactors.failures.clear()
     cleans.clock.ahead_s += log_cleaner.LONGEST_PAUSE_S
-    await cleans.is_done("t")
+    await cleans.until_done("t")
     await until(lambda: not cleans.cleaner.uncleanable)
     assert "t-0 can be compacted again" in caplog.text
 
@@ -398,7 +398,7 @@ async def test_no_compactor_is_available(
     assert not cleans.cleaner.uncleanable
     cleans.compactors.failures.clear()
     cleans.clock.ahead_s += log_cleaner.FIRST_PAUSE_S + 1
-    await cleans.is_done("t")
+    await cleans.until_done("t")
     assert cleans.cleaner.dead_compactors == 0
 
 
@@ -426,19 +426,19 @@ async def test_settings_change_meanwhile(cleans: Cleaning, node: MiniNode, clien
     await configure_brokers(node, log_cleaner_threads="1")
     cleans.go_on()
     for topic in "tu":
-        await cleans.is_done(topic)
+        await cleans.until_done(topic)
     assert len(cleans.compactors.alive) == 1
 
 
 async def test_compactors_end_when_there_is_nothing_to_do(cleans: Cleaning, client: WireClient) -> None:
     await fill(client, "t")
     cleans.cleaner.start()
-    await cleans.is_done("t")
+    await cleans.until_done("t")
     assert cleans.compactors.alive
     cleans.clock.ahead_s += log_cleaner.IDLE_S + 1
     await until(lambda: not cleans.compactors.alive)
     await fill(client, "t")
-    await cleans.is_done("t")
+    await cleans.until_done("t")
     assert cleans.compactors.made == 2
 
 
@@ -446,13 +446,13 @@ async def test_a_compactor_that_is_killed_while_it_waits(cleans: Cleaning, clien
     """The next log is not to blame for this failure."""
     await fill(client, "t")
     cleans.cleaner.start()
-    await cleans.is_done("t")
-    await cleans.is_idle()
+    await cleans.until_done("t")
+    await cleans.until_idle()
     (compactor,) = cleans.compactors.alive
     compactor.was_killed = True
     await until(lambda: not cleans.compactors.alive)
     await fill(client, "t")
-    await cleans.is_done("t")
+    await cleans.until_done("t")
     assert cleans.compactors.made == 2 and not cleans.cleaner.uncleanable
 
 

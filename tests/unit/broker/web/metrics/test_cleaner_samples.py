@@ -31,9 +31,9 @@ async def test_a_pass_and_a_log_that_cannot_be_compacted(tmp_path: Path) -> None
             await fill(client, topic)
         cleans.compactors.failures["bad"] = CompactorDiedError("it was killed")
         cleans.cleaner.start()
-        await cleans.is_done("good")
+        await cleans.until_done("good")
         await until(lambda: cleans.cleaner.uncleanable)
-        await cleans.is_idle()
+        await cleans.until_idle()
         log = replica_of(cleans.node, "bad").log
         waiting = log.size_bytes - log.active.size
         await until(lambda: told(cleans)["uncleanable_bytesdata-0"] == waiting)
