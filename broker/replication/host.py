@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol, TypeVar
 
 from broker.environment.counters import TopicsStats
 from broker.environment.environment import Clock
@@ -13,11 +13,12 @@ from broker.replication.partition import FollowerState
 from common.log_throttle import LogThrottle
 from protocol.errors import StorageError
 
-if TYPE_CHECKING:
-    from broker.replication.replica import Replica
+R = TypeVar("R")
+R_contra = TypeVar("R_contra", contravariant=True)
+"""Both stand for `Replica`, whose module imports this one."""
 
 
-class ReplicaHost(Protocol):
+class ReplicaHost(Protocol[R]):
     clock: Clock
     lag_max_s: float
     selects_by_rack: bool
@@ -26,33 +27,33 @@ class ReplicaHost(Protocol):
     purgatory: FetchPurgatory
     refused_batches: RejectedBatches
     invalid_throttle: LogThrottle
-    paused: dict[Replica, None] | None
+    paused: dict[R, None] | None
 
     @property
-    def fetchers(self) -> FetcherManager: ...
+    def fetchers(self) -> FetcherManager[R]: ...
     @property
-    def follower_starts(self) -> DurableStartOffsets: ...
+    def follower_starts(self) -> DurableStartOffsets[R]: ...
 
     # The metadata.
 
     def is_alive(self, broker_id: int) -> bool: ...
     def is_eligible(self, follower: FollowerState) -> bool: ...
-    def has_eligible_leaders(self, replica: Replica) -> bool: ...
+    def has_eligible_leaders(self, replica: R) -> bool: ...
 
     # Throttles.
 
-    def join_wait_s(self, replica: Replica) -> float: ...
+    def join_wait_s(self, replica: R) -> float: ...
 
     # Events of the replica.
 
-    def configured(self, replica: Replica) -> None: ...
-    def replica_failed(self, replica: Replica, error: Exception) -> None: ...
+    def configured(self, replica: R) -> None: ...
+    def replica_failed(self, replica: R, error: Exception) -> None: ...
     def storage_failed(self, failure: StorageError) -> None: ...
 
     # Disks.
 
-    def request_flush(self, replica: Replica) -> None: ...
-    def maybe_flush(self, replica: Replica) -> None: ...
+    def request_flush(self, replica: R) -> None: ...
+    def maybe_flush(self, replica: R) -> None: ...
     def directory_thread(self, log_dir: str) -> DirectoryThread: ...
 
 
@@ -70,16 +71,16 @@ class IdleReader(Protocol):
         """Records the fetches that have skipped the replica since the last call."""
 
 
-class FetcherManager(Protocol):
+class FetcherManager(Protocol[R_contra]):
     """This broker's replica fetchers."""
 
     @property
     def wait_max_s(self) -> float: ...
-    def on_sync(self, replica: Replica) -> None: ...
+    def on_sync(self, replica: R_contra) -> None: ...
 
 
-class DurableStartOffsets(Protocol):
+class DurableStartOffsets(Protocol[R_contra]):
     """The log start offsets that followers report to their leaders."""
 
-    def reported_offset(self, replica: Replica) -> int: ...
-    def moved(self, replica: Replica, before: int) -> None: ...
+    def reported_offset(self, replica: R_contra) -> int: ...
+    def moved(self, replica: R_contra, before: int) -> None: ...

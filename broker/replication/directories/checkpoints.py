@@ -8,20 +8,18 @@ offset set by DeleteRecords.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterable
 
+from storage.directory import LogDirectories
 from storage.log import Log
-
-if TYPE_CHECKING:
-    from broker.replication.replica_manager import ReplicaManager
 
 Done = asyncio.Future[None]
 
 
 class CheckpointWriter:
-    def __init__(self, manager: ReplicaManager) -> None:
-        self._manager = manager
+    def __init__(self, directories: LogDirectories, run_in_order: Callable[[str, Callable[[], None]], Done]) -> None:
+        self._directories = directories
+        self._run_in_order = run_in_order
         self._next: dict[str, Done | None] = {}
         """The directories with a write in progress, each with the future of the next write, if one is requested."""
 
@@ -29,7 +27,7 @@ class CheckpointWriter:
         """Writes the directory's checkpoints. The future is done when they reflect the current state of `logs` and name
         no deleted log, or when the directory has failed or is full (`is_checkpoint_due`)."""
         for log in logs:
-            self._manager.directories.note(log)
+            self._directories.note(log)
         if log_dir not in self._next:
             done: Done = asyncio.get_running_loop().create_future()
             self._begin(log_dir, done)
@@ -40,7 +38,7 @@ class CheckpointWriter:
         return waiting
 
     def _begin(self, log_dir: str, done: Done) -> None:
-        directories = self._manager.directories
+        directories = self._directories
         directory = directories.directories[log_dir]
         if not directory.is_online:
             self._next.pop(log_dir, None)
@@ -49,7 +47,7 @@ class CheckpointWriter:
         self._next[log_dir] = None
         job = directories.begin_checkpoint(directory)
         # Even without changes, an earlier write of the same data may be in progress, so wait for the lane.
-        written = self._manager.run_in_order(log_dir, _nothing if job is None else job.run)
+        written = self._run_in_order(log_dir, _nothing if job is None else job.run)
         written.add_done_callback(lambda _: self._on_written(log_dir, done))
 
     def _on_written(self, log_dir: str, done: Done) -> None:

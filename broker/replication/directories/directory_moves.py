@@ -22,21 +22,21 @@ import asyncio
 import logging
 from collections.abc import Callable
 from enum import Enum
-from typing import TYPE_CHECKING, Final
+from typing import Final, Protocol
 
+from broker.environment.environment import Clock, Executor
 from broker.metadata.registrations import is_reserved_directory
+from broker.replication.directories.checkpoints import CheckpointWriter
 from broker.replication.replica import Replica
+from broker.replication.throttles import ReplicationQuotas
 from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.ids import ZERO_UUID, TopicPartition, Uuid
-from storage.directory import CheckpointJob, LogDirectory
+from storage.directory import CheckpointJob, LogDirectories, LogDirectory
 from storage.directory_names import NAME_BYTES_MAX, DirectoryKind, marked_name
 from storage.failures import ForeignFolderError, TransientStorageError
 from storage.holes import HoleError
 from storage.log import Log
 from storage.readable_log import RemoteOffsetError
-
-if TYPE_CHECKING:
-    from broker.replication.replica_manager import ReplicaManager
 
 logger = logging.getLogger(__name__)
 
@@ -51,6 +51,23 @@ RETRY_S: Final = 1.0
 
 AssignDirectory = Callable[[Uuid, int, Uuid], None]
 """Called with (topic id, partition, directory id) when a replica has moved to another directory."""
+
+
+class MoveHost(Protocol):
+    """The part of the replica manager that moves use."""
+
+    checkpoints: CheckpointWriter
+    clock: Clock
+    directories: LogDirectories
+    executor: Executor
+    quotas: ReplicationQuotas
+
+    def find(self, topic: str, partition: int) -> Replica | None: ...
+    def why_missing(self, topic: str, partition: int) -> ErrorCode: ...
+    def offline_topic_id(self, topic_partition: TopicPartition) -> Uuid | None: ...
+    def request_flush(self, replica: Replica) -> None: ...
+    def run_in_order(self, log_dir: str, job: Callable[[], None]) -> asyncio.Future[None]: ...
+    def storage_failed(self, failure: StorageError) -> None: ...
 
 
 class _CopyStatus(Enum):
@@ -80,7 +97,7 @@ class _Move:
 
 
 class DirectoryMoves:
-    def __init__(self, manager: ReplicaManager) -> None:
+    def __init__(self, manager: MoveHost) -> None:
         self._manager = manager
         self._directories = manager.directories
         self._moves: dict[TopicPartition, _Move] = {}

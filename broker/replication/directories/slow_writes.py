@@ -11,17 +11,14 @@ import asyncio
 from collections import deque
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple, Protocol, TypeVar
 
-from broker.replication.directories.slow_directories import WorkResult
-from protocol.errors import ApiError, ErrorCode, StorageError
-from storage.log import AppendInfo
+from broker.replication.directories.slow_directories import DirectoryThread, WorkResult
+from broker.replication.partition import Partition
+from protocol.errors import ApiError, ErrorCode
+from storage.log import AppendInfo, Log
 from storage.producer_entry import TRANSACTION_VERSION_UNKNOWN, VerificationGuard
 from storage.validation import AppendOrigin, ValidatedAppend
-
-if TYPE_CHECKING:
-    from broker.replication.host import ReplicaHost
-    from broker.replication.replica import Replica
 
 T = TypeVar("T")
 
@@ -47,14 +44,30 @@ class _Write:
     error: Exception | None = None
 
 
+class QueueOwner(Protocol):
+    """The part of a replica that its write queue uses."""
+
+    is_stopped: bool
+    log: Log
+    state: Partition
+
+    def check_append(self, required_acks: int) -> None: ...
+    def check_first(self, batch: ValidatedAppend, origin: AppendOrigin) -> None: ...
+    def count_append(self, info: AppendInfo) -> None: ...
+    def on_append(self) -> None: ...
+    def advance_high_watermark(self) -> None: ...
+    def refused(self, batch: ValidatedAppend, origin: AppendOrigin, code: ErrorCode) -> None: ...
+    def report_failure(self, error: Exception) -> None: ...
+
+
 class WriteQueue:
     """The appends of one replica that wait for its log directory."""
 
-    __slots__ = ("_deferred", "_has_grown", "_host", "_pending", "_replica", "is_writing")
+    __slots__ = ("_deferred", "_directory_thread", "_has_grown", "_pending", "_replica", "is_writing")
 
-    def __init__(self, replica: Replica, host: ReplicaHost) -> None:
+    def __init__(self, replica: QueueOwner, directory_thread: Callable[[str], DirectoryThread]) -> None:
         self._replica = replica
-        self._host = host
+        self._directory_thread = directory_thread
         self._pending: deque[_Write] = deque()
         self._deferred: deque[Callable[[], None]] = deque()
         self._has_grown = False
@@ -94,7 +107,7 @@ class WriteQueue:
 
         def start() -> None:
             self.is_writing = True
-            self._host.directory_thread(self._replica.log.log_dir).run(work, end)
+            self._directory_thread(self._replica.log.log_dir).run(work, end)
 
         def end(outcome: WorkResult | None) -> None:
             self.is_writing = False
@@ -134,7 +147,7 @@ class WriteQueue:
             return
         self.is_writing = True
         leader_epoch = self._replica.state.leader_epoch
-        self._host.directory_thread(self._replica.log.log_dir).run(
+        self._directory_thread(self._replica.log.log_dir).run(
             lambda: self._write(writes, leader_epoch), lambda outcome: self._on_written(writes, leader_epoch, outcome)
         )
 
@@ -195,10 +208,7 @@ class WriteQueue:
                 if not write.future.done():
                     write.future.set_result(AppendResult(write.info, leader_epoch))
                 continue
-            if isinstance(write.error, StorageError):
-                replica.storage_failed(write.error)
-            elif not isinstance(write.error, ApiError):
-                self._host.replica_failed(replica, write.error)
+            replica.report_failure(write.error)
             self._fail(write, write.error)
         while self._deferred and not self.is_writing:
             self._deferred.popleft()()
