@@ -77,6 +77,8 @@ def end_of_batches(file: File, position: int, end: int, next_offset: int) -> tup
             batch_end = position + start + length + LOG_OVERHEAD_BYTES
             if length < MESSAGE_BYTES_MIN or magic > CURRENT_MAGIC or batch_end > end or base_offset < next_offset:
                 return next_offset, position + start
+            if magic == CURRENT_MAGIC and delta < 0:
+                return next_offset, position + start
             next_offset = base_offset + 1 + (delta if magic == CURRENT_MAGIC else 0)
             start += length + LOG_OVERHEAD_BYTES
         if start == 0:
