@@ -227,6 +227,7 @@ class _Decommission:
         elif node in votes.rejoining:
             text = (
                 f"Node {node} has no replicas. It would take its vote back (controller.quorum.auto.join.enable), so "
+                "restart it without that setting, or "
                 f"stop it once `{command('cluster', 'can-stop', str(node))}` agrees, and then run "
                 f"`{command('cluster', 'decommission', str(node))}` again."
             )
