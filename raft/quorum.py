@@ -30,7 +30,7 @@ from common.peer_errors import PeerErrorLog
 from protocol.errors import ErrorCode
 from protocol.extensions.voter_conditions import Conditions
 from protocol.schema import Message
-from raft import dispatch, elections, membership, replication
+from raft import dispatch, elections, membership, replication, second_quorum
 from raft.candidate import Candidate, EpochElection, Nominee, Prospective
 from raft.connections import INFINITY, Random, RequestManager
 from raft.events import (
@@ -321,7 +321,8 @@ class Quorum:
         """Sends a request, unless one is in flight to the node or it is backing off. Returns when to try again if
         nothing happens before."""
         if self.connections.is_ready(node, self.now.ms):
-            self.emit(SendRequest(self.connections.on_sent(node, self.now.ms), node, make()))
+            request = second_quorum.add_known_voters(self, make())
+            self.emit(SendRequest(self.connections.on_sent(node, self.now.ms), node, request))
         return self.connections.ready_at(node, self.now.ms)
 
     def request_sync(self) -> None:

@@ -20,7 +20,7 @@ from protocol.ids import METADATA_TOPIC_ID, OffsetAndEpoch
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.fetch_snapshot import FetchSnapshotRequest, FetchSnapshotResponse
 from protocol.schema import Message
-from raft import checks, disagreements, membership, rpc, second_quorum
+from raft import checks, disagreements, membership, rpc
 from raft.connections import INFINITY
 from raft.events import (
     UNKNOWN_END,
@@ -255,7 +255,6 @@ def _send_fetch(quorum: Quorum, node: Node) -> float:
             max_wait_ms=config.fetch_max_wait_ms,
         )
         set_conditions(request, quorum.conditions)
-        second_quorum.add_known_voters(quorum, request)
         return request
 
     return quorum.send(node, make)

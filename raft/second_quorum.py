@@ -8,12 +8,15 @@ so holds across restarts.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final, TypeAlias
 
 from protocol.errors import DecodeError, ErrorCode
 from protocol.extensions.tags import Tag, decode_tag, encode_tag
 from protocol.messages.begin_quorum_epoch import BeginQuorumEpochRequest
+from protocol.messages.end_quorum_epoch import EndQuorumEpochRequest, EndQuorumEpochResponse
 from protocol.messages.fetch import FetchRequest, FetchResponse
+from protocol.messages.update_raft_voter import UpdateRaftVoterRequest, UpdateRaftVoterResponse
 from protocol.messages.vote import VoteRequest, VoteResponse
 from protocol.schema import Message
 from raft import checks, rpc
@@ -24,15 +27,28 @@ if TYPE_CHECKING:
     from raft.quorum import Quorum
 
 
-def add_known_voters(quorum: Quorum, request: FetchRequest) -> None:
-    """Unlike Vote and BeginQuorumEpoch, Kafka's Fetch does not say which directory it is meant for."""
-    if quorum.membership.is_reconfiguration_supported:
+_Request: TypeAlias = (
+    VoteRequest | BeginQuorumEpochRequest | EndQuorumEpochRequest | FetchRequest | UpdateRaftVoterRequest
+)
+_RESPONSES: Final[dict[type[Message], Callable[..., Message]]] = {
+    VoteRequest: VoteResponse,
+    EndQuorumEpochRequest: EndQuorumEpochResponse,
+    FetchRequest: FetchResponse,
+    UpdateRaftVoterRequest: UpdateRaftVoterResponse,
+}
+
+
+def add_known_voters(quorum: Quorum, request: Message) -> Message:
+    """Only Vote and BeginQuorumEpoch say which directory they are meant for."""
+    needs_tag = isinstance(request, EndQuorumEpochRequest | FetchRequest | UpdateRaftVoterRequest)
+    if needs_tag and quorum.membership.is_reconfiguration_supported:
         encode_tag(request, Tag.KNOWN_VOTERS, quorum.membership.voters.keys)
+    return request
 
 
 def check_request(quorum: Quorum, request: Message) -> Message | None:
     """Returns the refusal of a request from the other quorum. Stops the node if that quorum has a leader."""
-    if not quorum.is_only_voter or not isinstance(request, VoteRequest | BeginQuorumEpochRequest | FetchRequest):
+    if not quorum.is_only_voter or not isinstance(request, _Request):
         return None
     own = quorum.config.replica_key
     is_for_other_disk = any(key.id == own.id and not key.matches(own) for key in _known_voters(request))
@@ -45,12 +61,11 @@ def check_request(quorum: Quorum, request: Message) -> Message | None:
             f"in which node {own.id} had another disk. To join that quorum, move this node's directories aside, and "
             "format it with --no-initial-controllers instead of --standalone"
         )
-    response = VoteResponse if isinstance(request, VoteRequest) else FetchResponse
-    return response(error_code=ErrorCode.INVALID_VOTER_KEY)
+    return _RESPONSES[type(request)](error_code=ErrorCode.INVALID_VOTER_KEY)
 
 
-def _known_voters(request: VoteRequest | BeginQuorumEpochRequest | FetchRequest) -> list[ReplicaKey]:
-    if isinstance(request, FetchRequest):
+def _known_voters(request: _Request) -> list[ReplicaKey]:
+    if not isinstance(request, VoteRequest | BeginQuorumEpochRequest):
         try:
             return decode_tag(request, Tag.KNOWN_VOTERS, list[ReplicaKey]) or []
         except DecodeError:

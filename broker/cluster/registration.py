@@ -256,8 +256,10 @@ class BrokerLifecycle:
 
     def _on_registration_lost(self) -> None:
         """Lets a broker stop that was unregistered, or replaced by another process: it has nothing left to hand
-        over."""
-        if self._state is BrokerState.PENDING_CONTROLLED_SHUTDOWN:
+        over. One that is starting may have registered with another quorum (raft/second_quorum.py)."""
+        if self._state is BrokerState.STARTING:
+            self._is_registered = False
+        elif self._state is BrokerState.PENDING_CONTROLLED_SHUTDOWN:
             self._may_stop.set_result(None)
             self._state = BrokerState.SHUTTING_DOWN
 

@@ -24,7 +24,7 @@ def format_new_disk(machine, directory_id=None):
     machine.format(CLUSTER_ID, {}, voters, is_left_out=not voters)
 
 
-@pytest.mark.parametrize("starts_alone", [0, 1, 4], ids=["the others run", "the same epoch", "a later epoch"])
+@pytest.mark.parametrize("starts_alone", [0, 1, 10], ids=["the others run", "the same epoch", "a later epoch"])
 def test_the_rebuilt_node_stops_and_the_others_keep_their_topics(starts_alone, caplog):
     cluster = VirtualCluster(3, {})
     first, *others = cluster.machines
@@ -35,6 +35,8 @@ def test_the_rebuilt_node_stops_and_the_others_keep_their_topics(starts_alone, c
     async def test():
         await requests.create(await cluster.connect(first), "orders", {})
         await asyncio.sleep(20)
+        if starts_alone:
+            await cluster.stop(others[0])  # It registers at its next start without waiting for the metadata.
         for machine in cluster.machines if starts_alone else [first]:
             machine.end(with_power=True)
         await asyncio.sleep(1)
@@ -46,10 +48,20 @@ def test_the_rebuilt_node_stops_and_the_others_keep_their_topics(starts_alone, c
             for machine in cluster.machines:
                 if not machine.is_alive:
                     machine.start()
-                    await asyncio.sleep(3)
+                    await asyncio.sleep(5)
             await asyncio.sleep(40)
             assert all("orders" in each.node.quorum.cache.image.topics.by_name for each in others)
-            assert not first.is_alive
+            assert not first.is_alive and all(each.is_started for each in others)
+        follower = next(each for each in others if not each.node.quorum.raft.is_leader)
+        await cluster.stop(follower)
+        for _ in range(50):  # The leader resigns meanwhile, and tells the rebuilt node.
+            if not first.is_alive:
+                first.start()
+            await asyncio.sleep(0.2)
+        await cluster.start(follower)
+        await cluster.until(lambda: not first.is_alive)
+        await asyncio.sleep(1)
+        assert all(each.node.quorum.raft.leader_and_epoch.epoch < 8 for each in others)
         assert "format it with --no-initial-controllers" in caplog.text
         format_new_disk(first)
         await cluster.start(first)
