@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
@@ -19,7 +19,7 @@ from storage.segment import INDEX, TIME_INDEX, TRANSACTION_INDEX, Segment
 from storage.time_index import TimeIndex
 from storage.transaction_index import AbortedTransaction
 from storage.uncached_file import open_uncached
-from storage.verification import SegmentVerification
+from storage.verification import DOUBTS_MAX, SegmentVerification
 
 
 class SegmentReport(NamedTuple):
@@ -28,6 +28,20 @@ class SegmentReport(NamedTuple):
     has_wrong_indexes: bool
     aborted: list[AbortedTransaction]
     """What the transaction index should have."""
+
+
+def shows_compaction(segments: Sequence[Segment]) -> bool:
+    """Returns whether a batch lacks some of its records, or a segment has many gaps. This reads all batches."""
+    for segment in segments:
+        gaps, expected = 1, segment.base_offset  # One may follow the last batch.
+        for batch in segment.intact_batches(0):
+            # Old formats have no epoch, and neither has the empty batch that `fsck` puts in for a loss.
+            if batch.partition_leader_epoch >= 0:
+                gaps += batch.base_offset > expected
+                if batch.records_count <= batch.last_offset_delta or gaps > DOUBTS_MAX:
+                    return True
+            expected = batch.next_offset
+    return False
 
 
 class LogVerifier:

@@ -10,7 +10,7 @@ from collections import deque
 from collections.abc import Iterable
 from typing import Final
 
-from protocol.records.batch import HEADER_BYTES, RecordBatch
+from protocol.records.batch import HEADER_BYTES, LOG_OVERHEAD_BYTES, RecordBatch
 from protocol.wire import Buffer
 from storage.failures import DiskFullError
 from storage.holes import Defect, Evidence
@@ -75,13 +75,15 @@ class SegmentCopy:
             self.new.holes += (defect._replace(position=position, end_position=self.new.size),)
 
     def keep_part(self, hole: Defect, offsets: range) -> None:
-        """Leaves a smaller hole. Only damaged bytes tell it from a gap: those of the old hole, or else zeros."""
+        """Leaves a smaller hole. Only damaged bytes tell it from a gap: those of the old hole, or else a header
+        of an unknown format. Zeros would crash librdkafka if another release served them."""
         new = self.new
         position = new.size
         if all(each.end_offset <= hole.start_offset for each in new.holes):
             self.keep(hole.position, hole.end_position)
         if new.size == position:
-            self.append(bytes(HEADER_BYTES))
+            length = HEADER_BYTES - LOG_OVERHEAD_BYTES
+            self.append(offsets.start.to_bytes(8) + length.to_bytes(4) + b"\x7f" * length)
         new.holes += (Defect(Evidence.DAMAGED_BYTES, offsets.start, offsets.stop, position, new.size),)
 
     def finish(self) -> None:

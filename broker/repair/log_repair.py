@@ -22,7 +22,7 @@ from storage.failures import TransientStorageError
 from storage.holes import Defect, Evidence
 from storage.leftovers import remove_cleaned
 from storage.log_setup import rebuild_leader_epochs
-from storage.log_verification import LogVerifier, SegmentReport
+from storage.log_verification import LogVerifier, SegmentReport, shows_compaction
 from storage.lost_segments import mark_lost
 from storage.readable_log import floor_of
 from storage.segment import Segment
@@ -166,7 +166,9 @@ class LogRepair:
     async def compare_gap(self, peers: Peers) -> None:
         """A new replica does not know that its topic was once compacted."""
         log, gap = self._log, self._log.missing
-        if gap is not None and gap.evidence is Evidence.GAP and await peers.all_skip(gap.start_offset, gap.end_offset):
+        if gap is None or gap.evidence is not Evidence.GAP or not peers.ids:
+            return
+        if (await peers.count_skipping(gap) or 0) >= (1 if log.may_have_gaps else len(peers.ids)):
             log.shared_gaps = frozenset(
                 each for each in (*log.shared_gaps, gap.end_offset) if each > log.log_start_offset
             )
@@ -233,7 +235,8 @@ class LogRepair:
                 fillable.append(defect)
             except NoSourceError as error:
                 problem = str(error)
-        if not fillable:
+        gaps = [each for each in fillable if each.evidence is Evidence.GAP]
+        if not fillable or (gaps and await self._may_be_compaction(segment, gaps, peers)):
             return problem
         async with self._replacing(segment) as copy:
             position = 0
@@ -245,10 +248,21 @@ class LogRepair:
                 position = defect.end_position
             await self._lane.run(copy.keep, position, segment.size)
         self._report(segment, fillable, peers)
-        if gaps := [each for each in fillable if each.evidence is Evidence.GAP]:
+        if gaps:
             log.missing = None
             await self._change(copy.new, lambda: log.distrust_producers(gaps[0].start_offset))
         return problem
+
+    async def _may_be_compaction(self, segment: Segment, gaps: Sequence[Defect], peers: Peers) -> bool:
+        """A replica that was added after its topic was last compacted has copied the gaps. Filling them from a less
+        compacted one could bring values back without their tombstones."""
+        log = self._log
+        if await self._lane.run(shows_compaction, log.segments):
+            log.first_dirty_offset = log.first_dirty_offset or log.log_start_offset
+            return True
+        # A lost file leaves a gap between segments, so one inside a segment was copied or accepted.
+        inside = [each for each in gaps if each.position < segment.size]
+        return bool(inside) and await peers.count_skipping(inside[0]) != 0
 
     async def _merge(self, peers: Peers) -> None:
         log, holes, clean_end = self._log, self._log.holes, self._log.first_dirty_offset or 0

@@ -19,6 +19,7 @@ from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.records.batch import CURRENT_MAGIC, RecordBatch, iter_batches
 from protocol.schema import UnsupportedVersionError
 from protocol.wire import Buffer
+from storage.holes import Defect
 
 FETCH_BYTES: Final = 1 << 20
 FETCH_WAIT_MS: Final = 500
@@ -92,13 +93,13 @@ class Peers:
             if offset <= end_offset:
                 yield batches
 
-    async def all_skip(self, start_offset: int, end_offset: int) -> bool:
-        """Returns whether there are other replicas, and each confirms that it has no batch in this range."""
+    async def count_skipping(self, gap: Defect) -> int | None:
+        """Returns how many other replicas have no batch at the start of the gap, or None unless all respond."""
         try:
-            responses = [await self._fetch(each, start_offset, 1) for each in self.ids]
+            responses = [await self._fetch(each, gap.start_offset, 1) for each in self.ids]
         except NoSourceError:
-            return False
-        return bool(responses) and all(int.from_bytes(each[:8]) >= end_offset for each in responses)
+            return None
+        return sum(int.from_bytes(each[:8]) > gap.start_offset for each in responses) if all(responses) else None
 
     async def _find_end_of_damage(self, broker_id: int, start_offset: int, end_offset: int) -> int:
         """No response tells where a hole ends, so this is an exponential search."""

@@ -45,9 +45,10 @@ class RepairCluster(PowerCluster):
             await self.write([value], client)
         await asyncio.sleep(2)
 
-    async def put(self, key, value):
-        """Makes one attempt, and returns its error code."""
-        records = build_batch([Record(0, self.clock.wall_ms(), key, value)])
+    async def put(self, key, value, *further):
+        """Makes one attempt, and returns its error code. Further pairs go into the same batch."""
+        pairs = enumerate([(key, value), *further])
+        records = build_batch([Record(offset, self.clock.wall_ms(), *pair) for offset, pair in pairs])
         part = ProduceRequest.PartitionProduceData(index=0, records=records)
         topic = ProduceRequest.TopicProduceData(name=TOPIC, partition_data=[part])
         request = ProduceRequest(acks=-1, timeout_ms=3000, topic_data=[topic])

@@ -138,3 +138,21 @@ async def test_compacted_replicas_that_all_have_holes_repair_each_other(cluster)
         cluster.folder(node).delete(node - 1)
     await cluster.boot()
     await cluster.until(lambda: all(cluster.folder(each).table() == table for each in cluster.nodes), 30)
+
+
+@pytest.mark.parametrize("beside_tombstone", [(), ((b"kept", b"value"),)], ids=["own batch", "shared batch"])
+@on_cluster()
+async def test_a_new_replica_of_a_formerly_compacted_topic_keeps_the_gaps(cluster, beside_tombstone):
+    cluster.nodes[3].reconfigure({"log.cleaner.enable": "false"})
+    await cluster.damage("stopped", lambda: None, node=3)
+    await cluster.set({"cleanup.policy": "compact", "delete.retention.ms": 500})
+    await cluster.put(b"first", b"value")
+    await cluster.put(b"deleted", b"value")
+    await cluster.put(b"deleted", None, *beside_tombstone)
+    for value in VALUES:
+        await cluster.put(value[:3], value)
+        await asyncio.sleep(0.5)
+    await cluster.set({"cleanup.policy": "delete"})
+    await cluster.damage("stopped", lambda: cluster.nodes[2].disk.remove_tree("/data/events-0"), node=2)
+    await cluster.scrub()
+    assert [b"deleted" in cluster.folder(node).content() for node in (1, 2, 3)] == [False, False, True]

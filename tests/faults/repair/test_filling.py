@@ -263,3 +263,15 @@ async def test_a_follower_with_an_epoch_beyond_the_leaders_gets_in_sync_after_a_
     await cluster.damage("killed", change, node=2)
     await cluster.write([b"later"])
     await cluster.until(lambda: cluster.folder(2).content() == cluster.folder(1).content(), 20)
+
+
+@on_cluster()
+async def test_a_gap_without_other_evidence_is_filled_by_the_scrubber(cluster):
+    def change():
+        cluster.folder(1).delete(1)
+        cluster.nodes[1].disk.remove("/data/barnabas-segments")
+
+    await cluster.fill()
+    await cluster.damage("stopped", change)
+    await cluster.scrub()
+    assert await cluster.read() == VALUES
