@@ -62,6 +62,7 @@ class BackupCheck(Check):
         self._highest_ms = 0
         """The latest time that a broker's clock has shown."""
         self._first_unrestored = 1
+        self._written_s: dict[int, float] = {}
         self._needed: dict[int, set[str]] = {}
 
     @contextmanager
@@ -110,14 +111,18 @@ class BackupCheck(Check):
         self.watch()
         now_ms = now_ms or self._highest_ms
         window_ms = int(self.world.plan.properties["barnabas.backup.window.ms"])
-        if now_ms - oldest.time_ms < window_ms and not self.world.counts["clock"]:
-            self.violation(f"the points from {oldest.number} on keep only {now_ms - oldest.time_ms} ms")
+        age_ms = now_ms - oldest.time_ms
+        if any(step.number > oldest.number for step in self._latest.clock_steps):  # Another node's clock dated it.
+            age_ms = max(age_ms, (self.world.loop.now - self._written_s[oldest.number]) * 1000)
+        if age_ms < window_ms and not self.world.counts["clock"]:
+            self.violation(f"the points from {oldest.number} on keep only {age_ms} ms")
 
     def _on_point(self, header: PointHeader, latest: PointHeader | None) -> None:
         self.world.say(f"backup point {header.number}, {len(header.stale)} stale")
         self.world.counts["backup points"] += 1
         self.world.counts["clean stops"] += header.is_clean_stop
         self._latest = header
+        self._written_s[header.number] = self.world.loop.now
         if header.number != (1 if latest is None else latest.number + 1):
             self.violation(f"point {header.number} follows {latest}")
         if latest is not None and header.oldest > latest.oldest:
