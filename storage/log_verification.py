@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from protocol.errors import DecodeError
+from protocol.errors import ApiError, DecodeError
 from storage import transaction_index
 from storage.checkpoints import EpochEntry
 from storage.holes import Defect, Evidence, HoleError
@@ -96,8 +96,7 @@ class LogVerifier:
             return
         epochs = LeaderEpochs(EpochEntry(*each) for each in log.leader_epochs.snapshot())
         check = SegmentVerification(file, size, segment.base_offset, end_offset, epochs, is_compacted=log.may_have_gaps)
-        complete_from = max(log.segments[0].base_offset, log.first_dirty_offset or 0)
-        check.expect_transactions(known_open or {}, stored, complete_from if known_open is not None else end_offset)
+        check.expect_transactions(known_open or {}, stored, lambda first: known_open is None or self._is_removed(first))
         indexes = self._read_indexes(segment, end_offset)
         if indexes is not None:
             check.expect_indexes(*indexes)
@@ -115,6 +114,16 @@ class LogVerifier:
             or (is_closed and indexes[1].last_entry[0] != check.max_timestamp)
         )
         self.report = SegmentReport(holes, [] if holes else check.doubts, is_wrong and not holes, check.aborted)
+
+    def _is_removed(self, offset: int) -> bool:
+        log, segments = self._log, self._log.segments
+        if offset < max(segments[0].base_offset, log.first_dirty_offset or 0):
+            return True
+        # After a crash, compaction may have got further than its checkpoint says.
+        with suppress(ApiError):
+            place = segments[floor_of(segments, offset)].find(offset, wait=True)
+            return log.may_have_gaps and (place is None or place.base_offset > offset)
+        return False
 
     def _read_indexes(self, segment: Segment, end_offset: int) -> tuple[OffsetIndex, TimeIndex] | None:
         """Returns None if a file is missing or cannot be right."""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from array import array
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from itertools import chain
 from typing import Final, Self
@@ -49,7 +49,7 @@ class SegmentVerification:
         self._offset_index, self._time_index = OffsetIndex(base_offset), TimeIndex(base_offset)
         self._offset_slot = self._time_slot = 0
         self._stored_aborted: dict[int, AbortedTransaction] = {}
-        self._complete_from = 0
+        self._may_be_removed: Callable[[int], bool] = lambda offset: False
         self.holes: list[Defect] = []
         self.doubts: list[Defect] = []
         """The defects to compare with other replicas."""
@@ -66,12 +66,12 @@ class SegmentVerification:
         self._offset_index, self._time_index = offset_index, time_index
 
     def expect_transactions(
-        self, open_at_start: dict[int, int], stored: Sequence[AbortedTransaction], complete_from: int
+        self, open_at_start: dict[int, int], stored: Sequence[AbortedTransaction], may_be_removed: Callable[[int], bool]
     ) -> None:
-        """Below `complete_from`, the first batches of a transaction may be deleted, so a stored entry is believed."""
+        """A stored entry is believed if the batch at its first offset may have been removed."""
         self.open_transactions = dict(open_at_start)
         self._stored_aborted = {each.last_offset: each for each in stored}
-        self._complete_from = complete_from
+        self._may_be_removed = may_be_removed
 
     @property
     def next_offset(self) -> int:
@@ -139,7 +139,8 @@ class SegmentVerification:
         stable_offset = min(self.open_transactions.values(), default=offset + 1)
         stored = self._stored_aborted.get(offset)
         if stored is not None and stored.producer_id == marker.producer_id:
-            if stored.first_offset < min(self._complete_from, offset if first_offset is None else first_offset):
+            is_earlier = stored.first_offset < (offset if first_offset is None else first_offset)
+            if is_earlier and self._may_be_removed(stored.first_offset):
                 first_offset = stored.first_offset
             if stored.decided_up_to <= stable_offset:
                 stable_offset = stored.last_stable_offset

@@ -47,6 +47,7 @@ FIXED: Final = (
 """In `make sim`."""
 
 REGRESSIONS: Final[dict[int, str]] = {
+    43: "a transaction index counted as damaged, because a crash had left the cleaner's checkpoint behind",
     1726: "a leader that alone knew of its removal did not stand again, and nobody else could be elected",
     1756: "a coordinator that was cut off and replaced told a copier a position from before",
     2766: "a topic created while its leader's disk was full stayed without a log there",
