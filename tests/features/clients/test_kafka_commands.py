@@ -12,8 +12,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.damaged_topic import write_damaged_topic
 from tests.support.kafka_commands import DEADLINE_S, command, output, started, words
-from tests.support.node import ROOT, BarnabasNode
+from tests.support.node import ROOT, BarnabasNode, running_node
 
 pytestmark = pytest.mark.extended
 
@@ -74,20 +75,16 @@ def test_records_come_back_as_they_went_in(node: BarnabasNode) -> None:
     assert output(read) == b"a\n\xff\xfe\x1b[2J\n\nlast\n"
 
 
-def test_a_consumer_does_not_read_past_a_damaged_record(node: BarnabasNode) -> None:
-    server = f"--bootstrap-server {node.bootstrap}"
-    for line in (b"whole", b"damaged", b"behind"):
-        output(f"kafka-console-producer {server} --topic broken", line)
-    (log,) = (node.data / "broken-0").glob("*.log")
-    with log.open("r+b") as file:
-        file.seek(log.read_bytes().index(b"damaged"))
-        file.write(b"dAmaged")
-    read = f"kafka-console-consumer {server} --topic broken --from-beginning"
-    done = command(f"{read} --max-messages 3")
-    assert (done.code, done.out) == (0, "whole\n")
-    assert "CRC" in done.errors
-    unchecked = command(f"{read} --max-messages 3 --consumer-property check.crcs=false")
-    assert unchecked.out == "whole\ndAmaged\nbehind\n"
+def test_a_consumer_does_not_read_past_a_damaged_record(tmp_path: Path) -> None:
+    with running_node(tmp_path) as node:
+        read = f"kafka-console-consumer --bootstrap-server {node.bootstrap} --from-beginning --max-messages 3"
+        write_damaged_topic(node, "checked")
+        done = command(f"{read} --topic checked")
+        assert (done.code, done.out) == (0, "whole\n")
+        assert "CRC" in done.errors
+        write_damaged_topic(node, "unchecked")
+        unchecked = command(f"{read} --topic unchecked --consumer-property check.crcs=false")
+        assert unchecked.out == "whole\ndAmaged\nbehind\n"
 
 
 def test_a_key_goes_where_javas_producer_sends_it(node: BarnabasNode) -> None:

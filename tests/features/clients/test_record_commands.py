@@ -10,9 +10,10 @@ from typing import Any
 import pytest
 from confluent_kafka import Producer
 
+from tests.support.damaged_topic import write_damaged_topic
 from tests.support.hanging_transaction import UNVERIFIED, make_hanging
 from tests.support.kafka_commands import DEADLINE_S, command, words
-from tests.support.node import ROOT, BarnabasNode
+from tests.support.node import ROOT, BarnabasNode, running_node
 
 pytestmark = pytest.mark.extended
 
@@ -84,17 +85,16 @@ def test_an_auto_created_topic_is_reported(node: BarnabasNode) -> None:
         assert (done.returncode, done.stderr) == (0, told)
 
 
-def test_a_damaged_record_hides_its_partition_alone(node: BarnabasNode) -> None:
-    producer = Producer({"bootstrap.servers": node.bootstrap, "log_level": 0})
-    for topic, value in (("torn", "whole"), ("torn", "damaged"), ("torn", "behind"), ("untorn", "other")):
-        producer.produce(topic, value)
-        producer.flush(DEADLINE_S)
-    (log,) = (node.data / "torn-0").glob("*.log")
-    with log.open("r+b") as file:
-        file.seek(log.read_bytes().index(b"damaged"))
-        file.write(b"dAmaged")
-    assert sorted(said(node, "consume", "torn", "untorn", "-e", "-f", "%v ", code=1).split()) == [b"other", b"whole"]
-    assert said(node, "consume", "torn", "-f", "%v ", code=1) == b"whole "
+def test_a_damaged_record_hides_its_partition_alone(tmp_path: Path) -> None:
+    with running_node(tmp_path) as node:
+        said(node, "produce", "untorn", "other")
+        write_damaged_topic(node, "torn")
+        assert sorted(said(node, "consume", "torn", "untorn", "-e", "-f", "%v ", code=1).split()) == [
+            b"other",
+            b"whole",
+        ]
+        write_damaged_topic(node, "followed")
+        assert said(node, "consume", "followed", "-f", "%v ", code=1) == b"whole "
 
 
 def test_a_group_resumes_at_the_offsets_that_were_set(node: BarnabasNode) -> None:
