@@ -14,7 +14,7 @@ import pytest
 
 from tests.support.damaged_topic import write_damaged_topic
 from tests.support.kafka_commands import DEADLINE_S, command, output, started, words
-from tests.support.node import ROOT, BarnabasNode, running_node
+from tests.support.node import ROOT, BarnabasNode
 
 pytestmark = pytest.mark.extended
 
@@ -75,16 +75,15 @@ def test_records_come_back_as_they_went_in(node: BarnabasNode) -> None:
     assert output(read) == b"a\n\xff\xfe\x1b[2J\n\nlast\n"
 
 
-def test_a_consumer_does_not_read_past_a_damaged_record(tmp_path: Path) -> None:
-    with running_node(tmp_path) as node:
-        read = f"kafka-console-consumer --bootstrap-server {node.bootstrap} --from-beginning --max-messages 3"
-        write_damaged_topic(node, "checked")
-        done = command(f"{read} --topic checked")
-        assert (done.code, done.out) == (0, "whole\n")
-        assert "CRC" in done.errors
-        write_damaged_topic(node, "unchecked")
-        unchecked = command(f"{read} --topic unchecked --consumer-property check.crcs=false")
-        assert unchecked.out == "whole\ndAmaged\nbehind\n"
+def test_a_consumer_does_not_read_past_a_damaged_record(own_node: BarnabasNode) -> None:
+    read = f"kafka-console-consumer --bootstrap-server {own_node.bootstrap} --from-beginning --max-messages 3"
+    write_damaged_topic(own_node, "checked")
+    done = command(f"{read} --topic checked")
+    assert (done.code, done.out) == (0, "whole\n")
+    assert "CRC" in done.errors
+    write_damaged_topic(own_node, "unchecked")
+    unchecked = command(f"{read} --topic unchecked --consumer-property check.crcs=false")
+    assert unchecked.out == "whole\ndAmaged\nbehind\n"
 
 
 def test_a_key_goes_where_javas_producer_sends_it(node: BarnabasNode) -> None:

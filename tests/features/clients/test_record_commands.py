@@ -13,7 +13,7 @@ from confluent_kafka import Producer
 from tests.support.damaged_topic import write_damaged_topic
 from tests.support.hanging_transaction import UNVERIFIED, make_hanging
 from tests.support.kafka_commands import DEADLINE_S, command, words
-from tests.support.node import ROOT, BarnabasNode, running_node
+from tests.support.node import ROOT, BarnabasNode
 
 pytestmark = pytest.mark.extended
 
@@ -85,16 +85,15 @@ def test_an_auto_created_topic_is_reported(node: BarnabasNode) -> None:
         assert (done.returncode, done.stderr) == (0, told)
 
 
-def test_a_damaged_record_hides_its_partition_alone(tmp_path: Path) -> None:
-    with running_node(tmp_path) as node:
-        said(node, "produce", "untorn", "other")
-        write_damaged_topic(node, "torn")
-        assert sorted(said(node, "consume", "torn", "untorn", "-e", "-f", "%v ", code=1).split()) == [
-            b"other",
-            b"whole",
-        ]
-        write_damaged_topic(node, "followed")
-        assert said(node, "consume", "followed", "-f", "%v ", code=1) == b"whole "
+def test_a_damaged_record_hides_its_partition_alone(own_node: BarnabasNode) -> None:
+    said(own_node, "produce", "untorn", "other")
+    write_damaged_topic(own_node, "torn")
+    assert sorted(said(own_node, "consume", "torn", "untorn", "-e", "-f", "%v ", code=1).split()) == [
+        b"other",
+        b"whole",
+    ]
+    write_damaged_topic(own_node, "followed")
+    assert said(own_node, "consume", "followed", "-f", "%v ", code=1) == b"whole "
 
 
 def test_a_group_resumes_at_the_offsets_that_were_set(node: BarnabasNode) -> None:
