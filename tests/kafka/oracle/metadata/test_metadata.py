@@ -148,7 +148,7 @@ def _situation(random: Random) -> dict[str, Any]:
         "metadata_version": random.choice([30, 30, 23, 17, 14, 11]) if not elr_enabled else 30,
         "min_isr": random.randint(1, 3),
         "elr_enabled": elr_enabled,
-        "election": random.choice(list(ElectionType)),
+        "election": random.choice([ElectionType.ONLINE, ElectionType.PREFERRED, ElectionType.UNCLEAN]),
         "isr": target_isr,
         "replicas": target_replicas,
         "removing": removing if random.random() < 0.8 else [],
