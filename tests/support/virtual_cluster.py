@@ -10,6 +10,7 @@ from unittest.mock import patch
 from tests.faults.simulation.loop import Life, LifeClock, VirtualLoop
 from tests.faults.simulation.machine import Machine
 from tests.faults.simulation.network import Network
+from tests.support.memory_files import SimulatedCrashError
 from tests.support.node_in_memory import Client
 
 PORT = 9092
@@ -62,13 +63,18 @@ class VirtualCluster:
             await self.start(*self.machines)
             await test()
 
-        self.loop.set_exception_handler(lambda _, context: self._errors.append(repr(context)))
+        self.loop.set_exception_handler(self._on_loop_error)
         try:
             with patch("broker.node.node_listeners.bind_all", self._network.bind_all):
                 self.loop.run_until_complete(self.loop.live(self._client_life, start_and_test()))
         finally:
             self.loop.end()
         assert not self._errors, self._errors
+
+    def _on_loop_error(self, _, context):
+        # After an injected crash, the node's tasks are gone and cannot retrieve its exception.
+        if not isinstance(context.get("exception"), SimulatedCrashError):
+            self._errors.append(repr(context))
 
     async def start(self, *machines: Machine) -> None:
         for machine in machines:
