@@ -7,7 +7,7 @@ Each method is one attempt, and raises ClientError. The caller decides when to t
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import NamedTuple, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 from client.client import Client, Node
 from client.errors import ClientError, RefusedError, check
@@ -19,6 +19,9 @@ from protocol.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse
 from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
 
 R = TypeVar("R", JoinGroupResponse, SyncGroupResponse, HeartbeatResponse)
+
+LOOKUPS_BEFORE_TOPIC: Final = 8
+"""If the coordinator is missing this often, the cluster may have too few brokers to create the offsets topic."""
 
 
 class JoinOptions(NamedTuple):
@@ -38,6 +41,7 @@ class Membership:
     def __init__(self, options: JoinOptions, client: Client, patient: Client) -> None:
         """`patient` sends JoinGroup and SyncGroup, so its request timeout must outlast a rebalance."""
         self._options = options
+        self._failed_lookups = 0
         self._client = client
         self._patient = patient
         self._coordinator: Node | None = None
@@ -52,11 +56,14 @@ class Membership:
         group = self._options.group
         try:
             request = DescribeGroupsRequest(groups=[group])
-            # Looking for the offsets topic first is faster on a new cluster, but an authorizer would log a denial.
-            address = self._client.coordinator(group, is_new=self._client.is_secured).address
+            # Without an offsets topic there are no members. But an authorizer may log a denial for that question.
+            avoids_topic = self._client.is_secured and self._failed_lookups < LOOKUPS_BEFORE_TOPIC
+            address = self._client.coordinator(group, is_new=avoids_topic).address
+            self._failed_lookups = 0
             (found,) = self._client.ask_at(address, request, DescribeGroupsResponse).groups
             check(found.error_code, found.error_message, "describe", group=group)
         except RefusedError as error:
+            self._failed_lookups += error.code == ErrorCode.COORDINATOR_NOT_AVAILABLE
             if error.code != ErrorCode.GROUP_ID_NOT_FOUND:
                 raise
             return []
