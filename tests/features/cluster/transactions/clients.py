@@ -8,6 +8,8 @@ import time
 from pathlib import Path
 from typing import Final
 
+from confluent_kafka import Producer
+
 from protocol.messages.fetch import FetchRequest
 from tests.faults.simulation.transaction_history import Op
 from tests.features.cluster.transactions.record import Life
@@ -99,8 +101,11 @@ class Clients:
             return not any(life.is_alive for life in self.lives.values())
 
         wait_until(are_gone, "the clients have stopped", DEADLINE_S)
-        for life in self.lives.values():
+        for transactional_id, life in self.lives.items():
             life.join()
+            if life.last_said == "stuck":  # Without a successor, its transaction would stay open until its timeout.
+                settings = {"bootstrap.servers": self._guarded.bootstrap, "transactional.id": transactional_id}
+                Producer(settings).init_transactions(DEADLINE_S)
 
     def kill(self) -> None:
         for life in self.lives.values():
