@@ -14,6 +14,7 @@ class TransactionSettings(msgspec.Struct, frozen=True, kw_only=True):
     expiry_interval_ms: int = 3_600_000
     load_buffer_bytes: int = 5 * 1024 * 1024
     is_two_phase_commit_enabled: bool = False
+    is_leader_check_enabled: bool = True
     write_timeout_ms: int = 5_000
     """How long a response waits for replicas before clients have to look for the coordinator again. Kafka has no key
     for this: it waits for as long as the transaction may take."""
@@ -27,4 +28,5 @@ class TransactionSettings(msgspec.Struct, frozen=True, kw_only=True):
             expiry_interval_ms=config.transaction_remove_expired_transaction_cleanup_interval_ms,
             load_buffer_bytes=config.transaction_state_log_load_buffer_size,
             is_two_phase_commit_enabled=config.transaction_two_phase_commit_enable,
+            is_leader_check_enabled=config.barnabas_transaction_leader_check_enable,
         )

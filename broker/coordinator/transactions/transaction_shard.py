@@ -309,12 +309,14 @@ class TransactionShard:
         if is_commit:
             assert transaction is not None
             own_epoch = transaction.epoch if client_version >= EPOCH_BUMP_VERSION else None
-            if checked is None and (own_epoch is None or self._partitions.needs_sync(transaction.partitions)):
+            needs_starts = own_epoch is None and self._settings.is_leader_check_enabled
+            if checked is None and (needs_starts or self._partitions.needs_sync(transaction.partitions)):
                 return CoordinatorResult(transaction, saw=())
             if checked is not None and checked.transaction is not transaction:
                 return CoordinatorResult(ProducerReply(_BUSY), saw=())
             starts = tuple(checked.starts) if checked is not None and own_epoch is None else ()
-            commit = Commit(transaction.producer_id, own_epoch, starts) if self._partitions.can_recover else None
+            has_evidence = (own_epoch is not None or checked is not None) and self._partitions.can_recover
+            commit = Commit(transaction.producer_id, own_epoch, starts) if has_evidence else None
             decision = msgspec.structs.replace(decision, last_commit=commit)
         return self._record_decision(decision, ProducerReply(ErrorCode.NONE, *identity_when_complete(decision)))
 
