@@ -13,6 +13,7 @@ import pytest
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import TopicPartition
 from protocol.records.batch import iter_batches
+from storage.failures import RevokedFileError, TransientStorageError
 from storage.files import DiskFiles
 from storage.log import Log, remove_files
 from storage.log_config import LogConfig
@@ -50,7 +51,12 @@ class Reader(threading.Thread):
             # Retention overtook the reader.
             assert e.code == ErrorCode.OFFSET_OUT_OF_RANGE, e
             return
-        batches = list(iter_batches(found.read(), partial_tail=True))
+        try:
+            batches = list(iter_batches(found.read(), partial_tail=True))
+        except TransientStorageError as e:
+            # Without file.delete.delay.ms, a segment can also vanish after the lookup.
+            assert isinstance(e.__cause__, RevokedFileError) and found.segments[found.number] not in log.segments, e
+            return
         if start < max_offset and not self._is_compacted:
             assert batches and batches[0].base_offset <= start <= batches[0].last_offset
         assert not batches or start <= batches[0].last_offset
