@@ -178,8 +178,6 @@ class Deployment:
             values, is_new = logs[partition], partition in self.new_partitions
             offset = positions[partition].offset if partition in positions else 0
             may_start_late = application.library.starts_at_end and partition not in self.judged_from_start
-            if is_new and may_start_late and application.library.repeats_reset:
-                values = {each: value for each, value in values.items() if each >= ends[partition]}
             outcome = judge_consumer(values, read, offset, ends[partition], may_start_late=may_start_late)
             outcomes.setdefault(("consumer, new" if is_new else "consumer", application.name), []).append(outcome)
         return {cell: FAILS if "consumer" in application.ended else combine(each) for cell, each in outcomes.items()}

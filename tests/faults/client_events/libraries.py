@@ -24,8 +24,6 @@ class Library(NamedTuple):
     """Whether its producer waits for all replicas by default. Otherwise any change of leader may lose records."""
     starts_at_end: bool
     """Whether its consumer by default ignores the existing records of a partition for which it has no offset."""
-    repeats_reset: bool = False
-    """Whether a reset to the end that a rebalance has overtaken still takes effect, after the first records."""
 
 
 def _build(name, *line):
@@ -66,7 +64,7 @@ def _node(_):
 
 LIBRARIES = (
     Library("Java", _java, acks_all=True, starts_at_end=True),
-    Library("librdkafka", _python, acks_all=True, starts_at_end=True, repeats_reset=True),
+    Library("librdkafka", _python, acks_all=True, starts_at_end=True),
     Library("kafka-python", _python, acks_all=True, starts_at_end=True),
     Library("aiokafka", _python, acks_all=False, starts_at_end=True),
     Library("franz-go", _go, acks_all=True, starts_at_end=False),
