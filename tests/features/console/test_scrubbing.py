@@ -7,6 +7,7 @@ import pytest
 
 from tests.support.damaged_topic import write_damaged_topic
 from tests.support.kafka_commands import command
+from tests.support.metrics_page import scrape
 from tests.support.node import running_node
 from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
@@ -14,13 +15,9 @@ from tests.support.waiting import wait_until
 pytestmark = pytest.mark.extended
 
 
-def read_page(url):
-    with urlopen(url) as response:
-        return response.read().decode()
-
-
 def read_scrubbing_row(console):
-    table = read_page(f"{console}/nodes/directories").partition("Repairs in the last day")[2]
+    with urlopen(f"{console}/nodes/directories") as response:
+        table = response.read().decode().partition("Repairs in the last day")[2]
     return [re.sub("<.*?>", "", cell) for cell in re.findall("<td.*?</td>", table)]
 
 
@@ -33,6 +30,6 @@ def test_holes_repairs_and_the_last_pass_are_shown(tmp_path):
         assert command(f"cluster scrub -b {node.bootstrap}").code == 1
         _, age, holes, repairs = read_scrubbing_row(console)
         assert age.endswith(" ago") and (holes, repairs) == ("1", "0")
-        metrics = dict(re.findall(r"^barnabas_(\w+) (\S+)$", read_page(f"http://127.0.0.1:{port}/metrics"), re.M))
+        metrics = dict(re.findall(r"^barnabas_(\w+) (\S+)$", scrape(port).decode(), re.M))
         assert (float(metrics["log_holes"]), float(metrics["log_repairs_total"])) == (1, 0)
         assert float(metrics["scrub_age_seconds"]) >= 0
