@@ -107,7 +107,7 @@ class LostOffsets:
     def _rebalance(self, group: ClassicGroup, now_ms: int) -> CoordinatorResult[None]:
         if group.state not in (GroupState.STABLE, GroupState.COMPLETING_REBALANCE):
             return NOTHING
-        return self._classic.rebalances.prepare_rebalance(group, "a subscribed topic may have lost records", now_ms)
+        return self._classic.rebalances.reload_offsets(group, "a subscribed topic may have lost records", now_ms)
 
     def _expire(self, now_ms: int) -> CoordinatorResult[None]:
         if (left_ms := self.losses.latest_ms + RECENT_MS - now_ms) > 0:

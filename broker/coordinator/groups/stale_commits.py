@@ -107,7 +107,7 @@ class StaleCommits:
         if not self._is_rebalance_due(group_id):
             return NOTHING
         reason = "a subscribed topic was deleted and created again"
-        return self._classic.rebalances.prepare_rebalance(self._classic.groups[group_id], reason, now_ms)
+        return self._classic.rebalances.reload_offsets(self._classic.groups[group_id], reason, now_ms)
 
     # ---- commits
 

@@ -88,6 +88,8 @@ class ClassicGroup:
     one of them cannot be read."""
     has_new_member: bool = False
     """Whether a member has joined since the initial rebalance was last delayed."""
+    awaits_resets: bool = False
+    """Whether this join phase continues after the last join, until the members' offset resets have ended."""
     last_rebalance: tuple[int, str] | None = None
     """The time and reason of the last rebalance on this coordinator, for diagnostics."""
 

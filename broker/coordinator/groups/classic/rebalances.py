@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import logging
 from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
@@ -31,6 +32,8 @@ logger = logging.getLogger(__name__)
 RECORD_RETRY_MS: Final = 10_000
 REASON_MAX: Final = 500
 """The maximum stored length of a rebalance reason, part of which comes from clients."""
+RESET_WAIT_MS: Final = 3000
+"""Twice the time that librdkafka needs to repeat an offset reset: two fetches and a backoff, of 500 ms each."""
 
 
 @dataclass(eq=False, repr=False)
@@ -90,9 +93,19 @@ class ClassicRebalancer:
         group.remove(member.member_id)
 
     def _complete_join_if_all_joined(self, group: ClassicGroup, now_ms: int) -> CoordinatorResult[None]:
-        if group.state is GroupState.PREPARING_REBALANCE and group.has_all_members_joined:
+        if group.state is not GroupState.PREPARING_REBALANCE or not group.has_all_members_joined:
+            return NOTHING
+        if not (group.awaits_resets and group.members):
             return self._complete_join(group, now_ms)
+        self._timers.schedule(_resets_key(group.group_id), RESET_WAIT_MS, partial(self._end_reset_wait, group.group_id))
         return NOTHING
+
+    def _end_reset_wait(self, group_id: str, now_ms: int) -> CoordinatorResult[None]:
+        group = self._groups.get(group_id)
+        if group is None or not group.awaits_resets:
+            return NOTHING
+        group.awaits_resets = False
+        return self._complete_join_if_all_joined(group, now_ms)
 
     def cancel_phase_timers(self, group_id: str) -> None:
         """Otherwise the timers of an upgraded group would end a phase of the group that a downgrade creates."""
@@ -105,6 +118,14 @@ class ClassicRebalancer:
         if group.can_transition_to(GroupState.PREPARING_REBALANCE):
             return self.prepare_rebalance(group, reason, now_ms)
         return self.maybe_complete_join(group, now_ms)
+
+    def reload_offsets(self, group: ClassicGroup, reason: str, now_ms: int) -> CoordinatorResult[None]:
+        """Makes members with invalid positions read the committed offsets again.
+
+        They may be resetting those positions just now. librdkafka repeats a reset that a rebalance has interrupted, and
+        would skip to the end if it had its partitions back by then. So the join phase outlasts the resets."""
+        group.awaits_resets = True
+        return self.prepare_rebalance(group, reason, now_ms)
 
     def prepare_rebalance(self, group: ClassicGroup, reason: str, now_ms: int) -> CoordinatorResult[None]:
         if group.state is GroupState.COMPLETING_REBALANCE:
@@ -160,6 +181,8 @@ class ClassicRebalancer:
 
     def _complete_join(self, group: ClassicGroup, now_ms: int) -> CoordinatorResult[None]:
         self._timers.cancel(_join_key(group.group_id))
+        self._timers.cancel(_resets_key(group.group_id))
+        group.awaits_resets = False
         self._remove_absent(group)
         if not group.elect_joined_leader() and group.members:
             # Only static members are left, and none of them has rejoined. They will, or their sessions end.
@@ -274,6 +297,10 @@ def _session_key(group_id: str, member_id: str) -> TimerKey:
 
 def _join_key(group_id: str) -> TimerKey:
     return "join", group_id
+
+
+def _resets_key(group_id: str) -> TimerKey:
+    return "resets", group_id
 
 
 def _sync_key(group_id: str) -> TimerKey:

@@ -2,6 +2,7 @@
 
 import pytest
 
+from broker.coordinator.groups.classic.rebalances import RESET_WAIT_MS
 from protocol.errors import ErrorCode
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment
 from protocol.versioned import encode_versioned
@@ -120,3 +121,17 @@ async def test_another_topic_makes_no_group_rebalance():
     delete(bench, "t")
     create(bench, "t")
     assert bench.heartbeat(*member) == ErrorCode.NONE
+
+
+async def test_only_that_rebalance_waits_for_offset_resets_to_end():
+    bench = await started()
+    member_id, _ = join(bench, "t")
+    delete(bench, "t")
+    create(bench, "t")
+    bench.time.pass_ms(RESET_WAIT_MS)
+    joining = bench.join(member_id=member_id, protocols=consumer("t"))
+    bench.time.pass_ms(RESET_WAIT_MS - 1)
+    assert not joining.done()
+    bench.time.pass_ms(1)
+    assert now(joining).generation_id == 2
+    assert now(bench.join(member_id=member_id, protocols=consumer("t", "u"))).generation_id == 3

@@ -1,0 +1,54 @@
+"""Running librdkafka consumers read a topic that was deleted and created again, whenever the rebalance reaches them."""
+
+import time
+from contextlib import ExitStack, closing
+
+import pytest
+from confluent_kafka import Consumer, Producer
+from confluent_kafka.admin import AdminClient, NewTopic
+
+from tests.support.node import running_node
+from tests.support.waiting import wait_until
+
+GROUPS = 20
+HEARTBEAT_INTERVAL_S = 3
+NEW_RECORDS = 100
+
+
+@pytest.mark.extended
+def test_a_rebalance_during_the_reset_to_the_end_skips_nothing(tmp_path):
+    """The groups' heartbeats are spread out. A reset takes a while, because it queues behind a fetch of `idle`."""
+    with running_node(tmp_path, {"auto.create.topics.enable": "false"}) as node, ExitStack() as stack:
+        settings = {"bootstrap.servers": node.bootstrap}
+        admin, read = AdminClient(settings), {}
+
+        def create(name):
+            admin.create_topics([NewTopic(name, 1)])[name].result(30)
+            return Producer(settings)
+
+        def write_and_read(value):
+            producer.produce("events", value)
+            assert not producer.flush(30)
+            time.sleep(0.05)
+            for consumer, values in read.items():
+                values.update(each.value() for each in consumer.consume(1000, 0) if not each.error())
+            return all(value in values for values in read.values())
+
+        create("idle")
+        producer = create("events")
+        for _ in range(10_000):
+            producer.produce("events", b"old")
+        for number in range(GROUPS):
+            consumer = stack.enter_context(closing(Consumer(settings | {"group.id": f"group-{number}"})))
+            consumer.subscribe(["idle", "events"])
+            read[consumer] = set()
+            write_and_read(b"old")
+            time.sleep(HEARTBEAT_INTERVAL_S / GROUPS - 0.05)
+        wait_until(lambda: write_and_read(b"old"))
+        admin.delete_topics(["events"])["events"].result(30)
+        producer = create("events")
+        new = [b"%d" % number for number in range(NEW_RECORDS)]
+        for value in new:
+            write_and_read(value)
+        wait_until(lambda: write_and_read(b"last") and all(new[0] in values for values in read.values()))
+        assert [set(new) - values for values in read.values()] == [set()] * GROUPS
