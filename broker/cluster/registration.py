@@ -27,7 +27,7 @@ from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import MetadataImage
 from broker.metadata.part_deltas import ClusterDelta
 from broker.metadata.publishers import LoaderManifest
-from broker.metadata.registrations import Endpoint
+from broker.metadata.registrations import BrokerRegistration, Endpoint
 from common.peer_errors import LOG_AFTER_S, PeerErrorLog
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.full_directories import set_full_directories
@@ -94,10 +94,11 @@ class BrokerLifecycle:
         cordoned_directories: Callable[[], Sequence[Uuid]] | None = None,
         full_directories: Callable[[], Set[Uuid]] = frozenset,
         log_reports: Callable[[], LogReports | None] = lambda: None,
+        stored_registration: Callable[[], BrokerRegistration | None] = lambda: None,
     ) -> None:
         """`metadata_offset` returns the last metadata offset that this node has published. `on_directory_unreported` is
         called if a failed directory cannot be reported to the controller in time. `cordoned_directories` is reported
-        once the metadata.version supports it."""
+        once the metadata.version supports it. `stored_registration` also sees metadata that is not published yet."""
         self._identity = identity
         self._channel = channel
         self._clock = clock
@@ -109,6 +110,7 @@ class BrokerLifecycle:
         self._cordoned_directories = cordoned_directories
         self._full_directories = full_directories
         self._log_reports = log_reports
+        self._stored_registration = stored_registration
         self._intact_logs: IntactLogs | None = None
         self._reported_full: Set[Uuid] = frozenset()
         self._state = BrokerState.NOT_RUNNING
@@ -290,7 +292,18 @@ class BrokerLifecycle:
         if not self._is_registered:
             await self._register()
             return 0.0
+        self._check_epoch_is_own()
         return await self._heartbeat()
+
+    def _check_epoch_is_own(self) -> None:
+        """Heartbeats name only the epoch, so the controller cannot tell if another quorum has assigned the same one."""
+        stored = self._stored_registration()
+        if (
+            stored is not None
+            and stored.epoch == self._epoch
+            and stored.incarnation_id != self._identity.incarnation_id
+        ):
+            raise ApiError(ErrorCode.STALE_BROKER_EPOCH, f"Epoch {self._epoch} belongs to an earlier process.")
 
     async def _register(self) -> None:
         identity = self._identity

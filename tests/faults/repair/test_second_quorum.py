@@ -1,10 +1,13 @@
 """A voter that is formatted as a quorum of its own after losing its disk cannot erase the others' metadata."""
 
 import asyncio
+from unittest.mock import patch
 
 import pytest
 
+from broker.cluster.channel import ClusterControllerChannel
 from protocol.ids import uuid_to_string
+from protocol.messages.broker_registration import BrokerRegistrationRequest, BrokerRegistrationResponse
 from tests.support import requests_in_memory as requests
 from tests.support.virtual_cluster import CLUSTER_ID, VirtualCluster
 
@@ -89,5 +92,28 @@ def test_a_broker_does_not_follow_the_rebuilt_node(caplog):
         await asyncio.sleep(30)
         assert b"orders" in broker.disk.read_bytes(f"/data/__cluster_metadata-0/{0:020}.log")
         assert not broker.is_started and "does not have the directory.id that this node expects" in caplog.text
+
+    cluster.run(test)
+
+
+@pytest.mark.parametrize("difference", [-1, 0, 1])
+def test_a_broker_that_has_registered_with_another_quorum_registers_again(difference):
+    """Both quorums count from 0, so the other one may assign the epoch that the broker's last process had here."""
+    cluster = VirtualCluster(3, {})
+    machine, send = cluster.machines[0], ClusterControllerChannel.send
+
+    async def test():
+        epochs = [machine.node.broker.lifecycle.broker_epoch + difference]
+
+        def send_first_registration_elsewhere(channel, request, *arguments, **options):
+            if isinstance(request, BrokerRegistrationRequest) and epochs:
+                return asyncio.sleep(0, BrokerRegistrationResponse(broker_epoch=epochs.pop()))
+            return send(channel, request, *arguments, **options)
+
+        await cluster.stop(machine)
+        with patch.object(ClusterControllerChannel, "send", send_first_registration_elsewhere):
+            machine.start()
+            await cluster.until(lambda: machine.is_started, 30)
+        assert not epochs
 
     cluster.run(test)
