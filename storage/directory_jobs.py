@@ -10,6 +10,7 @@ import logging
 import posixpath
 from collections.abc import Callable
 from contextlib import suppress
+from itertools import pairwise
 from typing import NamedTuple, TypeVar
 
 from protocol.errors import ApiError, StorageError
@@ -141,6 +142,7 @@ class LogDirectory:
 def _manifest_of(log: Log, start_offset: int) -> LogManifest:
     segments = log.segments
     synced = [each for each in segments if each.base_offset < log.recovery_point and (each.size or each.holes)]
+    closed = [each for each, following in pairwise(segments) if following.base_offset <= log.recovery_point]
     damaged = [each for each in segments if each.holes]
     return LogManifest(
         log.topic_id,
@@ -152,6 +154,7 @@ def _manifest_of(log: Log, start_offset: int) -> LogManifest:
         log.replay_offset,
         log.is_being_merged,
         None if log.active.is_active else log.leader_epochs.checksum(),
+        tuple((each.base_offset, each.size) for each in closed),
     )
 
 

@@ -38,9 +38,12 @@ class DamageSearch:
         for each in self.lost:
             name = file_name(each, LOG)
             self.refuse_unless_repairable(f"{name} is missing or empty, though its time index has entries")
-        if is_clean or (self._manifest is not None and self._manifest.segments):
+        manifest = self._manifest or LogManifest()
+        if is_clean or manifest.topic_id is not None:
             end = None if is_clean else synced.stop
-            self._shortened = find_shortened_segments(self._files, self._directory, names, synced.start, end)
+            self._shortened = find_shortened_segments(
+                self._files, self._directory, names, synced.start, end, manifest.sizes
+            )
         for each in self._shortened:
             self.refuse_unless_repairable(f"{file_name(each, LOG)} ends before the last batch that its index names")
 

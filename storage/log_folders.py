@@ -24,8 +24,8 @@ from storage.files import Files, ReadableFiles
 logger = logging.getLogger(__name__)
 
 _LOG_FILE: Final = re.compile(
-    r"(\d{20}\.(log|index|timeindex|txnindex|snapshot|download)|partition\.metadata|leader-epoch-checkpoint"
-    r"|remote_log_snapshot)(\.(deleted|cleaned|swap|tmp))*",
+    r"(\d{20}\.(log|index|timeindex|txnindex|snapshot|download|\d+\.replaced)|partition\.metadata"
+    r"|leader-epoch-checkpoint|remote_log_snapshot)(\.(deleted|cleaned|swap|tmp))*",
     re.ASCII,
 )
 """A restore writes `.download`, and Kafka 3 wrote `remote_log_snapshot`."""

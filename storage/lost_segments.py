@@ -10,18 +10,21 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from functools import cache
 from itertools import pairwise
 from struct import Struct
 from typing import Final
 
-from storage.batch_search import end_of_batches
+from protocol.errors import ApiError
+from storage.batch_search import batches_of, end_of_batches
 from storage.files import Files, ReadableFiles
 from storage.leftovers import base_offsets_of, segment_files
 from storage.segment import DELETED, INDEX, LOG, SWAP, TIME_INDEX, file_name
 from storage.time_index import TimeIndex
 
 _INDEX_ENTRY: Final = Struct(">ii")
+_TIME_INDEX_ENTRY: Final = Struct(">qi")
 
 
 def find_lost_segments(
@@ -79,33 +82,59 @@ def mark_lost(files: Files, directory: str, base_offset: int, newest_ms: int) ->
 
 
 def find_shortened_segments(
-    files: ReadableFiles, directory: str, names: Sequence[str], log_start_offset: int, synced_end: int | None = None
+    files: ReadableFiles,
+    directory: str,
+    names: Sequence[str],
+    log_start_offset: int,
+    synced_end: int | None = None,
+    sizes: Iterable[tuple[int, int]] = (),
 ) -> list[int]:
     """Returns the base offsets of the closed segments that have lost their last batches.
 
-    After a crash, pass the recovery point: a later segment may have the index from before a truncation."""
+    After a crash, pass the recovery point: a later segment may have the index from before a truncation. `sizes` are
+    those in the manifest."""
     if any(name.endswith(SWAP) for name in names):
         return []
-    present = set(names)
+    stored_sizes = dict(sizes)
     return [
         base_offset
         for base_offset, following in pairwise(base_offsets_of(names))
         if following > log_start_offset
         and (synced_end is None or following <= synced_end)
-        and file_name(base_offset, INDEX) in present
-        and _is_shortened(files, directory, base_offset, following)
+        and _is_shortened(files, directory, base_offset, following, stored_sizes.get(base_offset))
     ]
 
 
-def _is_shortened(files: ReadableFiles, directory: str, base_offset: int, following: int) -> bool:
-    """The index has no checksum, so both the position and the offset of its last entry must be beyond the batches."""
-    log_path, index_path = (f"{directory}/{file_name(base_offset, suffix)}" for suffix in (LOG, INDEX))
-    size, index_size = files.file_size(log_path), files.file_size(index_path)
-    if not size or not index_size or index_size % _INDEX_ENTRY.size:
+def _is_shortened(
+    files: ReadableFiles, directory: str, base_offset: int, following: int, stored_size: int | None
+) -> bool:
+    """An index has no checksum, so both fields of its last entry must be beyond the batches."""
+    prefix = f"{directory}/{file_name(base_offset, '')}"
+    path = prefix + LOG
+    size = files.file_size(path)
+    if not size:
         return False
-    entry = files.open(index_path).pread(_INDEX_ENTRY.size, index_size - _INDEX_ENTRY.size)
-    relative_offset, position = _INDEX_ENTRY.unpack(entry)
-    if position < size:
-        return False
-    end_offset, _ = end_of_batches(files.open(log_path), 0, size, base_offset)
-    return end_offset <= base_offset + int(relative_offset) < following
+
+    def is_missing(offset: int, search_from: int = 0) -> bool:
+        return end_of_batches(files.open(path), search_from, size, base_offset)[0] <= offset < following
+
+    relative_offset, position = _read_last_entry(files, prefix + INDEX, _INDEX_ENTRY)
+    if position >= size and is_missing(base_offset + relative_offset):
+        return True
+    if stored_size is not None:
+        return size < stored_size and is_missing(following - 1)
+    # The offset index leaves out the last few kilobytes. They usually have the newest timestamp.
+    timestamp, relative_offset = _read_last_entry(files, prefix + TIME_INDEX, _TIME_INDEX_ENTRY)
+    if all(is_missing(base_offset + relative_offset, each) for each in (max(position, 0), 0)):
+        with suppress(ApiError):  # Damaged bytes are evidence of their own.
+            return all(batch.max_timestamp < timestamp for batch in batches_of(files.open(path), 0, size, path))
+    return False
+
+
+def _read_last_entry(files: ReadableFiles, path: str, entry: Struct) -> tuple[int, ...]:
+    """Returns zeros if the index has none."""
+    with suppress(FileNotFoundError):
+        size = files.file_size(path)
+        if size and not size % entry.size:
+            return entry.unpack(files.open(path).pread(entry.size, size - entry.size))
+    return 0, 0

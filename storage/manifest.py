@@ -1,11 +1,12 @@
-"""The manifest of a log directory: which segments its logs have, and where the logs start, with a checksum.
+"""The manifest of a log directory: its logs' segments and their sizes, and where the logs start, with a checksum.
 
 Kafka's files do not show that a segment was deleted together with its indexes, or that a digit of a checkpoint has
 changed. A leader with such damage would make its followers delete their copies.
 
 The manifest is written with the checkpoints. It lists only synced segments, and the `.deleted` file of a segment stays
-until a manifest without it is on disk. So a listed segment without either file is lost. Apache Kafka and older releases
-do not update the manifest, so it counts only if the broker has not registered again since it was written.
+until a manifest without it is on disk. So a listed segment without either file is lost, and a smaller one has lost its
+end. Apache Kafka and older releases do not update the manifest, so it counts only if the broker has not registered
+again since it was written.
 """
 
 from __future__ import annotations
@@ -44,20 +45,27 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """See `Log` for these two."""
     epochs_checksum: int | None = None
     """Of the leader epochs when the log was closed."""
+    sizes: tuple[tuple[int, int], ...] = ()
+    """The closed and synced segments, each with its size in bytes."""
 
     def without_deleted(self, names: Collection[str]) -> LogManifest:
         """Drops the segments that the node itself was deleting or replacing. `names` are those in the log's folder."""
         is_swapping = any(name.endswith(SWAP) for name in names)
+        replaced = {name.partition(".")[0] + LOG for name in names if name.endswith(REPLACED)}
 
         def is_changed(base_offset: int) -> bool:
             log = file_name(base_offset, LOG)
-            return is_swapping or log + DELETED in names or (log in names and file_name(base_offset, REPLACED) in names)
+            return is_swapping or log + DELETED in names or (log in names and log in replaced)
 
         def keep(segments: tuple[int, ...]) -> tuple[int, ...]:
             return tuple(each for each in segments if not is_changed(each))
 
         return msgspec.structs.replace(
-            self, segments=keep(self.segments), with_aborts=keep(self.with_aborts), without_end=keep(self.without_end)
+            self,
+            segments=keep(self.segments),
+            with_aborts=keep(self.with_aborts),
+            without_end=keep(self.without_end),
+            sizes=tuple(each for each in self.sizes if not is_changed(each[0])),
         )
 
 

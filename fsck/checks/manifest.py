@@ -47,7 +47,7 @@ def _compare_log(
         manifest = manifest.without_deleted(set(names))
     sizes = {each: files.file_size(f"{folder}/{file_name(each, LOG)}") for each in base_offsets_of(names)}
     lost = set(find_absent_segments(files, folder, sizes, manifest.segments, synced))
-    shortened = set(find_shortened_segments(files, folder, names, synced.start, synced.stop))
+    shortened = set(find_shortened_segments(files, folder, names, synced.start, synced.stop, manifest.sizes))
     for base_offset, following in pairwise(sizes):
         if base_offset in manifest.without_end and (end_of_file(files, folder, base_offset) or following) < following:
             shortened.add(base_offset)

@@ -7,6 +7,7 @@ from unittest.mock import patch
 import pytest
 
 from protocol.records.batch import iter_batches
+from storage.log_folders import foreign_names
 from tests.faults.repair.cluster import VALUES, on_cluster
 from tests.faults.simulation.power_cluster import LEDGER
 from tests.faults.simulation.repair import run_fsck
@@ -111,6 +112,53 @@ async def test_a_shortened_compacted_segment_is_noticed_after_a_crash(cluster):
     table, folder = await fill_table(cluster), cluster.folder(1)
     await cluster.damage("killed", lambda: folder.change(1, lambda data: data[: next(iter_batches(data)).size]))
     await cluster.until(lambda: folder.table() == table, 10)
+
+
+def cut_last_batch(folder):
+    folder.change(1, lambda data: data[: list(iter_batches(data))[-1].position])
+
+
+@pytest.mark.parametrize("state", ["running", "killed", "stopped"])
+@pytest.mark.parametrize("evidence", ["manifest", "time index"])
+@on_cluster()
+async def test_a_compacted_segment_gets_a_batch_back_that_its_offset_index_lacks(cluster, evidence, state):
+    """After a crash, the manifest does not count for a segment whose old file is still there."""
+
+    def damage():
+        cut_last_batch(folder)
+        if evidence == "manifest":
+            folder.change(1, lambda _: b"", ".timeindex")
+
+    settings = {"index.interval.bytes": 4096, "file.delete.delay.ms": 0 if evidence == "manifest" else 600_000}
+    table, folder = await fill_table(cluster, settings), cluster.folder(1)
+    await cluster.until(lambda: evidence != "manifest" or not folder.files(".deleted"))
+    await cluster.damage(state, damage)
+    await cluster.scrub()
+    await cluster.until(lambda: folder.table() == table, 10)
+
+
+@on_cluster()
+async def test_fsck_keeps_the_evidence_of_a_lost_last_batch(cluster):
+    def damage():
+        cut_last_batch(folder)
+        folder.change(1, lambda _: b"", ".timeindex")
+        run_fsck(cluster.nodes[1], random.Random(0), 0, is_only_replica=False)
+
+    table, folder = await fill_table(cluster, {"index.interval.bytes": 4096}), cluster.folder(1)
+    await cluster.damage("stopped", damage)
+    await cluster.until(lambda: folder.table() == table, 10)
+
+
+@on_cluster(1)
+async def test_each_replaced_file_has_its_own_name_and_goes_with_its_topic(cluster):
+    await cluster.set(COMPACTED | {"file.delete.delay.ms": 600_000})
+    await overwrite(cluster)
+    folder = cluster.folder(1)
+    names = [each.rpartition("/")[2] for each in folder.files(".replaced.deleted")]
+    assert sum(each.startswith(f"{0:020}") for each in names) > 1
+    assert foreign_names(folder.disk.list_dir(folder.path)) == []
+    await cluster.damage("killed", lambda: None)
+    assert not cluster.log(1).holes and len(folder.files(".replaced.deleted")) < len(names)
 
 
 @pytest.mark.parametrize(("accepted", "lost"), [(1, 2), (2, 0), (1, 1)])

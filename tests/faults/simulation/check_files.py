@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from broker.metadata.raft_log import DIRECTORY_NAME
+from storage.log_folders import foreign_names
 from tests.faults.simulation.check import Check
 from tests.support.files_check import damage_in
 
@@ -27,3 +29,12 @@ class FileCheck(Check):
                 self.world.counts["files checked"] += 1
                 for finding in damage_in(machine.disk, machine.directories):
                     self.violation(f"{machine}, after life {machine.lives}: {finding}")
+                self._check_names(machine)
+
+    def _check_names(self, machine) -> None:
+        """A file that the node does not recognize as its own would outlast its topic."""
+        for directory in machine.directories:
+            for path in machine.disk.file_paths(directory):
+                folder, _, name = path.removeprefix(f"{directory}/").partition("/")
+                if name and folder != DIRECTORY_NAME and foreign_names([name]):
+                    self.violation(f"{machine} has written {path}, which it takes for a foreign file")

@@ -66,8 +66,11 @@ class RepairFaults(DamageFaults):
         if kind == "zeros":
             disk.tamper(path, data[:at] + bytes(len(data[at : at + 512])) + data[at + 512 :])
         elif kind == "cut":
+            manifest = self._read_manifest(disk, log).without_deleted(disk.list_dir(log.directory))
+            if at % 2 and (segment.base_offset, len(data)) in manifest.sizes:
+                at = list(valid_batches(data))[-1].position  # This leaves no damaged bytes.
             disk.tamper(path, data[:at])
-        elif kind.startswith("delete") and segment.base_offset in self._listed_segments(disk, log):
+        elif kind.startswith("delete") and segment.base_offset in self._read_manifest(disk, log).segments:
             for each in filter(disk.exists, map(segment.path, (LOG,) if kind == "delete" else SUFFIXES)):
                 disk.tamper(each, None)
         elif kind == "index":
@@ -75,7 +78,7 @@ class RepairFaults(DamageFaults):
             damage_file(disk, path, rng.choice(list(Damage)), rng)
         elif kind == "other":
             path = f"{log.log_dir}/{LOG_START_OFFSET_CHECKPOINT}"
-            if log.failure is not None and self._listed_segments(disk, log):
+            if log.failure is not None and self._read_manifest(disk, log).segments:
                 path = rng.choice((path, f"{log.directory}/{PARTITION_METADATA}"))
             if disk.exists(path):
                 damage_file(disk, path, rng.choice(list(Damage)), rng)
@@ -91,9 +94,9 @@ class RepairFaults(DamageFaults):
         return f"{kind} in {path} at {at}"
 
     @staticmethod
-    def _listed_segments(disk, log):
+    def _read_manifest(disk, log):
         """A segment is listed with the first checkpoint after its sync, as docs/repair.md says."""
-        return read_manifest(disk, log.log_dir)[1].get(log.topic_partition, LogManifest()).segments
+        return read_manifest(disk, log.log_dir)[1].get(log.topic_partition, LogManifest())
 
     async def _damage_voter(self):
         """Afterwards the leader of the quorum may die, so that the damaged voter's vote is needed."""

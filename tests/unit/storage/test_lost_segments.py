@@ -156,3 +156,18 @@ def test_a_shortened_segment_below_the_log_start_is_no_damage(indexed):
 def test_a_damaged_index_does_not_make_a_segment_shortened(indexed, entry):
     indexed.tamper(segment(0).replace(".log", ".index"), struct.pack(">ii", *entry))
     assert open_log(indexed, clean_shutdown=True).log_end_offset == 5
+
+
+@pytest.mark.parametrize(
+    ("newer_ms", "offset", "expected"), [(1, 3, [0]), (1, 2, [0]), (0, 3, []), (1, 1, []), (1, 4, []), (1, -1, [])]
+)
+def test_both_fields_of_the_time_index_must_name_a_missing_batch(indexed, newer_ms, offset, expected):
+    keep_two_batches(indexed)
+    path = segment(0).replace(".log", ".timeindex")
+    indexed.tamper(path, struct.pack(">qi", int.from_bytes(indexed.read_bytes(path)[-12:-4]) + newer_ms, offset))
+    indexed.tamper(segment(0).replace(".log", ".index"), None)
+    assert find_shortened_segments(indexed, DIRECTORY, indexed.list_dir(DIRECTORY), 0) == expected
+
+
+def test_a_smaller_segment_that_reaches_the_next_one_is_not_shortened(indexed):
+    assert find_shortened_segments(indexed, DIRECTORY, indexed.list_dir(DIRECTORY), 0, sizes=[(0, 1 << 20)]) == []
