@@ -5,7 +5,7 @@
     | current_txn_first_offset int64 }*
 
 The CRC-32C covers the rest of the file. An entry keeps only the last batch of its producer, so after a restart a retry
-of an older one is refused rather than recognised, as in Kafka. A file that is torn or damaged is removed; the state is
+of an older one is looked up in the log (retried_batches.py). A file that is torn or damaged is removed; the state is
 then rebuilt from an older snapshot and the log. Kafka's counterpart: ProducerStateManager's readSnapshot and
 writeSnapshot, SnapshotFile, the message ProducerSnapshot.
 """
@@ -87,6 +87,7 @@ def _entry(
     )
     if last_offset >= 0:
         entry.add_batch(epoch, last_sequence, last_offset, offset_delta, timestamp)
+        entry.may_lack_batches = True
     return entry
 
 

@@ -1,10 +1,13 @@
 """`cluster health` and `cluster can-stop` on real clusters, and rolling restarts under load."""
 
 import json
+import signal
 import urllib.error
 import urllib.request
 
 import pytest
+from confluent_kafka import Producer
+from confluent_kafka.admin import AdminClient, NewTopic
 
 from protocol.errors import ErrorCode
 from tests.support.cluster import BROKER, COMBINED, CONTROLLER, Cluster, running_cluster
@@ -108,3 +111,29 @@ def test_a_gated_rolling_restart_fails_no_write(program, tmp_path):
         assert load.failures == []
         assert_nothing_lost_or_duplicated(load, read_values(bootstrap, "orders", 6))
         print(f"{program}: {len(load.acknowledged)} records acknowledged")  # noqa: T201
+
+
+def test_librdkafka_continues_after_a_leader_has_stopped_with_several_of_its_batches_unacknowledged(tmp_path):
+    with running_cluster(Cluster(tmp_path, is_static=True)) as cluster:
+        leader, *followers = cluster.nodes.values()
+        settings, reports = {"bootstrap.servers": cluster.bootstrap}, []
+        admin = AdminClient(settings)
+        admin.create_topics([NewTopic("orders", 1, replica_assignment=[[1, 2, 3]])])["orders"].result(30)
+        producer = Producer(settings | {"enable.idempotence": True, "batch.num.messages": 1})
+
+        def send(value):
+            producer.produce("orders", value, on_delivery=lambda error, sent: reports.append(error or sent.offset()))
+
+        send(b"acknowledged")
+        assert not producer.flush(60)
+        for node in followers:
+            node.send(signal.SIGSTOP)
+        for number in range(4):
+            send(b"in flight %d" % number)
+        wait_until(lambda: b"in flight 3" in (leader.data / f"orders-0/{0:020}.log").read_bytes())
+        for node in followers:
+            node.kill()
+        leader.stop()
+        cluster.spawn()
+        send(b"later")
+        assert not producer.flush(120) and reports == list(range(6))

@@ -84,6 +84,15 @@ DIFFERENCES: tuple[Difference, ...] = (
     ),
     Difference(
         "Produce",
+        "^$",
+        "^$",
+        "After a restart, a retry of any of a producer's last five batches is recognized, unless 32 MB or about 25,000 "
+        "other batches lie between them.",
+        "Apache Kafka remembers only the last one. Its OUT_OF_ORDER_SEQUENCE_NUMBER is fatal to librdkafka.",
+        unshown="the cases restart no broker; tests/features/cluster/test_restarts.py does",
+    ),
+    Difference(
+        "Produce",
         "sequences_from_before_the_topic_was_there",
         "",
         "If a producer's first batch was rejected with a retriable error, its later batches get the same error until "

@@ -1,0 +1,62 @@
+"""Reads a producer's last batches from the log when it retries one that its snapshot lacks.
+
+A snapshot has one batch per producer, but five may be unacknowledged when a node stops. Apache Kafka refuses the retry
+of the others as out of order. That is fatal to librdkafka, and the Java producer writes them again in a new epoch.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from typing import Final
+
+from protocol.errors import ApiError
+from protocol.records.batch import RecordBatch
+from protocol.records.record import SEQUENCE_MAX, decrement_sequence
+from storage.producer_entry import BATCHES_RETAINED, BatchMetadata, ProducerStateEntry
+from storage.readable_log import floor_of
+from storage.segment import Segment
+
+SEARCHED_BYTES_MAX: Final = 32 << 20
+"""The search blocks appends. Batches that were in flight together are close to each other."""
+BATCH_COST_BYTES: Final = 1024
+"""Decoding a batch counts as this much, so that small ones end the search too."""
+
+
+def load_earlier_batches(entry: ProducerStateEntry, retry: RecordBatch, segments: Sequence[Segment]) -> None:
+    """Adds the batches from the retried one on, as far as the entry has room. It reads no part of the log twice."""
+
+    def is_needed() -> bool:
+        distance = decrement_sequence(entry.first_sequence, retry.base_sequence)
+        return 0 < len(entry.batches) < BATCHES_RETAINED and 0 < distance < SEQUENCE_MAX // 2
+
+    if retry.producer_epoch != entry.producer_epoch or not is_needed():
+        return
+    with suppress(ApiError):  # Damaged batches prove nothing, so the retry is refused.
+        for batch in _read_backwards(segments, entry.batches[0].first_offset):
+            if batch.producer_id != entry.producer_id:
+                continue
+            if batch.producer_epoch != entry.producer_epoch or batch.is_control or not batch.is_valid_crc():
+                break
+            found = BatchMetadata(batch.last_sequence, batch.last_offset, batch.last_offset_delta, batch.max_timestamp)
+            entry.batches = (found, *entry.batches)
+            if not is_needed():
+                return
+    entry.may_lack_batches = False
+
+
+def _read_backwards(segments: Sequence[Segment], end_offset: int) -> Iterator[RecordBatch]:
+    searched = 0
+    for segment in segments[floor_of(segments, end_offset) :: -1]:
+        place, positions = segment.find(end_offset), segment.offset_index.positions
+        end = segment.size if place is None else place.position
+        for slot in range(bisect_left(positions, end), -1, -1):
+            start = positions[slot - 1] if slot else 0
+            searched += end - start
+            if searched > SEARCHED_BYTES_MAX:
+                return
+            batches = list(segment.batches(start, end))
+            searched += len(batches) * BATCH_COST_BYTES
+            yield from reversed(batches)
+            end = start
