@@ -52,8 +52,8 @@ def explain(error: OSError, where: str) -> str:
         case errno.EACCES | errno.EPERM:
             user = os.geteuid()
             advice = (
-                f"this process is user {user}, and must own all files in {where}: `chown -R {user} "
-                f"{shlex.quote(where)}`"
+                f"this process is user {user}, and must own all files in {where}: run it as the node's user "
+                f"(`sudo -u USER`), or, if that is this one, `chown -R {user} {shlex.quote(where)}`"
             )
         case errno.EROFS:
             advice = f"{where} is mounted read-only: mount it read-write, or choose another directory in log.dirs"

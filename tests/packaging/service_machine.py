@@ -4,7 +4,6 @@ import configparser
 import getpass
 import os
 import re
-import shlex
 import sys
 
 from tests.packaging.programs import run
@@ -54,8 +53,9 @@ class ServiceMachine(ServerProcess):
         service = unit["Service"]
         assert service["User"] in self._users
         self.checkout = service["WorkingDirectory"]
-        self.spawn({"KAFKA_METRICS_PORT": "-1"}, command=shlex.split(service["ExecStart"]))
+        script = f"umask {service['UMask']} && exec {service['ExecStart']}"
+        self.spawn({"KAFKA_METRICS_PORT": "-1"}, command=["sh", "-c", script])
         self.await_ready()
         data = self.directory / "var/lib" / service["StateDirectory"]
-        assert (data / "meta.properties").exists()
+        assert (data / "meta.properties").stat().st_mode & 0o007 == 0
         assert data.stat().st_mode & 0o777 == int(service["StateDirectoryMode"], 8) == 0o750

@@ -310,6 +310,13 @@ def test_a_directory_with_data_is_not_formatted(
     assert f"it may hold data ({content.partition('/')[0]})" in capsys.readouterr().err
 
 
+def test_the_parent_of_a_log_directory_gets_no_advice_to_format_it(node, tmp_path, capsys):
+    (tmp_path / "data").mkdir()
+    (tmp_path / "data/meta.properties").touch()
+    assert run("serve", "--data", tmp_path) == FAILED
+    assert f"but {tmp_path}/data is: put that into log.dirs" in capsys.readouterr().err
+
+
 def test_files_of_others_in_a_new_directory_are_left_alone(node: type[FakeNode], tmp_path: Path) -> None:
     data = tmp_path / "data"
     for folder in ("lost+found", ".snapshot", "@eaDir", "System Volume Information"):

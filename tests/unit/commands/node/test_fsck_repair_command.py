@@ -140,3 +140,17 @@ def test_files_repaired_by_root_keep_their_owner(data: Path) -> None:
     damage(data)
     assert fsck("--repair", "--yes", data) == OK
     assert {path.stat().st_uid for path in data.rglob("*")} == {4711}
+
+
+def test_another_user_is_told_to_run_it_as_the_owner(data, capsys):
+    assert fsck(data) == OK  # This imports the modules, which the other user may be unable to read.
+    user = os.geteuid()
+    data.parent.chmod(0)
+    os.seteuid(user or 4711)
+    try:
+        assert fsck(data) == UNUSABLE
+    finally:
+        os.seteuid(user)
+        data.parent.chmod(0o700)
+    error = capsys.readouterr().err
+    assert "Permission denied" in error and "sudo -u" in error
