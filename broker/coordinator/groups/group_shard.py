@@ -88,7 +88,7 @@ class GroupShard:
         self._end_offset = 0
         """The offset after the last record that was replayed."""
         self.groups = Groups()
-        self.classic = ClassicGroups(self.groups, settings, timers, new_id, counters)
+        self.classic = ClassicGroups(self.groups, settings, timers, new_id, counters, self._has_all_offsets)
         self.consumer = ConsumerGroups(
             self.groups, self.classic.member_epochs, topics, settings, timers, new_id, counters
         )
@@ -244,6 +244,16 @@ class GroupShard:
         self._deleted_topics.remove({name: {*ids, ZERO_UUID} for name, ids in topics.items()}, self._end_offset)
         self._stale_commits.on_topics_deleted(topics)
         self.share.drop_deleted_topics()
+
+    def _has_all_offsets(self, group: ClassicGroup) -> bool:
+        """Whether each subscribed partition has a committed offset."""
+        topics = filter(None, map(self._topics.image.by_name.get, group.subscribed_topics or ()))
+        return group.subscribed_topics is not None and all(
+            (stored := self.store.committed.get(group.group_id, topic.name, index)) is not None
+            and is_valid_for(stored.topic_id, topic.id)
+            for topic in topics
+            for index in topic.partitions
+        )
 
     def on_unloaded(self) -> None:
         self.classic.on_unloaded()

@@ -26,8 +26,8 @@ def test_a_rebalance_during_the_reset_to_the_end_skips_nothing(tmp_path):
             admin.create_topics([NewTopic(name, 1)])[name].result(30)
             return Producer(settings)
 
-        def write_and_read(value):
-            producer.produce("events", value)
+        def write_and_read(value, topic="events"):
+            producer.produce(topic, value)
             assert not producer.flush(30)
             time.sleep(0.05)
             for consumer, values in read.items():
@@ -45,6 +45,7 @@ def test_a_rebalance_during_the_reset_to_the_end_skips_nothing(tmp_path):
             write_and_read(b"old")
             time.sleep(HEARTBEAT_INTERVAL_S / GROUPS - 0.05)
         wait_until(lambda: write_and_read(b"old"))
+        wait_until(lambda: write_and_read(b"committed", "idle"))
         admin.delete_topics(["events"])["events"].result(30)
         producer = create("events")
         new = [b"%d" % number for number in range(NEW_RECORDS)]

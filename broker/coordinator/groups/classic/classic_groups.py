@@ -31,6 +31,7 @@ class ClassicGroups:
         timers: ShardTimers,
         new_id: Callable[[], str],
         counters: GroupCounters,
+        has_all_offsets: Callable[[ClassicGroup], bool],
     ) -> None:
         """`all_groups` has those of other kinds as well; `new_id` makes the random part of member ids."""
         self.groups: dict[str, ClassicGroup] = {}
@@ -38,7 +39,7 @@ class ClassicGroups:
         self._is_loaded = False
         self.member_epochs: dict[str, dict[str, int]] = {}
         """For each consumer group that is being downgraded: the epochs of its members."""
-        self.rebalances = ClassicRebalancer(self.groups, settings, timers, counters)
+        self.rebalances = ClassicRebalancer(self.groups, settings, timers, counters, has_all_offsets)
         self.membership = Membership(self.groups, all_groups, self.rebalances, settings, new_id)
 
     # ---- the log

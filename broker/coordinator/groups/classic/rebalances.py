@@ -13,6 +13,7 @@ GroupMetadataManager; KIP-62, KIP-134, KIP-345, KIP-394.
 from __future__ import annotations
 
 import logging
+from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 from typing import Final
@@ -42,6 +43,7 @@ class ClassicRebalancer:
     _settings: GroupSettings
     _timers: ShardTimers
     _counters: GroupCounters
+    _has_all_offsets: Callable[[ClassicGroup], bool]
 
     # ---- sessions
 
@@ -95,7 +97,7 @@ class ClassicRebalancer:
     def _complete_join_if_all_joined(self, group: ClassicGroup, now_ms: int) -> CoordinatorResult[None]:
         if group.state is not GroupState.PREPARING_REBALANCE or not group.has_all_members_joined:
             return NOTHING
-        if not (group.awaits_resets and group.members):
+        if not (group.awaits_resets and group.members and self._has_all_offsets(group)):
             return self._complete_join(group, now_ms)
         self._timers.schedule(_resets_key(group.group_id), RESET_WAIT_MS, partial(self._end_reset_wait, group.group_id))
         return NOTHING
@@ -123,7 +125,8 @@ class ClassicRebalancer:
         """Makes members with invalid positions read the committed offsets again.
 
         They may be resetting those positions just now. librdkafka repeats a reset that a rebalance has interrupted, and
-        would skip to the end if it had its partitions back by then. So the join phase outlasts the resets."""
+        would skip to the end if it had its partitions back by then. So the join phase outlasts the resets, unless a
+        partition has no committed offset: it would start at the end, and miss the records of that time."""
         group.awaits_resets = True
         return self.prepare_rebalance(group, reason, now_ms)
 

@@ -125,9 +125,10 @@ async def test_another_topic_makes_no_group_rebalance():
 
 async def test_only_that_rebalance_waits_for_offset_resets_to_end():
     bench = await started()
-    member_id, _ = join(bench, "t")
+    member_id, generation_id = join(bench, "t")
     delete(bench, "t")
     create(bench, "t")
+    bench.commit({("t", index): 10 for index in range(3)}, member_id, generation_id)
     bench.time.pass_ms(RESET_WAIT_MS)
     joining = bench.join(member_id=member_id, protocols=consumer("t"))
     bench.time.pass_ms(RESET_WAIT_MS - 1)
@@ -135,3 +136,14 @@ async def test_only_that_rebalance_waits_for_offset_resets_to_end():
     bench.time.pass_ms(1)
     assert now(joining).generation_id == 2
     assert now(bench.join(member_id=member_id, protocols=consumer("t", "u"))).generation_id == 3
+
+
+@pytest.mark.parametrize("uncommitted", [T0, U0])
+async def test_it_does_not_wait_if_a_partition_would_start_at_the_end(uncommitted):
+    bench = await started()
+    member = join(bench, "t", "u")
+    delete(bench, "t")
+    create(bench, "t")
+    partitions = {(name, index) for name in "tu" for index in range(3)}
+    bench.commit(dict.fromkeys(partitions - {uncommitted}, 10), *member)
+    assert now(bench.join(member_id=member[0], protocols=consumer("t", "u"))).generation_id == 2
