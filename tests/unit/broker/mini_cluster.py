@@ -47,6 +47,9 @@ class MiniCluster:
             self, node_id, endpoint, connect(endpoint, client_id)
         )
         node.replicas._propose_isr = self._propose
+        # A fetch may be in flight at the cut. It must neither expand the ISR nor hold the high watermark back.
+        is_eligible = node.replicas.is_eligible
+        node.replicas.is_eligible = lambda follower: follower.broker_id not in self.cut_off and is_eligible(follower)
         await node.open()
         return node
 
@@ -116,8 +119,6 @@ class MiniCluster:
         await self.publish(PartitionChangeRecord(topic_id=topic_id, partition_id=partition, **fields), order=order)
 
     def _propose(self, replica: Replica, isr: tuple[int, ...]) -> None:
-        if self.cut_off.intersection(isr).difference(replica.state.isr):
-            return  # Its fetch was in flight when it was cut off.
         replica.state.propose_isr(isr)
         if self.commits_proposals:
             epoch = replica.state.partition_epoch

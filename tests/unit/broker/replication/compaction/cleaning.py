@@ -176,7 +176,8 @@ async def fill(client: WireClient, topic: str, count: int = 40, timestamp: int |
     """Writes values of a few keys, each a batch of some 130 bytes."""
     for number in range(count):
         data = record(b"%d" % (number % KEYS), b"%d " % number + b"x" * 50, timestamp)
-        assert (await produce(client, topic, data)).error_code == ErrorCode.NONE
+        result = await produce(client, topic, data)
+        assert result.error_code == ErrorCode.NONE, (number, result)
 
 
 async def read(client: WireClient, topic: str, offset: int = 0) -> dict[int, tuple[bytes | None, bytes | None]]:

@@ -128,6 +128,7 @@ async def test_a_follower_that_joins_behind_the_end_is_not_removed_at_once(clust
     cluster.cut_off = {2}
     await cluster.create_topic("t", replicas=(1, 2), isr=[1], configs={"min.insync.replicas": "2"})
     leader, manager = cluster.replica(1, "t"), cluster.nodes[1].replicas
+    manager.is_eligible, cluster.commits_proposals = lambda _: True, False  # The test fetches in the follower's place.
     async with connected(cluster.nodes[1]) as client:
         await write(client, "t", b"above the high watermark", acks=1)
         request = fetch_request("t", 0)
