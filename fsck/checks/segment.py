@@ -8,7 +8,7 @@ from typing import Final, Protocol
 from fsck.checks.findings import FindingKind, Findings
 from fsck.checks.indexes import OffsetIndexCheck, TimeIndexCheck, WrongEntries
 from fsck.checks.layout import SegmentFiles
-from fsck.checks.remedies import COPY_ANEW, REMOVE
+from fsck.checks.remedies import COPY_ANEW, READ_ANEW
 from protocol.errors import DecodeError
 from protocol.records.batch import CURRENT_MAGIC, RecordBatch
 from protocol.records.compression import DecompressionLimitError
@@ -168,7 +168,7 @@ class SegmentCheck:
         if wrong.count:
             path = self._index_path(suffix)
             self._findings.add(
-                FindingKind.DAMAGE, path, str(wrong), REMOVE, position=wrong.position, offset=wrong.offset
+                FindingKind.DAMAGE, path, str(wrong), READ_ANEW, position=wrong.position, offset=wrong.offset
             )
 
 
