@@ -26,7 +26,7 @@ from storage.segment import CLEANED, LOG, SWAP, file_name
 
 _OFFSET_MAX: Final = 2**63 - 1
 _SEGMENT_FILE: Final = re.compile(r"(\d{20})(\.[a-z]+)", re.ASCII)
-_LEFTOVER: Final = re.compile(r"\d{20}\.([a-z]+|\d+\.replaced)\.(deleted|cleaned|swap)", re.ASCII)
+_LEFTOVER: Final = re.compile(r"\d{20}\.[a-z]+\.(deleted|cleaned|swap)", re.ASCII)
 _KAFKAS: Final = re.compile(r".*\.(log|index|timeindex|txnindex|snapshot|cleaned|swap)", re.DOTALL)
 
 logger = logging.getLogger(__name__)

@@ -24,7 +24,7 @@ from storage.files import Files, ReadableFiles
 logger = logging.getLogger(__name__)
 
 _LOG_FILE: Final = re.compile(
-    r"(\d{20}\.(log|index|timeindex|txnindex|snapshot|download|\d+\.replaced)|partition\.metadata"
+    r"(\d{20}\.(log|index|timeindex|txnindex|snapshot|download|[a-j]+replaced)|partition\.metadata"
     r"|leader-epoch-checkpoint|remote_log_snapshot)(\.(deleted|cleaned|swap|tmp))*",
     re.ASCII,
 )

@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+import re
 from unittest.mock import patch
 
 import pytest
@@ -154,11 +155,12 @@ async def test_each_replaced_file_has_its_own_name_and_goes_with_its_topic(clust
     await cluster.set(COMPACTED | {"file.delete.delay.ms": 600_000})
     await overwrite(cluster)
     folder = cluster.folder(1)
-    names = [each.rpartition("/")[2] for each in folder.files(".replaced.deleted")]
+    names = [each.rpartition("/")[2] for each in folder.files("replaced.deleted")]
     assert sum(each.startswith(f"{0:020}") for each in names) > 1
+    assert all(re.fullmatch(r"\d{20}\.[a-z]+\.deleted", each) for each in names), "release 0.2.0 would keep it"
     assert foreign_names(folder.disk.list_dir(folder.path)) == []
     await cluster.damage("killed", lambda: None)
-    assert not cluster.log(1).holes and len(folder.files(".replaced.deleted")) < len(names)
+    assert not cluster.log(1).holes and len(folder.files("replaced.deleted")) < len(names)
 
 
 @pytest.mark.parametrize(("accepted", "lost"), [(1, 2), (2, 0), (1, 1)])
