@@ -24,7 +24,7 @@ from tests.support.waiting import wait_until
 
 PROGRAMS = (
     *("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kube-proxy", "kubelet", "kubectl"),
-    *("coredns", "helm", "containerd", "runc", "iptables", "cc"),
+    *("coredns", "helm", "containerd", "runc", "iptables", "cc", "/usr/lib/cni/bridge"),
 )
 HOST = "10.88.0.1"
 DEADLINE_S = 180
