@@ -6,6 +6,7 @@ import os
 import re
 import sys
 
+from protocol.extensions.files import RUN_STATE
 from tests.packaging.programs import run
 from tests.support.launcher import ServerProcess
 
@@ -57,5 +58,6 @@ class ServiceMachine(ServerProcess):
         self.spawn({"KAFKA_METRICS_PORT": "-1"}, command=["sh", "-c", script])
         self.await_ready()
         data = self.directory / "var/lib" / service["StateDirectory"]
-        assert (data / "meta.properties").stat().st_mode & 0o007 == 0
+        assert (data / "meta.properties").exists()
+        assert (data / RUN_STATE).stat().st_mode & 0o007 == 0
         assert data.stat().st_mode & 0o777 == int(service["StateDirectoryMode"], 8) == 0o750
