@@ -196,7 +196,9 @@ class SegmentCopier:
             settled_s = context.clock.monotonic() + context.config.barnabas_tiered_failed_copy_delete_delay_ms / 1000
             self.failures.setdefault(replica, FailedCopies()).add(remote, settled_s)
             raise
-        if replica.log is not log or log.truncations != truncations:
+        # The upload has read the file a second time, maybe minutes later.
+        await verifier.run(LogVerifier(log).require_intact, segment, end_offset)
+        if replica.log is not log or log.truncations != truncations or segment not in log.segments:
             return False  # The file may have changed while it was read.
         await self._finish(replace(remote, custom_metadata=custom_metadata))
         self.failures.pop(replica, None)
