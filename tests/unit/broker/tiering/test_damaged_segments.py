@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+from unittest.mock import patch
 
 import pytest
 
+from broker.tiering.storage_manager import RemoteStorageManager
 from tests.unit.broker.tiering.tiered_cluster import TOPIC, on_cluster, values
 
 
@@ -42,3 +44,21 @@ async def test_a_remote_segment_with_a_wrong_index_is_scanned(cluster):
     segment.offset_index.positions[0] += 1
     await cluster.until(lambda: cluster.log.local_start_offset == 3)
     assert await cluster.read(1) == values(1, 4)
+
+
+@on_cluster(2)
+async def test_damage_between_the_check_and_the_upload_is_not_recorded_as_a_copy(cluster):
+    path, disk = (await write_uncopied_segment(cluster)).path(), cluster.leader().disk
+    copy_segment, uploads = RemoteStorageManager.copy_segment, []
+
+    def damage_first_upload(*arguments):
+        if not uploads:
+            data = bytearray(disk.read_bytes(path))
+            data[100] ^= 0x10
+            disk.tamper(path, data)
+        uploads.append(arguments)
+        return copy_segment(*arguments)
+
+    with patch.object(RemoteStorageManager, "copy_segment", damage_first_upload):
+        await cluster.until(lambda: cluster.log.local_start_offset == 3)
+    assert await cluster.read(0) == values(0, 4) and len(uploads) == 2
