@@ -25,7 +25,7 @@ from raft.events import QuorumConfig
 from raft.listeners import CommittedBatch
 from raft.log import BOOTSTRAP_SNAPSHOT_ID
 from raft.quorum_state import FILE_NAME, QuorumStateFile
-from raft.records import DataBatch
+from raft.records import DataBatch, control_records
 from raft.snapshots import LoadedSnapshot, MembershipAt, SnapshotWriter, file_name
 from raft.voters import Address, Endpoints, Node, ReplicaKey, VoterNode, VoterSet
 from storage.files import DiskFiles
@@ -247,7 +247,7 @@ async def test_quorum_of_kafka_and_us(tmp_path: Path, dynamic: bool) -> None:
 
 
 async def test_we_join_a_quorum_of_kafka(tmp_path: Path) -> None:
-    """We fetch its snapshot and then its log, become a voter, and are removed again."""
+    """We fetch its snapshot and then its log, become a voter, are removed, and join again."""
     quorum = Quorum(tmp_path, dynamic=True)
     kafka = quorum.controllers[1]
     await asyncio.to_thread(kafka.format, standalone=True)
@@ -267,10 +267,17 @@ async def test_we_join_a_quorum_of_kafka(tmp_path: Path) -> None:
         request = rpc.remove_voter_request(CLUSTER_ID, ReplicaKey(OUR_ID, directory_id(OUR_ID)))
         response = await ours.ask_kafka(1, request)
         assert isinstance(response, RemoveRaftVoterResponse) and response.error_code == ErrorCode.NONE
-        await ours.until(lambda: ours.driver.voters.ids == [1])
+        # Auto-join may undo the removal within milliseconds, so only the log is sure to show it.
+        await ours.until(lambda: voter_sets(ours)[-3:] == [[1, OUR_ID], [1], [1, OUR_ID]])
     finally:
         kafka.kill()
         await ours.close()
+
+
+def voter_sets(ours: OurVoter) -> list[list[int]]:
+    committed = b"".join(batches_below(ours.directory, ours.driver.high_watermark or 0).values())
+    records = [record for batch in iter_batches(committed) if batch.is_control for record in control_records(batch)]
+    return [record.voters.ids for record in records if record.voters is not None]
 
 
 async def we_lead(ours: OurVoter) -> None:
