@@ -23,6 +23,7 @@ from protocol.records.builder import RecordsBuilder, build_end_transaction_marke
 from protocol.records.control import EndTransactionMarker
 from protocol.records.record import Header
 from restore.damage import Losses
+from restore.epochs import EpochBounds
 from restore.errors import DamagedLogError
 from restore.groups import lowered_offsets, lowered_share_states, membership_records
 from restore.layout import LogLayout
@@ -120,7 +121,7 @@ def _prepare_segments(
     local_start = tiered.end_offset if tiered and tiered.seed_files else 0
     missing = [range(max(each.start, local_start), each.stop) for each in losses.missing_offsets(name)]
     missing = [each for each in missing if each]
-    write_segments(files, directory, layout.end_offset, config, holes, missing)
+    write_segments(files, directory, layout.end_offset, config, holes, missing, EpochBounds(layout, plan.leader_epoch))
     size += fill_missing_offsets(files, directory, missing, plan.point_time_ms)
     aborted = set()
     if missing:

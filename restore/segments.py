@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 from protocol.records.batch import RecordBatch
 from protocol.records.builder import build_batch
+from restore.epochs import EpochBounds
 from storage.batch_search import batches_of
 from storage.files import File, Files
 from storage.log_config import UNLIMITED, LogConfig
@@ -51,6 +52,7 @@ def write_segments(
     config: LogConfig,
     holes: Mapping[str, Sequence[Hole]],
     missing: Sequence[range],
+    epochs: EpochBounds,
 ) -> None:
     """Also removes the other files of an earlier attempt. `holes` are by path. Raises ApiError for a damaged file."""
     span_ms = UNLIMITED
@@ -59,18 +61,25 @@ def write_segments(
     for name in files.list_dir(directory):
         path, (stem, dot, suffix) = f"{directory}/{name}", name.partition(".")
         if dot + suffix == _DOWNLOAD:
-            _divide(files, path, int(stem), span_ms, holes.get(path, ()), missing)
+            _divide(files, path, int(stem), span_ms, holes.get(path, ()), missing, epochs)
         elif dot + suffix != LOG or int(stem) >= end_offset:
             files.remove(path)
 
 
 def _divide(
-    files: Files, path: str, base_offset: int, span_ms: int, holes: Sequence[Hole], missing: Sequence[range]
+    files: Files,
+    path: str,
+    base_offset: int,
+    span_ms: int,
+    holes: Sequence[Hole],
+    missing: Sequence[range],
+    epochs: EpochBounds,
 ) -> None:
     directory, size = path.rpartition("/")[0], files.file_size(path)
     file = files.open(path)
     try:
-        pieces = list(_pieces(_batches_between(file, size, holes, path), base_offset, span_ms, missing))
+        batches = epochs.correct(file, _batches_between(file, size, holes, path))
+        pieces = list(_pieces(batches, base_offset, span_ms, missing))
         is_whole = [(each.position, each.end) for each in pieces] == [(0, size)]
         if not is_whole:
             for piece in pieces:

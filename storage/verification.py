@@ -105,7 +105,8 @@ class SegmentVerification:
         yield batches.position - reported
 
     def _doubt(self, defect: Defect) -> None:
-        if defect.start_offset < defect.end_offset and not self._is_compacted and len(self.doubts) <= DOUBTS_MAX:
+        is_expected = self._is_compacted and defect.evidence is Evidence.GAP
+        if defect.start_offset < defect.end_offset and not is_expected and len(self.doubts) <= DOUBTS_MAX:
             self.doubts.append(defect)
 
     def _add(self, batch: RecordBatch) -> None:

@@ -18,6 +18,7 @@ from broker.repair.sources import rank_sources
 from broker.replication.directories.flusher import sync_replicas
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
+from protocol.records.batch import CURRENT_MAGIC, RecordBatch
 from storage.failures import TransientStorageError
 from storage.holes import Defect, Evidence
 from storage.leftovers import remove_cleaned
@@ -214,12 +215,17 @@ class LogRepair:
                     raise NoSourceError(problem)
                 if copy is not None:
                     await self._lane.run(copy.keep_part, defect, found)
-            else:
+            elif defect.is_hole or all(map(self._has_expected_epoch, found)):
                 size += sum(each.size for each in found)
                 if copy is not None:
                     await self._lane.run(copy.append_batches, found)
         if not size or (log.may_have_gaps and size != defect.end_position - defect.position):
             raise NoSourceError(problem)
+
+    def _has_expected_epoch(self, batch: RecordBatch) -> bool:
+        """A batch that would raise the same doubt repairs nothing."""
+        expected = self._log.leader_epochs.epoch_for_offset(batch.last_offset)
+        return batch.magic < CURRENT_MAGIC or expected in (None, batch.partition_leader_epoch)
 
     @property
     def _is_in_sync(self) -> bool:

@@ -206,3 +206,18 @@ async def test_a_new_replica_of_a_formerly_compacted_topic_keeps_the_gaps(cluste
     await cluster.damage("stopped", lambda: cluster.nodes[2].disk.remove_tree("/data/events-0"), node=2)
     await cluster.scrub()
     assert [b"deleted" in cluster.folder(node).content() for node in (1, 2, 3)] == [False, False, True]
+
+
+@pytest.mark.parametrize("damaged", [(1,), (1, 2, 3)])
+@on_cluster()
+async def test_a_changed_epoch_in_the_last_batch_is_replaced_only_by_the_right_one(cluster, damaged):
+    await cluster.set(COMPACTED)
+    await cluster.put(b"customer", b"address")
+    await asyncio.sleep(2)
+    for node in damaged:
+        cluster.folder(node).flip(0, 13)
+    expected, segment = cluster.folder(3).content(), cluster.log(3).segments[0]
+    await cluster.scrub()
+    await asyncio.sleep(5)
+    assert all(cluster.folder(each).content() == expected for each in cluster.nodes)
+    assert cluster.log(3).segments == [segment]

@@ -8,6 +8,8 @@ import pytest
 
 from broker.coordinator.transactions.transaction import TransactionState
 from protocol.records.batch import iter_batches
+from protocol.records.builder import build_batch
+from protocol.records.record import Record
 from restore import node_restore
 from restore.damage import checked_range
 from restore.errors import DamagedLogError
@@ -20,6 +22,8 @@ from tests.support.node_in_memory import DATA
 from tests.support.virtual_cluster import DATA as CLUSTER_DATA
 from tests.unit.broker.backup.cluster import BackupCluster
 from tests.unit.restore.backups import (
+    EPOCH,
+    START_MS,
     BackupBuilder,
     contents,
     damage,
@@ -87,6 +91,23 @@ def test_a_missing_or_short_object_loses_its_ranges(size):
     backup.store.delete([key]) if size is None else backup.store.put(key, [backup.store.get(key)[:size]])
     files, lost = restore_skipping_damage(backup.store)
     assert (lost, offsets(files)) == ([("orders", 0, 3)], all_but(0, 1, 2))
+
+
+@pytest.mark.parametrize(("offset", "epoch"), [(2, EPOCH + 4), (3, EPOCH - 1), (5, EPOCH + (1 << 24))])
+def test_an_epoch_that_was_damaged_at_the_edge_of_a_range_is_corrected(offset, epoch):
+    backup = BackupBuilder()
+    backup.topic("orders")
+    for number, value in enumerate(VALUES):
+        stored = epoch if number == offset else EPOCH
+        backup.add_batch(
+            "orders", 0, build_batch([Record(number, START_MS, None, value)], partition_leader_epoch=stored)
+        )
+        if number % 3 == 2:
+            backup.point()
+    files, _ = restore_node(backup.store, force=True)
+    assert offsets(files) == all_but()
+    assert {each.partition_leader_epoch for each in open_log(files, "orders").segments[0].batches(0)} == {EPOCH}
+    assert not damage_in(files, [DATA])
 
 
 def test_damage_in_front_of_the_log_start_loses_nothing():

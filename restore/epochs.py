@@ -1,0 +1,36 @@
+"""Corrects leader epochs that were damaged before their upload.
+
+No checksum covers the epoch of a batch, and the first and last batch of a range lack a neighbour that would contradict
+it. In the restored log, it would make intact batches look out of order. The point has a second source: the epoch at the
+end of each range, from the leader's checkpoint.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterator
+from itertools import accumulate
+
+from protocol.records.batch import LOG_OVERHEAD_BYTES, RecordBatch
+from restore.layout import LogLayout
+from storage.files import File
+
+
+class EpochBounds:
+    def __init__(self, layout: LogLayout, new_epoch: int) -> None:
+        known = [each for segment in layout.segments for each in segment.ranges if 0 <= each.last_epoch < new_epoch]
+        self._end_offsets = [each.end_offset for each in known]
+        self._epochs = [0, *accumulate((each.last_epoch for each in known), max), new_epoch]
+
+    def correct(self, file: File, batches: Iterator[RecordBatch]) -> Iterator[RecordBatch]:
+        """Yields the batches of the file, and overwrites each epoch there that is out of bounds."""
+        is_changed = False
+        for batch in batches:
+            number, epoch = bisect_right(self._end_offsets, batch.last_offset), batch.partition_leader_epoch
+            lowest, highest = self._epochs[number : number + 2]
+            if epoch >= 0 and not lowest <= epoch <= highest:
+                file.pwritev([min(max(epoch, lowest), highest).to_bytes(4)], batch.position + LOG_OVERHEAD_BYTES)
+                is_changed = True
+            yield batch
+        if is_changed:
+            file.sync()
