@@ -40,7 +40,7 @@ class BackupContext:
     refresh_metadata: Callable[[], Awaitable[bool]]
     """Commits a metadata record and waits for it, so that `image` is newer than the call. False means a timeout."""
     metadata_batch_at: Callable[[int], Awaitable[tuple[int, int] | None]]
-    """Returns the epoch and timestamp of the metadata batch with an offset; None if a snapshot has replaced it."""
+    """Returns the epoch and timestamp of the committed metadata batch with an offset; None unless it is intact."""
     metadata_start_offset: Callable[[], int]
     connect: Callable[[Endpoint], Peer]
 

@@ -103,6 +103,14 @@ class GetStatus(msgspec.Struct, frozen=True, tag=True):
     """Asks the coordinator for its status."""
 
 
+class GetMetadataBatch(msgspec.Struct, frozen=True, tag=True):
+    """Asks for the epoch and timestamp of a batch in the broker's metadata log."""
+
+    offset: int
+    incarnation: Uuid
+    """That of the caller."""
+
+
 class Poll(msgspec.Struct, frozen=True, tag=True):
     """Asks for a digest of the broker's positions. An idle cluster gets no further."""
 
@@ -131,7 +139,7 @@ class Upload(msgspec.Struct, frozen=True, tag=True):
     tasks: list[Task] = []
 
 
-Call = GetStatus | Poll | Pause | Resume | Upload
+Call = GetStatus | GetMetadataBatch | Poll | Pause | Resume | Upload
 
 
 class Reply(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -143,3 +151,4 @@ class Reply(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether the pause lasted until `Resume`."""
     positions: list[Position] = []
     uploaded: Uploaded | None = None
+    metadata_batch: tuple[int, int] | None = None

@@ -4,8 +4,9 @@ The cluster id and the generation tell other clusters apart, and a cluster from 
 copy of the data directories has both, so the latest point also names the last metadata record that its writer had. Each
 point follows a new record, and a copy that is older than the point has another record at that offset, or none.
 
-If retention has deleted that record, only a broker process that has been running since the point proves ownership. The
-owner therefore writes a new point as soon as it deletes the record.
+Retention, a repair or a new disk may have taken that record from a broker's log. So the point's writer also stores
+it in a file, and a broker that has neither asks the others. A broker process that has been running since the point
+proves ownership too. The owner writes a new point as soon as it deletes the record.
 
 A node that starts while its disk is not mounted restores itself. The real disk takes the backup back by itself if that
 loses nothing: the restored node has stopped cleanly, and has received no record. Otherwise the operator decides, by
@@ -19,9 +20,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from broker.backup.brokers import Brokers
 from broker.backup.context import BackupContext
 from broker.backup.jobs import compare_with_restored
-from broker.backup.status import FencedError
+from broker.backup.messages import GetMetadataBatch, Reply
+from broker.backup.status import BackupError, FencedError
 from broker.metadata.image import MetadataImage
 from config.restore_keys import GENERATION, TAKE_OVER
 from protocol.internal_topics import INTERNAL_TOPICS, REMOTE_LOG_METADATA_TOPIC
@@ -41,6 +44,14 @@ class OtherClusterError(FencedError):
     """The backup is that of an unrelated cluster."""
 
 
+class UnprovenOwnerError(FencedError):
+    """No broker that responds has the point's metadata record. One that starts later may have it."""
+
+    def __init__(self, message: str, point: PointHeader) -> None:
+        super().__init__(message)
+        self.point = point
+
+
 class TakenOverError(FencedError):
     def __init__(self, generation: str, advice: str) -> None:
         super().__init__(
@@ -54,17 +65,17 @@ def generation_of(image: MetadataImage, cluster_id: str) -> str:
     return image.configs.of_cluster().get(GENERATION, cluster_id)
 
 
-async def check_ownership(latest: PointHeader, context: BackupContext) -> None:
+async def check_ownership(latest: PointHeader, context: BackupContext, brokers: Brokers) -> None:
     """Raises FencedError or StoreError. The broker's metadata must be newer than the point."""
     try:
-        await _check_writer(latest, context)
+        await _check_writer(latest, context, brokers)
     except TakenOverError:
-        if not await _may_take_over(latest, context):
+        if not await _may_take_over(latest, context, brokers):
             raise
         logger.warning("This cluster takes its backup back from the restore %s", latest.generation)
 
 
-async def _check_writer(latest: PointHeader, context: BackupContext) -> None:
+async def _check_writer(latest: PointHeader, context: BackupContext, brokers: Brokers) -> None:
     cluster_id, image = context.cluster_id, context.image()
     if latest.cluster_id != cluster_id:
         raise OtherClusterError(f"it is the backup of cluster {latest.cluster_id}, and this is {cluster_id}: {_ADVICE}")
@@ -75,22 +86,64 @@ async def _check_writer(latest: PointHeader, context: BackupContext) -> None:
     if context.incarnation in latest.incarnations or latest.metadata_timestamp_ms < 0:
         return
     copy = f"point {latest.number} was written by another copy of this cluster"
-    if latest.metadata_offset > image.offset:
-        raise FencedError(f"{copy}, or this one has lost data: {advice}")
-    found = await context.metadata_batch_at(latest.metadata_offset)
-    if found is None:
+    found = await _find_batch(latest.metadata_offset, context)
+    if found is None and latest.metadata_offset <= image.offset:
         running = {broker.incarnation_id for broker in image.cluster.brokers.values() if not broker.fenced}
-        if running.isdisjoint(latest.incarnations):
-            raise FencedError(f"{copy}, or before the start of this one's metadata log: {advice}")
-    elif found != (latest.metadata_epoch, latest.metadata_timestamp_ms):
+        if running.intersection(latest.incarnations):
+            return
+        found, absent = await _find_batch_on_brokers(latest.metadata_offset, context, brokers)
+        if found is None:
+            if absent:
+                advice = f"start broker {absent[0]}, whose disk may show which. If it is gone for good, {advice}"
+            raise UnprovenOwnerError(f"{copy}, or before the start of this one's metadata log: {advice}", latest)
+    if found != (latest.metadata_epoch, latest.metadata_timestamp_ms):
         raise FencedError(f"{copy}, or this one has lost data: {advice}")
+
+
+def record_of(point: PointHeader) -> tuple[int, int, int]:
+    return point.metadata_offset, point.metadata_epoch, point.metadata_timestamp_ms
+
+
+async def forget_contradicted_records(context: BackupContext) -> None:
+    """Runs at each start. If the metadata was reset to an older copy, a stored record must not outlive the log's."""
+    file = context.known_store
+    reached = [each for each in file.store.metadata_records if each[0] <= context.image().offset]
+    await file.remember_records([each for each in reached if await _find_batch(each[0], context) == each[1:]])
+
+
+async def _find_batch(offset: int, context: BackupContext) -> tuple[int, int] | None:
+    stored = (each[1:] for each in context.known_store.store.metadata_records if each[0] == offset)
+    return await context.metadata_batch_at(offset) or next(stored, None)
+
+
+async def _find_batch_on_brokers(
+    offset: int, context: BackupContext, brokers: Brokers
+) -> tuple[tuple[int, int] | None, list[int]]:
+    """Returns its epoch and timestamp, and the brokers that could not be asked."""
+    absent = []
+    for broker_id in sorted(context.image().cluster.brokers.keys() - {context.config.node_id}):
+        try:
+            reply = await brokers.call(broker_id, GetMetadataBatch(offset, context.incarnation))
+        except BackupError:
+            absent.append(broker_id)
+        else:
+            if reply.metadata_batch is not None:
+                return reply.metadata_batch, absent
+    return None, absent
+
+
+async def describe_metadata_batch(call: GetMetadataBatch, context: BackupContext) -> Reply:
+    # A copy has the addresses of the original's brokers until its own have registered.
+    if all(broker.incarnation_id != call.incarnation for broker in context.image().cluster.brokers.values()):
+        return Reply(error="the caller is not registered in its cluster")
+    return Reply(metadata_batch=await _find_batch(call.offset, context))
 
 
 def generation_to_replace(context: BackupContext) -> str | None:
     return context.image().configs.of_cluster().get(TAKE_OVER, context.config.barnabas_backup_take_over)
 
 
-async def _may_take_over(latest: PointHeader, context: BackupContext) -> bool:
+async def _may_take_over(latest: PointHeader, context: BackupContext, brokers: Brokers) -> bool:
     """`latest` is of another generation of this cluster. Raises StoreError."""
     if latest.generation == generation_to_replace(context):
         return True
@@ -102,7 +155,7 @@ async def _may_take_over(latest: PointHeader, context: BackupContext) -> bool:
     if any(topic is None or topic.name not in INTERNAL_TOPICS for topic in topics):
         return False
     try:
-        await _check_writer(restored, context)
+        await _check_writer(restored, context, brokers)
     except FencedError:
         return False
     return True

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from contextlib import closing
 from typing import Final
 
 import msgspec
@@ -14,8 +15,16 @@ from broker.backup.context import BackupContext
 from broker.backup.coordinator import Coordinator
 from broker.backup.final_point import RETRY_S, finish_backup
 from broker.backup.jobs import read_backup_id
-from broker.backup.messages import Call, GetStatus, Reply
-from broker.backup.ownership import OtherClusterError, TakenOverError, generation_to_replace
+from broker.backup.messages import Call, GetMetadataBatch, GetStatus, Reply
+from broker.backup.ownership import (
+    OtherClusterError,
+    TakenOverError,
+    UnprovenOwnerError,
+    check_ownership,
+    describe_metadata_batch,
+    forget_contradicted_records,
+    generation_to_replace,
+)
 from broker.backup.participant import Participant
 from broker.backup.status import (
     BackupError,
@@ -57,7 +66,7 @@ class BackupService:
         self._url = str(context.store.location)
         self._participant = Participant(context.replicas, context.store, context.environment)
         self._brokers = Brokers(context, self._handle)
-        self._writer = PointWriter(context)
+        self._writer = PointWriter(context, self._brokers)
         self._coordinator: Coordinator | None = None
         self._task: asyncio.Task[None] | None = None
         self._warnings = LogThrottle(WARNING_INTERVAL_S)
@@ -166,6 +175,8 @@ class BackupService:
     async def _handle(self, call: Call) -> Reply:
         if isinstance(call, GetStatus):
             return Reply(status=self.status)
+        if isinstance(call, GetMetadataBatch):
+            return await describe_metadata_batch(call, self._context)
         return await self._participant.handle(call)
 
     def start(self) -> None:
@@ -180,6 +191,7 @@ class BackupService:
     async def _run(self) -> None:
         interval_s = self._context.interval_s
         backoff = Backoff(RETRY_S, interval_s)
+        await forget_contradicted_records(self._context)
         while True:
             begun_s, uploaded_bytes = self._clock.monotonic(), self.uploaded_bytes
             try:
@@ -213,7 +225,7 @@ class BackupService:
             return
         if self._coordinator is not None:
             self._stop_coordinating()
-            self._writer = PointWriter(self._context)
+            self._writer = PointWriter(self._context, self._brokers)
         status = (await self._brokers.call(coordinator_id, GetStatus())).status
         assert status is not None
         self._reported, self._failure, self._succeeded_s = status, None, self._clock.monotonic()
@@ -221,12 +233,18 @@ class BackupService:
         self._proven = _later(self._proven, now.earlier(status.proven_ms, status.proven_age_ms))
 
     async def _is_fence_lifted(self) -> bool:
-        """Whether the operator has named the restore to take the backup back from, or the cluster's store is back."""
+        """Whether the operator has named the restore to take the backup back from, the cluster's store is back, or a
+        broker has the missing proof. Raises FencedError while none has it."""
         context, known = self._context, self._context.known_store.store.id
         if isinstance(self._fence, TakenOverError) and self._fence.generation == generation_to_replace(context):
             return True
         was_other_store = known not in ("", (self._writer.found_id or ZERO_UUID).hex())
-        return was_other_store and (await context.store.call(read_backup_id) or ZERO_UUID).hex() == known
+        if was_other_store and (await context.store.call(read_backup_id) or ZERO_UUID).hex() == known:
+            return True
+        if isinstance(self._fence, UnprovenOwnerError):
+            await check_ownership(self._fence.point, context, self._brokers)
+            return True
+        return False
 
     def _stop_coordinating(self) -> None:
         if self._coordinator is not None:
@@ -271,7 +289,7 @@ class BackupService:
                 logger.error("The backup failed unexpectedly", exc_info=error)
             self._failure = State.FAILING, f"an internal error: {error!r}"
             self._stop_coordinating()
-            self._writer = PointWriter(self._context)  # The draft may be half updated.
+            self._writer = PointWriter(self._context, self._brokers)  # The draft may be half updated.
 
     def _log_state(self) -> None:
         status, location = self.status, self._context.store.location
@@ -301,9 +319,11 @@ class BackupService:
         await asyncio.wait((self._task,))
         self._stop_coordinating()
         self._participant.drop_cut()
-        self._brokers.close()
-        if not is_clean:
-            return
+        with closing(self._brokers):
+            if is_clean:
+                await self._write_final_point()
+
+    async def _write_final_point(self) -> None:
         status, location = self.status, self._context.store.location
         state, reason = status.state, status.reason
         if state not in (State.FENCED, State.UNSUPPORTED):

@@ -21,11 +21,12 @@ from typing import Final
 from msgspec.structs import replace
 
 from broker.backup import jobs
+from broker.backup.brokers import Brokers
 from broker.backup.context import BackupContext
 from broker.backup.draft import Draft
 from broker.backup.erasure import Erasure
 from broker.backup.metadata import MetadataDigest, encode_image
-from broker.backup.ownership import adopt, check_ownership, generation_of
+from broker.backup.ownership import adopt, check_ownership, generation_of, record_of
 from broker.backup.status import BackupError, RetryError, UnsupportedError
 from broker.environment.time_slicing import in_slices
 from broker.metadata.image import MetadataImage
@@ -50,8 +51,9 @@ POINTS_PER_FULL: Final = 120
 
 
 class PointWriter:
-    def __init__(self, context: BackupContext) -> None:
+    def __init__(self, context: BackupContext, brokers: Brokers) -> None:
         self._context = context
+        self._brokers = brokers
         self._store = context.store
         self._clock = context.environment.clock
         self._executor = context.environment.executor.lane("backup")
@@ -116,7 +118,7 @@ class PointWriter:
             if header is not None:
                 if refresh_metadata and not await self._context.refresh_metadata():
                     raise BackupError("the metadata quorum does not respond")
-                await check_ownership(header, self._context)
+                await check_ownership(header, self._context, self._brokers)
             await self._load(header)
             self.is_owner = True
         self._is_prepared &= found_id == self.backup_id
@@ -183,6 +185,7 @@ class PointWriter:
         header = await self._header(image, time_ms, tuple(stale), is_clean_stop)
         state = BackupState(header, partitions, self.draft.object_sizes)
         state, data = await self._executor.run(_encode, None if self.is_full_due else before, state)
+        await self._context.known_store.remember_records(record_of(each.header) for each in (before, state) if each)
         self.doubt()  # A request that fails may still have created the point.
         try:
             await self._store.call(jobs.append_point, self.backup_id, header.number, data)

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import Iterable
 from contextlib import suppress
 
 import msgspec
+from msgspec.structs import replace
 
-from broker.environment.environment import Environment
+from broker.environment.environment import Executor
+from storage.files import Files
 from storage.remote.location import StoreLocation
 
 logger = logging.getLogger(__name__)
@@ -20,16 +23,19 @@ class KnownStore(msgspec.Struct, frozen=True, omit_defaults=True):
     former_id: str = ""
     """The store that this one has replaced at `replaced_ms`, for as long as that is reported."""
     replaced_ms: int = 0
+    metadata_records: tuple[tuple[int, int, int], ...] = ()
+    """Of a backup: the offset, epoch and timestamp of the records that this broker's last points name."""
 
 
 class KnownStoreFile:
-    def __init__(self, environment: Environment, path: str, location: StoreLocation) -> None:
-        self._environment = environment
+    def __init__(self, files: Files, executor: Executor, path: str, location: StoreLocation) -> None:
+        self._files = files
+        self._executor = executor
         self._path = path
         self.store = KnownStore(f"{location} at {location.endpoint}" if location.endpoint else str(location))
         # Without the file, the contents of the store decide, as on a new broker.
         with suppress(OSError, ValueError, msgspec.DecodeError):
-            found = msgspec.json.decode(environment.files.read_bytes(path), type=KnownStore)
+            found = msgspec.json.decode(files.read_bytes(path), type=KnownStore)
             if found.url == self.store.url:
                 self.store = found
 
@@ -42,12 +48,18 @@ class KnownStoreFile:
             await self.remember(store_id)
 
     async def remember(self, store_id: str, former_id: str = "", replaced_ms: int = 0) -> None:
-        store, environment = KnownStore(self.store.url, store_id, former_id, replaced_ms), self._environment
+        await self._write(replace(self.store, id=store_id, former_id=former_id, replaced_ms=replaced_ms))
+
+    async def remember_records(self, records: Iterable[tuple[int, int, int]]) -> None:
+        await self._write(replace(self.store, metadata_records=tuple(records)))
+
+    async def _write(self, store: KnownStore) -> None:
         if store == self.store:
             return
-        self.store = store
+        self.store, is_new_id = store, store.id != self.store.id
         try:
-            await environment.executor.run(environment.files.write_atomically, self._path, msgspec.json.encode(store))
+            await self._executor.run(self._files.write_atomically, self._path, msgspec.json.encode(store))
         except OSError as error:
             # A full disk must not stop the uploads that make room on it.
-            logger.warning("The id of the store is known only until the next restart: %s", error)
+            if is_new_id:
+                logger.warning("The id of the store is known only until the next restart: %s", error)

@@ -164,6 +164,9 @@ class KafkaMetadataLog:
     def read(self, start_offset: int, max_bytes: int, end_offset: int) -> MetadataRange:
         return MetadataRange(self._log, start_offset, max_bytes, end_offset)
 
+    def epoch_at(self, offset: int) -> int | None:
+        return self._log.leader_epochs.epoch_for_offset(offset)
+
     def begin_check(self) -> Callable[[], str | None]:
         """Returns a job that reads all files, and returns the first problem."""
         log, snapshots = self._log, list(self._snapshots)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from broker.backup.context import BackupContext
@@ -18,9 +19,9 @@ from broker.network import broker_links
 from broker.replication.replica_manager import ReplicaManager
 from config.node_config import NodeConfig
 from credentials.outgoing import Outgoing
-from protocol.errors import ApiError
+from protocol.errors import ApiError, DecodeError, StorageError
 from protocol.extensions.files import BACKUP_STORE
-from protocol.records.batch import RecordBatch
+from protocol.records.batch import iter_batches
 from storage.backup.times import SKEW_MS
 from storage.remote.errors import InvalidLocationError
 from storage.remote.location import parse_url
@@ -48,14 +49,16 @@ def new_backup_service(
 
     async def metadata_batch_at(offset: int) -> tuple[int, int] | None:
         log = quorum.metadata_log
-        try:
-            data = await environment.executor.run(log.read(offset, 1, log.end_offset).read)
-        except ApiError:
-            if offset < log.start_offset:
-                return None
-            raise
-        batch = RecordBatch(memoryview(data))
-        return batch.partition_leader_epoch, batch.max_timestamp
+        if not log.start_offset <= offset <= quorum.cache.image.offset:
+            return None
+        epoch = log.epoch_at(offset)
+        with suppress(ApiError, DecodeError, OSError, StorageError):
+            for batch in iter_batches(await environment.executor.run(log.read(offset, 1, log.end_offset).read)):
+                # The checksum covers neither the offset nor the epoch.
+                is_expected = batch.base_offset <= offset < batch.next_offset and batch.partition_leader_epoch == epoch
+                if is_expected and batch.is_valid_crc():
+                    return batch.partition_leader_epoch, batch.max_timestamp
+        return None
 
     links = broker_links.for_backup(
         config, environment.clock, environment.random, quorum.reachability.attempted, security
@@ -67,7 +70,13 @@ def new_backup_service(
         environment=environment,
         point_clock=SteadyClock(environment.clock, SKEW_MS, shortest_wait_s=0, longest_wait_s=300),
         store=BackupStore(store_client, location),
-        known_store=KnownStoreFile(environment, f"{config.metadata_log_dir}/{BACKUP_STORE}", location),
+        # On one thread, so that the write for a final point follows that of a cancelled one.
+        known_store=KnownStoreFile(
+            environment.files,
+            environment.executor.lane("backup"),
+            f"{config.metadata_log_dir}/{BACKUP_STORE}",
+            location,
+        ),
         tiered=_tiered_settings(config),
         replicas=replicas,
         image=lambda: quorum.cache.image,

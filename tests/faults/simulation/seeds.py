@@ -77,6 +77,9 @@ REGRESSIONS: Final[dict[int, str]] = {
     9000269: "a voter took itself for the only one, because the voters were in its damaged snapshot",
     9000296: "a broker believed a flipped leader epoch in its last batch of metadata, and followed no controller",
     9000462: "a follower believed a flipped leader epoch after a crash, and its leader refused its fetches",
+    9000520: "damage between the check of a segment and its upload reached the tiered store",
+    9000536: "a repair deleted the metadata record by which a cluster recognized its own backup",
+    9000618: "a flipped leader epoch in a compacted log passed the scrubber, and became a hole after a restore",
 }
 """The seeds of fixed failures, with their causes."""
 

@@ -9,17 +9,20 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from broker.backup.messages import GetStatus
+from broker.backup.messages import GetMetadataBatch, GetStatus
 from protocol.acls import Operation, PatternType, Permission, ResourceType
 from protocol.apis import BARNABAS_BACKUP
 from protocol.errors import ErrorCode
 from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
+from protocol.extensions.files import BACKUP_STORE
 from protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from protocol.messages.create_acls import CreateAclsRequest, CreateAclsResponse
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
+from protocol.records.batch import iter_batches
 from storage.backup.state import full_point
 from tests.faults.simulation.object_store import _Requests
 from tests.support.node import ROOT
+from tests.support.virtual_cluster import DATA
 from tests.unit.broker.backup.cluster import BackupCluster, run
 
 pytestmark = pytest.mark.extended
@@ -65,6 +68,8 @@ async def replace_with_old_copy(cluster):
     await cluster.until_backed_up()
     machine.end(with_power=True)
     await asyncio.sleep(1)
+    # A copy of a running node may have caught this file later than the logs.
+    old_disk.tamper(f"{DATA}/{BACKUP_STORE}", machine.disk.read_bytes(f"{DATA}/{BACKUP_STORE}"))
     machine.disk = old_disk
     old_disk.kill()
 
@@ -108,6 +113,74 @@ async def test_an_idle_cluster_stays_the_owner_after_its_metadata_log_was_delete
     await asyncio.sleep(1)
     await cluster.start(machine)
     await cluster.until_state("ok")
+
+
+def damage_metadata(machine):
+    """Flips a bit in each batch."""
+    directory = machine.node.quorum.metadata_log.directory
+    for path in (f"{directory}/{name}" for name in machine.disk.list_dir(directory) if name.endswith(".log")):
+        data = bytearray(machine.disk.read_bytes(path))
+        for batch in iter_batches(bytes(data)):
+            data[batch.position + 42] ^= 1  # The highest timestamp.
+        machine.disk.tamper(path, data)
+
+
+async def repair_metadata_and_crash(cluster, repaired):
+    """No point follows the repair, which deletes the record that the last one names."""
+    await cluster.create("orders", replicas=1)
+    await cluster.until_backed_up()
+    for machine in cluster.running:
+        machine.node.broker.backup._task.cancel()
+    for machine in repaired:
+        damage_metadata(machine)
+        assert await machine.node.quorum.scrub()
+        assert machine.node.quorum.metadata_log.start_offset > cluster.chain.latest().metadata_offset
+    for machine in reversed(cluster.running):
+        await asyncio.sleep(20)  # The one before is fenced by then.
+        machine.end(with_power=False)
+    await asyncio.sleep(1)
+
+
+@run()
+async def test_a_node_stays_the_owner_after_a_repair_of_its_metadata(cluster):
+    await repair_metadata_and_crash(cluster, cluster.machines)
+    await cluster.start(*cluster.machines)
+    await cluster.until_state("ok")
+
+
+@run(3)
+async def test_the_log_of_a_broker_that_starts_late_proves_the_ownership(cluster):
+    first, second, third = cluster.machines
+    await repair_metadata_and_crash(cluster, [first, second])
+    first.disk.tamper(f"{DATA}/{BACKUP_STORE}", None)
+    await cluster.start(first, second)
+    assert "start broker 3" in (await cluster.until_state("fenced")).reason
+    await cluster.start(third)
+    await cluster.until(lambda: all(cluster.status(each).state == "ok" for each in cluster.machines))
+    assert all(each.node.broker.backup.may_change_tiered_storage() for each in cluster.machines)
+
+
+@run(3)
+async def test_the_writer_of_the_last_point_proves_the_ownership_to_a_new_coordinator(cluster):
+    first, second, third = cluster.machines
+    await cluster.stop(first)
+    await repair_metadata_and_crash(cluster, [second, third])
+    await cluster.start(first, second, third)
+    await cluster.until_state("ok")
+
+
+@run()
+async def test_a_broker_describes_only_intact_batches_and_only_to_its_own_cluster(cluster):
+    (machine,) = cluster.machines
+    await cluster.until_backed_up()
+    backup, point = machine.node.broker.backup, cluster.chain.latest()
+    call = GetMetadataBatch(point.metadata_offset, point.incarnations[0])
+    assert (await backup._handle(call)).metadata_batch == (point.metadata_epoch, point.metadata_timestamp_ms)
+    assert "not registered" in (await backup._handle(replace(call, incarnation=bytes(16)))).error
+    earlier = replace(call, offset=0)
+    assert (await backup._handle(earlier)).metadata_batch is not None
+    damage_metadata(machine)
+    assert (await backup._handle(earlier)).metadata_batch is None
 
 
 @run()
