@@ -432,8 +432,8 @@ class RaftDriver:
 
     def create_snapshot(self, snapshot_id: OffsetAndEpoch, timestamp: int) -> MetadataSnapshotWriter | None:
         """Returns a writer for the state as of all records below the snapshot's offset. `timestamp` is that of the last
-        of them. Returns None if that snapshot exists, or if the log has moved on past it. The offset must follow a
-        whole committed batch."""
+        of them. Returns None if that snapshot exists, if the log has moved on past it, or if no batch begins there.
+        The offset must be committed."""
         quorum = self._started
         outline = quorum.outline
         if snapshot_id in outline.snapshots or snapshot_id.offset < outline.start_offset:
@@ -441,9 +441,10 @@ class RaftDriver:
         assert snapshot_id.offset <= quorum.committed_offset, (snapshot_id, quorum.committed_offset)
         validation = outline.validate(snapshot_id.offset, snapshot_id.epoch)
         assert validation.kind is ValidationKind.VALID, (snapshot_id, validation)
-        if snapshot_id.offset < outline.end_offset:
-            next_batch = self._log.read(snapshot_id.offset, 1, outline.end_offset)
-            assert next_batch.base_offset == snapshot_id.offset, f"{snapshot_id} would end within a batch"
+        if snapshot_id.offset < outline.end_offset and not self._is_batch_start(snapshot_id.offset):
+            logger.warning("No snapshot is written: the metadata log has no batch at offset %d", snapshot_id.offset)
+            self.suspects_damage.set()
+            return None
         membership = quorum.membership
         at = MembershipAt(
             membership.kraft_version_at(snapshot_id.offset - 1), membership.voters_at(snapshot_id.offset - 1)
@@ -451,6 +452,12 @@ class RaftDriver:
         raw = self._log.create_snapshot(snapshot_id)
         writer = SnapshotWriter(raw, timestamp, self._clock.wall_ms(), at)
         return MetadataSnapshotWriter(raw, writer, self._freeze_snapshot)
+
+    def _is_batch_start(self, offset: int) -> bool:
+        try:
+            return self._log.read(offset, 1, self._started.outline.end_offset).base_offset == offset
+        except ApiError:
+            return False
 
     async def _freeze_snapshot(self, raw: RawSnapshotWriter) -> None:
         """Makes a snapshot durable, after the log that it covers, because recovery starts at the snapshot."""
@@ -707,7 +714,13 @@ class RaftDriver:
             self._spawn(self._send_cold_records(effect, found))
 
     async def _send_cold_records(self, effect: SendRecords, found: LogRange) -> None:
-        records = await self._executor.run(found.read)
+        try:
+            records = await self._executor.run(found.read)
+        except ApiError:
+            # The member asks again, and gets the snapshot that replaces the damaged log.
+            records = b""
+            self.suspects_damage.set()
+            await asyncio.sleep(self.config.retry_backoff_ms / 1000)
         quorum = self._started
         if quorum.is_leader and quorum.epoch == effect.epoch:
             self._respond_records(effect, records)

@@ -160,7 +160,8 @@ class LogOutline:
 
 class LogRange(Protocol):
     """Bytes of the log that start at a batch boundary, and may end within a batch. `read_nowait` returns None if it
-    would block on the disk. `read` may block, and may run in another thread."""
+    would block on the disk. `read` may block, and may run in another thread. It raises ApiError if the log is
+    damaged."""
 
     @property
     def base_offset(self) -> int:

@@ -43,6 +43,7 @@ from raft.snapshots import (
 from storage.failures import TransientStorageError, storage_error
 from storage.files import Files, ReadableFiles
 from storage.flush import FlushJob
+from storage.holes import HoleError
 from storage.leader_epochs import LeaderEpochs
 from storage.leftovers import base_offsets_of
 from storage.log import Log, remove_files
@@ -376,7 +377,7 @@ class MetadataRange:
         self._requested = (start_offset, max_bytes, end_offset)
         try:
             self._slice: LogSlice | None = log.read(start_offset, max_bytes, max_offset=end_offset, wait=False)
-        except BlockingIOError:
+        except (BlockingIOError, HoleError):  # `read` reports the damage.
             self._slice = None
 
     @property

@@ -102,3 +102,16 @@ async def test_a_node_starts_with_a_damaged_older_snapshot(cluster):
     await cluster.damage("stopped", change)
     await asyncio.sleep(70)
     assert await cluster.put(None, b"later") == ErrorCode.NONE
+
+
+@pytest.mark.parametrize("position", [1, 8, 11, 16], ids=["offset", "negative length", "length", "magic"])
+@on_cluster()
+async def test_a_leader_survives_a_damaged_header_that_a_voter_asks_for(cluster, position):
+    leader = cluster.controller.id
+    away, folder = cluster.nodes[leader % 3 + 1], cluster.folder(leader, METADATA)
+    await cluster.stop(away)
+    await cluster.create("orders", [leader])
+    folder.flip(0, list(iter_batches(folder.content()))[-1].position + position, mask=128)
+    await cluster.boot(away.id)
+    assert "orders" in away.node.quorum.cache.image.topics.by_name
+    assert len(cluster.running) == 3

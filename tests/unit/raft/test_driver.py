@@ -326,12 +326,12 @@ async def test_the_log_start_is_not_a_high_watermark() -> None:
     await again.driver.close()
 
 
-async def test_snapshot_within_a_batch_is_an_internal_error() -> None:
+async def test_snapshot_within_a_batch_is_refused_and_the_log_is_checked() -> None:
     async with running() as node:
         node.driver.schedule_append(1, DataBatch([feature("a"), feature("b")]))
         await until(lambda: node.driver.high_watermark == 5)
-        with pytest.raises(AssertionError, match="within a batch"):
-            node.driver.create_snapshot(OffsetAndEpoch(4, 1), 0)
+        assert node.driver.create_snapshot(OffsetAndEpoch(4, 1), 0) is None
+        assert node.driver.suspects_damage.is_set()
 
 
 async def test_a_high_watermark_inside_a_batch_names_the_cause() -> None:
