@@ -327,6 +327,7 @@ class LogLoader:
                 self._leader_epochs,
                 self._recovery_point,
                 buffer,
+                following,
             )
             next_offset = scan.run()
             buffer = scan.buffer

@@ -44,6 +44,17 @@ def shows_compaction(segments: Sequence[Segment]) -> bool:
     return False
 
 
+def widen_gaps(segment: Segment, doubts: Sequence[Defect]) -> list[Defect]:
+    """Adds to each gap the batch after it, because that batch's offset may be what is damaged. This blocks."""
+    widened: list[Defect] = []
+    for doubt in doubts:
+        if doubt.evidence is Evidence.GAP and (batch := segment.find(doubt.end_offset)) is not None:
+            widened.append(doubt._replace(end_offset=batch.last_offset + 1, end_position=batch.position + batch.size))
+        elif not widened or doubt.position >= widened[-1].end_position:
+            widened.append(doubt)
+    return widened
+
+
 class LogVerifier:
     """Remembers the open transactions from one segment to the next."""
 

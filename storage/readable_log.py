@@ -30,6 +30,7 @@ from storage.holes import Defect, Evidence, HoleError
 from storage.leader_epochs import LeaderEpochs
 from storage.log_config import LogConfig
 from storage.log_slice import LogSlice
+from storage.offset_index import RELATIVE_OFFSET_MAX
 from storage.open_segments import OpenSegments
 from storage.segment import Segment
 from storage.time_lookup import TimestampAndOffset, first_at_or_after, first_with_largest, largest_from
@@ -233,6 +234,9 @@ class ReadableLog:
         place = segment.find(start_offset, wait=wait)
         if place is None:
             return None
+        if place.last_offset > segment.base_offset + RELATIVE_OFFSET_MAX and not segment.hole_at(place.base_offset):
+            # After a damaged index entry, any bytes may pass for a message of an old format.
+            raise ApiError(ErrorCode.CORRUPT_MESSAGE, f"{segment.path()} at position {place.position}: no valid offset")
         end = segment.size if max_offset is None else segment.position_of(max_offset, wait=wait)
         for hole in segment.holes:
             if start_offset < hole.end_offset:

@@ -102,6 +102,7 @@ class SegmentVerification:
         if len(self.doubts) > DOUBTS_MAX:
             self.doubts = []
         self.has_wrong_entries |= self._offset_slot < len(self._offset_index) or self._time_slot < len(self._time_index)
+        self.has_wrong_entries |= bool(self._offset_index) and self._offset_index.last_offset >= batches.next_offset
         yield batches.position - reported
 
     def _doubt(self, defect: Defect) -> None:

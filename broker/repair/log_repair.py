@@ -23,7 +23,7 @@ from storage.failures import TransientStorageError
 from storage.holes import Defect, Evidence
 from storage.leftovers import remove_cleaned
 from storage.log_setup import rebuild_leader_epochs
-from storage.log_verification import LogVerifier, SegmentReport, shows_compaction
+from storage.log_verification import LogVerifier, SegmentReport, shows_compaction, widen_gaps
 from storage.lost_segments import mark_lost
 from storage.readable_log import floor_of
 from storage.segment import Segment
@@ -129,7 +129,7 @@ class LogRepair:
             self._on_repair(self._replica, segment, False)
         if report.doubts:
             with closing(Peers(self._manager, self._replica)) as peers:
-                await self._fill(segment, report.doubts, peers)
+                await self._fill(segment, await self._lane.run(widen_gaps, segment, report.doubts), peers)
 
     async def _close(self, segment: Segment) -> None:
         """Ends and syncs the segment. Recovery would take damage in an unsynced one for the end of the log."""

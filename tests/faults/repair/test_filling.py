@@ -6,6 +6,7 @@ import random
 import pytest
 
 from broker.repair.history import FAULTS_PER_SEGMENT_MAX
+from protocol.errors import ErrorCode
 from protocol.records.batch import iter_batches
 from tests.faults.repair.cluster import VALUES, on_cluster
 from tests.faults.simulation.clients import TOPIC
@@ -275,3 +276,43 @@ async def test_a_gap_without_other_evidence_is_filled_by_the_scrubber(cluster):
     await cluster.damage("stopped", change)
     await cluster.scrub()
     assert await cluster.read() == VALUES
+
+
+@pytest.mark.parametrize("segment", [1, -1], ids=["closed", "active"])
+@pytest.mark.parametrize("position", [-9, -8, -6, -1])
+@on_cluster()
+async def test_a_replica_serves_with_a_damaged_index_before_the_scrubber_arrives(cluster, segment, position):
+    await cluster.fill()
+    await cluster.damage("stopped", lambda: cluster.folder(1).flip(segment, position, 4, ".index"))
+    for _ in range(6):
+        assert not await cluster.put(None, b"later" * 8)
+    for offset in range(len(VALUES)):
+        error, offsets = await cluster.fetch(offset)
+        assert offsets[:1] == [offset] or error == ErrorCode.KAFKA_STORAGE_ERROR
+    await cluster.scrub()
+    assert await cluster.read() == VALUES + [b"later" * 8] * 6
+    await cluster.stop(cluster.nodes[1])
+    assert not damage_in(cluster.nodes[1].disk, ["/data"])
+
+
+@pytest.mark.parametrize("mask", [1, 2])
+@on_cluster()
+async def test_recovery_does_not_keep_an_unsynced_batch_under_another_offset(cluster, mask):
+    await cluster.fill()
+    await cluster.damage("killed", lambda: cluster.folder(1).flip(-1, 7, mask))
+    assert await cluster.read() == VALUES
+
+
+@pytest.mark.parametrize("further", [0, 1, 3], ids=["one record", "two records", "four records"])
+@on_cluster()
+async def test_a_changed_offset_in_the_last_unsynced_batch_of_a_follower_is_repaired(cluster, further):
+    await cluster.fill()
+    await cluster.crash(2, loses_power=False)
+    await cluster.until(lambda: 2 not in cluster.partition(TOPIC).isr)
+    for number in range(4):
+        assert not await cluster.put(None, b"%d" % number, *[(None, b"more")] * further)
+    cluster.folder(2).flip(-1, -BATCH + 7, 2)
+    await cluster.boot(2)
+    await cluster.until_healthy()
+    await cluster.scrub()
+    await cluster.until(lambda: cluster.folder(2).content() == cluster.folder(1).content(), 10)

@@ -80,6 +80,8 @@ REGRESSIONS: Final[dict[int, str]] = {
     9000520: "damage between the check of a segment and its upload reached the tiered store",
     9000536: "a repair deleted the metadata record by which a cluster recognized its own backup",
     9000618: "a flipped leader epoch in a compacted log passed the scrubber, and became a hole after a restore",
+    9001378: "the snapshot that was to replace a damaged metadata log read that log, and the node stopped",
+    9001451: "a flipped offset in the last index entry took the partition offline at the next append",
 }
 """The seeds of fixed failures, with their causes."""
 
