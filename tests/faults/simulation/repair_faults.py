@@ -25,6 +25,7 @@ class RepairFaults(DamageFaults):
             return None
         name, damaged, taken = rng.choice(sorted(names)), [], range(0)
         holders = [each for each in world.brokers if each.node.broker.replicas.find(*name) is not None]
+        copied_end = 2**62
         for machine in rng.sample(holders, rng.choice((1, 2))):
             log = machine.node.broker.replicas.find(*name).log
             ends = [*(each.base_offset for each in log.segments[1:]), 2**62]
@@ -32,6 +33,7 @@ class RepairFaults(DamageFaults):
                 (segment, range(segment.base_offset, end))
                 for segment, end in zip(log.segments, ends, strict=True)
                 if segment.size and (end <= taken.start or segment.base_offset >= taken.stop)
+                if min(end, log.log_end_offset) <= copied_end
             ]
             if places:
                 segment, taken = rng.choice(places)
@@ -41,6 +43,8 @@ class RepairFaults(DamageFaults):
                 )
                 if state == "killed" and taken.stop > stored.get(name, 0):
                     taken = range(taken.start, ends[-1])  # Recovery takes it for a torn write, and cuts the log there.
+                if state != "running" and len(holders) == 2:
+                    copied_end = log.log_end_offset  # The other replica has the only copy of later batches.
                 damaged.append(machine)
         if damaged and rng.random() < 0.5:
             await self._make_leader(damaged[0], name)
