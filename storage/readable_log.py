@@ -24,6 +24,7 @@ from protocol.records.compression import DEFAULT_MAX_DECOMPRESSED_BYTES
 from protocol.wire import Buffer
 from storage import transaction_index
 from storage.batch_chain import CHUNK_BYTES, TORN_BATCH
+from storage.batch_search import end_of_batches
 from storage.failures import storage_error
 from storage.files import BytesReader, File, Files
 from storage.holes import Defect, Evidence, HoleError
@@ -263,6 +264,18 @@ class ReadableLog:
 
     def _empty_slice(self, offset: int, segments: Sequence[Segment], number: int) -> LogSlice:
         return LogSlice(None, 0, 0, first_offset=offset, segments=segments, number=number, directory=self.log_dir)
+
+    def start_of_gap(self, offset: int) -> int:
+        """Returns where the gap begins that precedes the active segment's first batch at or after the offset. Without
+        such a gap it returns the offset. This may block."""
+        segment = self.segments[-1]
+        with suppress(OSError, ApiError):
+            if segment.base_offset < offset < self.log_end_offset and (place := segment.find(offset)) is not None:
+                position = segment.offset_index.lookup(offset - 1)
+                start, end = end_of_batches(segment.file(), position, place.position, segment.base_offset)
+                if end == place.position and self.log_start_offset <= start < place.base_offset:
+                    return start
+        return offset
 
     def check_batches(self, found: LogSlice, data: Buffer) -> None:
         """Raises HoleError if the content of a slice is damaged. For the node's own readers, which cannot skip it."""

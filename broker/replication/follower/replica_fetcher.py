@@ -415,6 +415,9 @@ class ReplicaFetcher:
         replica, cut = _replica(state), state.cut
         assert cut is not None
         partition_log = replica.log
+        if not cut.is_whole:
+            # If the removed batch has a damaged offset, its records belong in the gap before it.
+            cut = cut._replace(offset=partition_log.start_of_gap(cut.offset))
         if cut.is_whole or cut.offset < partition_log.log_end_offset:  # else both logs agree to the end
             logger.log(
                 logging.WARNING if cut.offset < partition_log.high_watermark else logging.INFO,

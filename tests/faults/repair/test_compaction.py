@@ -221,3 +221,14 @@ async def test_a_changed_epoch_in_the_last_batch_is_replaced_only_by_the_right_o
     await asyncio.sleep(5)
     assert all(cluster.folder(each).content() == expected for each in cluster.nodes)
     assert cluster.log(3).segments == [segment]
+
+
+@pytest.mark.parametrize("mask", [1, 64])
+@on_cluster()
+async def test_an_unsynced_batch_that_has_moved_beyond_the_leaders_end_is_fetched_again(cluster, mask):
+    await cluster.set(COMPACTED)
+    for key in (b"first", b"second", b"third"):
+        await cluster.put(key, b"value")
+    folder, whole = cluster.folder(1), cluster.folder(1).content()
+    await cluster.damage("killed", lambda: folder.flip(0, list(iter_batches(whole))[-1].position + 7, mask))
+    assert folder.content() == whole
