@@ -55,6 +55,19 @@ def widen_gaps(segment: Segment, doubts: Sequence[Defect]) -> list[Defect]:
     return widened
 
 
+def _has_wrong_index_ends(segment: Segment, size: int, end_offset: int, max_timestamp: int) -> bool:
+    """The arguments describe the verified part of the active segment, which may have grown since. Its indexes may have
+    been loaded from damaged files."""
+    offsets, times = segment.offset_index, segment.time_index
+    later_positions = offsets.positions[len(offsets.truncated_to(end_offset)) :]
+    later_timestamps = times.timestamps[len(times.truncated_to(end_offset)) :]
+    return (
+        any(each < size for each in later_positions)
+        or any(each <= max_timestamp for each in later_timestamps)
+        or (times.last_entry[0] if segment.max_timestamp is None else segment.max_timestamp) < max_timestamp
+    )
+
+
 class LogVerifier:
     """Remembers the open transactions from one segment to the next."""
 
@@ -123,6 +136,7 @@ class LogVerifier:
             or check.has_wrong_entries
             or check.aborted != stored
             or (is_closed and indexes[1].last_entry[0] != check.max_timestamp)
+            or (segment.is_active and _has_wrong_index_ends(segment, size, end_offset, check.max_timestamp))
         )
         self.report = SegmentReport(holes, [] if holes else check.doubts, is_wrong and not holes, check.aborted)
 

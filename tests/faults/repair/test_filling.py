@@ -316,3 +316,20 @@ async def test_a_changed_offset_in_the_last_unsynced_batch_of_a_follower_is_repa
     await cluster.until_healthy()
     await cluster.scrub()
     await cluster.until(lambda: cluster.folder(2).content() == cluster.folder(1).content(), 10)
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        pytest.param(lambda folder: folder.change(-1, lambda data: b"", ".timeindex"), id="no timestamps"),
+        pytest.param(lambda folder: folder.flip(-1, -2, 1, ".timeindex"), id="offset of a timestamp"),
+        pytest.param(lambda folder: folder.flip(-1, -6, 1, ".index"), id="offset of a position"),
+    ],
+)
+@on_cluster()
+async def test_the_last_index_entries_of_an_idle_log_are_repaired(cluster, change):
+    await cluster.fill()
+    await cluster.damage("stopped", lambda: change(cluster.folder(1)))
+    await cluster.scrub()
+    await cluster.stop(cluster.nodes[1])
+    assert not damage_in(cluster.nodes[1].disk, ["/data"])

@@ -82,6 +82,7 @@ REGRESSIONS: Final[dict[int, str]] = {
     9000618: "a flipped leader epoch in a compacted log passed the scrubber, and became a hole after a restore",
     9001378: "the snapshot that was to replace a damaged metadata log read that log, and the node stopped",
     9001451: "a flipped offset in the last index entry took the partition offline at the next append",
+    9002027: "the scrubber missed that the time index of an active segment had lost its last entry",
 }
 """The seeds of fixed failures, with their causes."""
 
