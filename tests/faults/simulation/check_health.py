@@ -8,6 +8,7 @@ from typing import Final
 
 from protocol.ids import TopicPartition
 from tests.faults.simulation.check import TOPICS, Check, replicas_of, running
+from tests.faults.simulation.check_tables import COMPACTED
 from tests.faults.simulation.clients import TOPIC, Client, Consumer
 from tests.faults.simulation.register import Violation
 from tests.faults.simulation.stable_reads import StableReader
@@ -35,7 +36,14 @@ class HealthCheck(Check):
             await self._until(backup.why_not_current)
         if (proven := world.proven_check) is not None:
             await self._until(proven.why_not_proven)
+        await self._until(self._why_not_replicated)
         world.say("healthy")
+
+    def _why_not_replicated(self) -> str:
+        """A coordinator also writes without any client, such as when a session times out."""
+        logs = [each.log for _, node in running(self.world.brokers) for each in replicas_of(node)]
+        compared = (each for each in logs if each.topic_partition.topic in COMPACTED)
+        return " ".join(repr(each) for each in compared if each.high_watermark < each.log_end_offset)
 
     async def _stop(self, clients: Sequence[Client]) -> None:
         """Asks the clients to stop, and waits for them."""
