@@ -72,6 +72,10 @@ class LeaderEpochs:
         # If the epoch is below the first known one, its data is gone, and the follower starts where the log does.
         return OffsetAndEpoch(self._start_offsets[slot], epochs[slot - 1] if slot else epoch)
 
+    def contradict(self, offset: int, epoch: int) -> bool:
+        """Whether the offset is known to be in another epoch."""
+        return self.epoch_for_offset(offset) not in (None, epoch)
+
     def epoch_for_offset(self, offset: int) -> int | None:
         slot = bisect_right(self._start_offsets, offset)
         return self._epochs[slot - 1] if slot else None

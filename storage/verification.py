@@ -112,7 +112,7 @@ class SegmentVerification:
 
     def _add(self, batch: RecordBatch) -> None:
         position, offsets, times = batch.position, self._offset_index, self._time_index
-        if self._epochs.epoch_for_offset(batch.base_offset) not in (None, batch.partition_leader_epoch):
+        if self._epochs.contradict(batch.base_offset, batch.partition_leader_epoch):
             self._doubt(
                 Defect(Evidence.OTHER_EPOCH, batch.base_offset, batch.next_offset, position, position + batch.size)
             )

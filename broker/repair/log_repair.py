@@ -224,8 +224,8 @@ class LogRepair:
 
     def _has_expected_epoch(self, batch: RecordBatch) -> bool:
         """A batch that would raise the same doubt repairs nothing."""
-        expected = self._log.leader_epochs.epoch_for_offset(batch.last_offset)
-        return batch.magic < CURRENT_MAGIC or expected in (None, batch.partition_leader_epoch)
+        epochs = self._log.leader_epochs
+        return batch.magic < CURRENT_MAGIC or not epochs.contradict(batch.last_offset, batch.partition_leader_epoch)
 
     @property
     def _is_in_sync(self) -> bool:
