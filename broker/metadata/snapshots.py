@@ -36,7 +36,7 @@ class SnapshotFile(Protocol):
 
 class SnapshotStore(Protocol):
     def create_snapshot(self, snapshot_id: OffsetAndEpoch, timestamp: int) -> SnapshotFile | None:
-        """Returns None if that snapshot exists already, or the log begins after it."""
+        """Returns None if that snapshot exists already, or the log begins after it or is damaged there."""
         ...
 
 
