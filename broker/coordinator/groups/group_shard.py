@@ -90,7 +90,14 @@ class GroupShard:
         self.groups = Groups()
         self.classic = ClassicGroups(self.groups, settings, timers, new_id, counters, self._has_all_offsets)
         self.consumer = ConsumerGroups(
-            self.groups, self.classic.member_epochs, topics, settings, timers, new_id, counters
+            self.groups,
+            self.classic.member_epochs,
+            topics,
+            settings,
+            timers,
+            new_id,
+            counters,
+            lambda group, member, now_ms: self._stale_commits.withhold_partitions(group, member, now_ms),
         )
         self.streams: LazyGroupManager[StreamsGroups, StreamsGroup] = LazyGroupManager(
             STREAMS_RECORD_TYPES, streams_groups
@@ -100,7 +107,7 @@ class GroupShard:
         self._decoded_record_types = OFFSET_RECORD_TYPES.union(
             *(kind.decoded_record_types for kind in self.groups.kinds)
         )
-        self._stale_commits = StaleCommits(self.classic, self.consumer, self.store, topics, timers)
+        self._stale_commits: StaleCommits = StaleCommits(self.classic, self.consumer, self.store, topics, timers)
         self._lost_offsets = LostOffsets(losses, self.store, self.classic, topics, timers)
         self.offsets = OffsetRequests(
             self.groups,
@@ -249,10 +256,7 @@ class GroupShard:
         """Whether each subscribed partition has a committed offset."""
         topics = filter(None, map(self._topics.image.by_name.get, group.subscribed_topics or ()))
         return group.subscribed_topics is not None and all(
-            (stored := self.store.committed.get(group.group_id, topic.name, index)) is not None
-            and is_valid_for(stored.topic_id, topic.id)
-            for topic in topics
-            for index in topic.partitions
+            len(self._stale_commits.find_committed(group.group_id, topic)) == len(topic.partitions) for topic in topics
         )
 
     def on_unloaded(self) -> None:

@@ -19,6 +19,8 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
+from broker.coordinator.groups.classic.rebalances import RESET_WAIT_MS
+from broker.coordinator.groups.offsets import is_valid_for
 from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers
 from protocol.errors import DecodeError
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment
@@ -29,9 +31,12 @@ if TYPE_CHECKING:
     from broker.coordinator.groups.classic.classic_groups import ClassicGroups
     from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup
     from broker.coordinator.groups.consumer.consumer_groups import ConsumerGroups
+    from broker.coordinator.groups.consumer.members import ConsumerMember
     from broker.coordinator.groups.group import Group
+    from broker.coordinator.groups.modern.assignments import Partitions
     from broker.coordinator.groups.modern.topics import TopicMetadataCache
     from broker.coordinator.groups.offsets import OffsetStore
+    from broker.metadata.image import TopicImage
 
 TOPICS_PER_GROUP_MAX: Final = 1000
 
@@ -108,6 +113,22 @@ class StaleCommits:
             return NOTHING
         reason = "a subscribed topic was deleted and created again"
         return self._classic.rebalances.reload_offsets(self._classic.groups[group_id], reason, now_ms)
+
+    def withhold_partitions(self, group: ConsumerGroup, member: ConsumerMember, now_ms: int) -> Partitions:
+        """The consumer protocol's form of the wait in `ClassicRebalancer.reload_offsets`. It begins when a member gives
+        up a deleted topic, and delays only the new topic's partitions that have a committed offset."""
+        image = self._topics.image
+        waits = {name: end for name, end in group.resetting_until_ms.items() if 0 < end - now_ms <= RESET_WAIT_MS}
+        if any(topic_id not in image.by_id for topic_id in member.revoking):
+            waits |= dict.fromkeys(self._find_stale_topics(group, group.group_id, member.epoch), now_ms + RESET_WAIT_MS)
+        group.resetting_until_ms = waits
+        topics = filter(None, map(image.by_name.get, waits))
+        return {topic.id: self.find_committed(group.group_id, topic) for topic in topics}
+
+    def find_committed(self, group_id: str, topic: TopicImage) -> frozenset[int]:
+        """Returns the partitions in which the group has an offset."""
+        stored = ((index, self._store.committed.get(group_id, topic.name, index)) for index in topic.partitions)
+        return frozenset(index for index, each in stored if each is not None and is_valid_for(each.topic_id, topic.id))
 
     # ---- commits
 

@@ -15,7 +15,7 @@ from __future__ import annotations
 import asyncio
 from bisect import insort
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any, Final, Protocol
 
 import msgspec
@@ -197,6 +197,13 @@ class DelayedFetch(Deferred[Any]):
 
 
 _FUTURES: Final = (asyncio.Future, Deferred)
+
+
+def expire_fetches(awaited: Iterable[object]) -> None:
+    """Ends the waits of a connection's fetches, because its later responses queue behind them."""
+    for each in awaited:
+        if isinstance(each, DelayedFetch):
+            each.expire()
 
 
 class FetchPurgatory:

@@ -11,13 +11,14 @@ from tests.support.node import running_node
 from tests.support.waiting import wait_until
 
 GROUPS = 20
-HEARTBEAT_INTERVAL_S = 3
+HEARTBEAT_INTERVALS_S = {"classic": 3, "consumer": 5}
 NEW_RECORDS = 100
 
 
 @pytest.mark.extended
-def test_a_rebalance_during_the_reset_to_the_end_skips_nothing(tmp_path):
-    """The groups' heartbeats are spread out. A reset takes a while, because it queues behind a fetch of `idle`."""
+@pytest.mark.parametrize("protocol", HEARTBEAT_INTERVALS_S)
+def test_a_rebalance_during_the_reset_to_the_end_skips_nothing(tmp_path, protocol):
+    """The groups' heartbeats are spread out. A reset is sent behind a waiting fetch of `idle`."""
     with running_node(tmp_path, {"auto.create.topics.enable": "false"}) as node, ExitStack() as stack:
         settings = {"bootstrap.servers": node.bootstrap}
         admin, read = AdminClient(settings), {}
@@ -39,11 +40,12 @@ def test_a_rebalance_during_the_reset_to_the_end_skips_nothing(tmp_path):
         for _ in range(10_000):
             producer.produce("events", b"old")
         for number in range(GROUPS):
-            consumer = stack.enter_context(closing(Consumer(settings | {"group.id": f"group-{number}"})))
+            group = {"group.id": f"group-{number}", "group.protocol": protocol}
+            consumer = stack.enter_context(closing(Consumer(settings | group)))
             consumer.subscribe(["idle", "events"])
             read[consumer] = set()
             write_and_read(b"old")
-            time.sleep(HEARTBEAT_INTERVAL_S / GROUPS - 0.05)
+            time.sleep(HEARTBEAT_INTERVALS_S[protocol] / GROUPS - 0.05)
         wait_until(lambda: write_and_read(b"old"))
         wait_until(lambda: write_and_read(b"committed", "idle"))
         admin.delete_topics(["events"])["events"].result(30)

@@ -34,7 +34,8 @@ RECORD_RETRY_MS: Final = 10_000
 REASON_MAX: Final = 500
 """The maximum stored length of a rebalance reason, part of which comes from clients."""
 RESET_WAIT_MS: Final = 3000
-"""Twice the time that librdkafka needs to repeat an offset reset: two fetches and a backoff, of 500 ms each."""
+"""Twice the time that librdkafka needs to repeat an offset reset at an Apache Kafka leader: two fetches and a backoff,
+of 500 ms each."""
 
 
 @dataclass(eq=False, repr=False)

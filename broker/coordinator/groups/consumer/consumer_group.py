@@ -56,6 +56,8 @@ class ConsumerGroup(ModernGroup[ConsumerMember], CommittingGroup[ConsumerMember,
         self.classic_protocols = ReferenceCounts()
         self.has_partition_metadata = False
         """Whether there is a record of the topics, as Apache Kafka before 4.1 has written it."""
+        self.resetting_until_ms: dict[str, int] = {}
+        """Until when members may be resetting their positions in deleted topics (stale_commits.py). Not stored."""
 
     # ---- records
 

@@ -11,7 +11,7 @@ from broker.coordinator.groups.consumer.consumer_group import ConsumerGroup, Res
 from broker.coordinator.groups.consumer.heartbeats import ConsumerHeartbeats
 from broker.coordinator.groups.consumer.members import ConsumerMember
 from broker.coordinator.groups.consumer.pattern_search import PatternSearches
-from broker.coordinator.groups.consumer.rebalances import ConsumerRebalancer
+from broker.coordinator.groups.consumer.rebalances import ConsumerRebalancer, WithholdPartitions
 from broker.coordinator.groups.consumer.records import RECORD_TYPES, RECORDS
 from broker.coordinator.groups.consumer.sessions import ConsumerSessions
 from broker.coordinator.groups.counters import GroupCounters
@@ -51,13 +51,14 @@ class ConsumerGroups(ModernGroups[ConsumerGroup, DescribedGroup]):
         timers: ShardTimers,
         new_id: Callable[[], str],
         counters: GroupCounters,
+        withhold: WithholdPartitions,
     ) -> None:
         """`member_epochs` is that of `ClassicGroups`. `new_id` makes member ids."""
         super().__init__(all_groups)
         self._topics = topics
         self._settings = settings
         assignors = {name: ASSIGNORS[name] for name in settings.consumer_assignors}
-        self.rebalances = ConsumerRebalancer(assignors, topics, settings, counters)
+        self.rebalances = ConsumerRebalancer(assignors, topics, settings, counters, withhold)
         self.sessions = ConsumerSessions(self.groups, member_epochs, topics, settings, timers)
         self.classic_members = ClassicMembers(self.groups, topics, self.rebalances, self.sessions, settings, new_id)
         patterns = PatternSearches(self.groups, topics, settings, timers)

@@ -7,8 +7,8 @@ the consumer half of GroupMetadataManager, TargetAssignmentBuilder.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import Final, NamedTuple
+from collections.abc import Callable, Mapping
+from typing import Final, NamedTuple, TypeAlias
 
 from broker.coordinator.groups.consumer import records
 from broker.coordinator.groups.consumer.assignors.assignors import Assignor, MemberSubscription, TopicMetadata
@@ -22,6 +22,9 @@ from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.ids import Uuid
+
+WithholdPartitions: TypeAlias = Callable[[ConsumerGroup, ConsumerMember, int], Partitions]
+"""Returns the partitions that a member must not get yet at this time, even if they are free."""
 
 
 class MemberUpdate(NamedTuple):
@@ -49,6 +52,7 @@ class ConsumerRebalancer:
         topics: TopicMetadataCache,
         settings: GroupSettings,
         counters: GroupCounters,
+        withhold: WithholdPartitions,
     ) -> None:
         """The first of the `assignors` is for groups whose members ask for none."""
         self.assignors = assignors
@@ -56,6 +60,7 @@ class ConsumerRebalancer:
         self._topics = topics
         self._settings = settings
         self._counters = counters
+        self._withhold = withhold
 
     def reconcile_member(
         self, group: ConsumerGroup, change: MemberUpdate, reported: Reported, now_ms: int, new: list[CoordinatorRecord]
@@ -80,6 +85,7 @@ class ConsumerRebalancer:
             lambda: self._topics.ids(group.topics_of(after)),
             group.owners,
             has_new_subscription,
+            self._withhold(group, after, now_ms),
         )
         if member != after:
             new.append(records.current_record(group.group_id, member))

@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from broker.coordinator.groups.consumer.members import ConsumerMember
 from broker.coordinator.groups.modern.assignments import OwnedPartitions, Partitions, TopicPartitions, has_any
 from broker.coordinator.groups.modern.members import MemberState
+from broker.coordinator.groups.modern.modern_group import NOTHING_ASSIGNED
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import Uuid
 
@@ -34,11 +35,13 @@ def reconcile(
     subscribed: Callable[[], Collection[Uuid]],
     owners: Mapping[Uuid, Mapping[int, str]],
     has_new_subscription: bool,
+    withheld: Partitions = NOTHING_ASSIGNED,
 ) -> ConsumerMember:
     """Returns the next state of a member, or the same one if it cannot continue.
 
     `subscribed` returns the ids of its topics. Nothing else is assigned, even if the target assignment is older than
-    the subscription. `owners` has the member that has each partition.
+    the subscription. `owners` has the member that has each partition. It waits for `withheld` partitions as for
+    those of other members.
     """
     match member.state:
         case MemberState.STABLE if member.epoch == target.epoch:
@@ -53,7 +56,7 @@ def reconcile(
             )
         case MemberState.UNKNOWN:
             member = replace(member, epoch=target.epoch)
-    return _next(member, target, reported, subscribed(), owners)
+    return _next(member, target, reported, subscribed(), owners, withheld)
 
 
 def _next(
@@ -62,6 +65,7 @@ def _next(
     reported: Reported,
     subscribed: Collection[Uuid],
     owners: Mapping[Uuid, Mapping[int, str]],
+    withheld: Partitions,
 ) -> ConsumerMember:
     wanted = {topic_id: partitions for topic_id, partitions in target.partitions.items() if topic_id in subscribed}
     kept, given_up = _split(member.assigned, lambda topic_id, partition: partition in wanted.get(topic_id, ()))
@@ -79,6 +83,7 @@ def _next(
         new = partitions - kept.get(topic_id, {}).keys()
         owned = owners.get(topic_id, {})
         free = {partition for partition in new if owned.get(partition, member.member_id) == member.member_id}
+        free.difference_update(withheld.get(topic_id, ()))
         is_waiting |= len(free) < len(new)
         if free:
             assigned.setdefault(topic_id, {}).update(dict.fromkeys(free, target.epoch))

@@ -7,6 +7,7 @@ from protocol.errors import ErrorCode
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment
 from protocol.versioned import encode_versioned
 from tests.unit.broker.coordinator.groups.bench import DELAY_MS, T0, U0, consumer, now, started
+from tests.unit.broker.coordinator.groups.consumer.member import Member
 from tests.unit.broker.coordinator.groups.test_deleted_topics import create_again, id_of
 
 
@@ -147,3 +148,23 @@ async def test_it_does_not_wait_if_a_partition_would_start_at_the_end(uncommitte
     partitions = {(name, index) for name in "tu" for index in range(3)}
     bench.commit(dict.fromkeys(partitions - {uncommitted}, 10), *member)
     assert now(bench.join(member_id=member[0], protocols=consumer("t", "u"))).generation_id == 2
+
+
+async def test_the_consumer_protocol_withholds_only_the_new_partitions_that_have_an_offset():
+    bench = await started()
+    member = Member(bench, "a", "t", "u")
+    member.heartbeat()
+    everything = member.owned
+    delete(bench, "t")
+    create(bench, "t")
+    bench.time.pass_ms(RESET_WAIT_MS)
+    member.heartbeat()
+    bench.commit({T0: 10, U0: 3}, "a", member.epoch)
+    for pause_ms in (RESET_WAIT_MS, RESET_WAIT_MS - 1):
+        bench.time.pass_ms(pause_ms)
+        member.heartbeat()
+        assert member.owned == everything - {T0}
+    bench.time.pass_ms(1)
+    member.heartbeat()
+    assert (member.owned, bench.offsets()) == (everything, {T0: 0, U0: 3})
+    bench.assert_log_says_the_same()
