@@ -127,11 +127,17 @@ class BatchChain:
             return True
         if epoch < before or 0 <= last < epoch:
             return False
-        following = self._peek(self.position)
-        if following is None or not max(before, 0) <= following.partition_leader_epoch < epoch:
-            return True
+        return not self.is_epoch_outlier(epoch, before, self.position, last)
+
+    def is_epoch_outlier(self, epoch: int, before: int, end_position: int, last: int = -1) -> bool:
+        """Whether the epochs around a batch are in order only without it. `before` is that of the previous batch."""
+        following = self._peek(end_position)
+        if following is None or following.partition_leader_epoch < max(before, 0):
+            return False
+        if epoch <= following.partition_leader_epoch:
+            return epoch < before
         third = self._peek(following.position + following.size)
-        return epoch == (last if third is None else third.partition_leader_epoch)
+        return epoch != (last if third is None else third.partition_leader_epoch)
 
     def _peek(self, position: int) -> RecordBatch | None:
         """Returns the next batch that matches its checksum."""

@@ -59,6 +59,13 @@ class LeaderEpochs:
         self._on_change()
         return True
 
+    def lower_start(self, epoch: int, offset: int) -> None:
+        """Lets the next epoch begin at the offset already, if it is this one."""
+        slot = bisect_right(self._start_offsets, offset)
+        if 0 < slot < len(self._epochs) and self._epochs[slot] == epoch and self._start_offsets[slot - 1] < offset:
+            self._start_offsets[slot] = offset
+            self._on_change()
+
     def end_offset_for(self, epoch: int, log_end_offset: int) -> OffsetAndEpoch:
         """Returns where the largest epoch not above `epoch` ends, and that epoch; (-1, -1) where nothing is known."""
         epochs = self._epochs

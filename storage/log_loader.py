@@ -40,6 +40,7 @@ from storage.segment import (
     TRANSACTION_INDEX,
     Segment,
 )
+from storage.unconfirmed_batch import UnconfirmedBatch
 
 _INDEX_TAIL: Final = Struct(">ii")
 
@@ -55,6 +56,7 @@ class LoadedLog(NamedTuple):
     """How many bytes recovery has cut off the end, whole segments included."""
     has_cut_whole_batches: bool
     replay_offset: int | None
+    unconfirmed_batch: UnconfirmedBatch | None
 
 
 class LogLoader:
@@ -98,6 +100,7 @@ class LogLoader:
         self._manifest = manifest or LogManifest()
         self._damage = DamageSearch(files, directory, manifest, leader_epochs, is_compacted=config.is_compacted)
         self._replay_offsets = [self._manifest.replay_offset]
+        self._unconfirmed = self._manifest.unconfirmed_batch
 
     def load(self) -> LoadedLog:
         names = [] if self._is_new else self._tidy()
@@ -137,7 +140,9 @@ class LogLoader:
         segments[-1].close_file()
         replay_offset = min((each for each in self._replay_offsets if each is not None), default=None)
         offsets = log_start_offset, log_end_offset, recovery_point
-        return LoadedLog(segments, *offsets, self._truncated_bytes, self._has_cut_whole_batches, replay_offset)
+        return LoadedLog(
+            segments, *offsets, self._truncated_bytes, self._has_cut_whole_batches, replay_offset, self._unconfirmed
+        )
 
     # files
 
@@ -332,6 +337,7 @@ class LogLoader:
             next_offset = scan.run()
             buffer = scan.buffer
             self._replay_offsets.append(scan.replay_offset)
+            self._unconfirmed = scan.unconfirmed or self._unconfirmed
             is_unsealed = segments[number].is_marked_unsealed()
             if scan.problem is None:
                 if following is not None or not self._config.is_compacted:

@@ -76,6 +76,11 @@ def choose_leader(
     if not is_forced and len(reports) < len(state.replicas) and state.waited_s < wait_s:
         return None
     ends = {each: _log_end(reports[each], reports.values()) for each in state.replicas if each in reports}
+    # No member ends within a real gap, because only old records are compacted. So there the last offset is damaged.
+    confirmed = max((ends[each] for each in present if not reports[each].unconfirmed_gap), default=(UNKNOWN, UNKNOWN))
+    for each, (epoch, offset) in list(ends.items()):
+        if (gap := reports[each].unconfirmed_gap) and (epoch, offset - gap) <= confirmed:
+            ends[each] = epoch, offset - gap - 1
     if present:
         # Any other replica may end in a later epoch with records that were never committed, and lack committed ones.
         # Its later epoch counts only if the members may have lost it, and it replaces none of their records.

@@ -10,6 +10,7 @@ import asyncio
 import logging
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, closing
+from functools import partial
 from itertools import islice, pairwise
 from typing import Final, TypeVar
 
@@ -219,8 +220,14 @@ class LogRepair:
                 size += sum(each.size for each in found)
                 if copy is not None:
                     await self._lane.run(copy.append_batches, found)
+                    await self._replica.change_log(partial(self._correct_epochs, found))
         if not size or (log.may_have_gaps and size != defect.end_position - defect.position):
             raise NoSourceError(problem)
+
+    def _correct_epochs(self, batches: Sequence[RecordBatch]) -> None:
+        """If the first batch of an epoch was damaged, recovery has let the epoch begin after it."""
+        for each in batches:
+            self._log.leader_epochs.lower_start(each.partition_leader_epoch, each.base_offset)
 
     def _has_expected_epoch(self, batch: RecordBatch) -> bool:
         """A batch that would raise the same doubt repairs nothing."""

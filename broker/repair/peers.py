@@ -130,7 +130,9 @@ class Peers:
                     break
                 if not log.may_have_gaps and not is_old:
                     # An offset and an epoch identify a batch, so one that an election has truncated never comes back.
-                    is_same = not log.leader_epochs.contradict(batch.last_offset, epoch)
+                    # Damage can hide where the epoch after the range began; its leader wrote both batches.
+                    epochs = log.leader_epochs
+                    is_same = not (epochs.contradict(batch.last_offset, epoch) and epochs.contradict(end_offset, epoch))
                     is_full = batch.records_count == batch.last_offset_delta + 1
                     if not is_same or not (is_full or allows_gaps) or (usable and batch.base_offset > offset):
                         break

@@ -84,7 +84,9 @@ def _report(replica: Replica, partition: PartitionRegistration) -> LogReport:
         epoch, end_offset = partition.losses[-1].leader_epoch, log.producer_state.surviving_end
     else:
         epoch, end_offset = partition.leader_epoch, log.log_end_offset
-    last_epoch = log.leader_epochs.epoch_for_offset(end_offset - 1)
+    # Only damage gives a batch an epoch that the partition has not reached.
+    epochs = [each for each in log.leader_epochs.entries if each.epoch <= partition.leader_epoch]
+    last_epoch = max((each.epoch for each in epochs if each.start_offset < end_offset), default=UNKNOWN)
+    gap = 0 if log.unconfirmed_batch is None else log.unconfirmed_batch.gap
     index = replica.topic_partition.partition
-    epochs = tuple(log.leader_epochs.entries[-REPORTED_EPOCHS_MAX:])
-    return LogReport(replica.topic_id, index, epoch, UNKNOWN if last_epoch is None else last_epoch, end_offset, epochs)
+    return LogReport(replica.topic_id, index, epoch, last_epoch, end_offset, tuple(epochs[-REPORTED_EPOCHS_MAX:]), gap)

@@ -352,11 +352,25 @@ class ReplicaFetcher:
         slicer = TimeSlicer(self._clock)
         for state, data in partitions:
             now_s = self._clock.monotonic()
-            if self.machine.judge(state, data, now_s) is FetchAction.APPEND:
+            action = self.machine.judge(state, data, now_s)
+            if action is FetchAction.APPEND:
                 await self._append(state, data)
+            elif action is FetchAction.COMPARE:
+                self._compare(state, data.records)
             elif data.error_code:
                 self._log_partition_error(state, data.error_code)
             await slicer.pause()
+
+    def _compare(self, state: FetchState, records: Any) -> None:
+        replica, batch = _replica(state), state.unconfirmed
+        assert batch is not None
+        matches = batch.matches(records)
+        if matches:
+            replica.log.confirm_last_batch()
+        elif matches is not None:
+            message = "%s: the last batch, at offset %d in epoch %d, differs from the leader's, and is fetched again"
+            logger.warning(message, replica.topic_partition, batch.base_offset, batch.leader_epoch)
+        self.machine.compared(state, is_damaged=matches is False)
 
     def _log_partition_error(self, state: FetchState, code: int) -> None:
         partition, name = state.replica.topic_partition, error_code(code).name

@@ -16,6 +16,8 @@ returns the last epoch and offset that they can have in common. The follower tru
 with its new last epoch, until the logs agree. A fetch offset tells the leader that everything below it is safe here, so
 a follower fetches from `own_end_offset`: with flush.messages=1, not beyond its synced records.
 
+After a crash, a last batch that recovery could not confirm is fetched again first (storage/unconfirmed_batch.py).
+
 Counterpart: AbstractFetcherThread, PartitionFetchState, OffsetTruncationState.
 """
 
@@ -37,6 +39,7 @@ from protocol.messages.fetch import FetchRequest, FetchResponse
 from storage.leader_epochs import LeaderEpochs
 from storage.log import RemotePrefix
 from storage.log_config import LogConfig
+from storage.unconfirmed_batch import UnconfirmedBatch
 
 FIRST_BACKOFF_S: Final = 0.02
 NO_EPOCH: Final = -1
@@ -182,6 +185,9 @@ class FollowerLog(Protocol):
     @property
     def config(self) -> LogConfig: ...
 
+    @property
+    def unconfirmed_batch(self) -> UnconfirmedBatch | None: ...
+
     def end_offset_for_epoch(self, epoch: int) -> OffsetAndEpoch: ...
 
 
@@ -243,6 +249,7 @@ class FetchState:
         "phase",
         "ready_s",
         "replica",
+        "unconfirmed",
     )
 
     def __init__(self, replica: Follower, leader_epoch: int) -> None:
@@ -260,8 +267,10 @@ class FetchState:
         """Whether there was no space for the last records."""
         self.offset = 0
         self.last_fetched_epoch = NO_EPOCH
-        self.resume()
         log = replica.log
+        self.unconfirmed = log.unconfirmed_batch
+        """The batch to compare with this leader's before the log continues."""
+        self.resume()
         if self.last_fetched_epoch == NO_EPOCH and log.high_watermark < log.log_end_offset:
             # Records in a format without epochs cannot be compared with the leader's above the high watermark.
             self.truncate(Truncation(log.high_watermark))
@@ -274,7 +283,8 @@ class FetchState:
         log = self.replica.log
         self.phase, self.cut = FetchPhase.FETCHING, None
         self.is_disk_full = False
-        self.offset = log.log_end_offset
+        self.unconfirmed = self.unconfirmed and log.unconfirmed_batch
+        self.offset = log.log_end_offset if self.unconfirmed is None else self.unconfirmed.previous_end
         self.last_fetched_epoch = log.leader_epochs.latest
 
     def truncate(self, cut: Truncation) -> None:
@@ -296,6 +306,7 @@ class FetchState:
 
 class FetchAction(Enum):
     APPEND = "append the records, and say `appended`"
+    COMPARE = "compare the records with the unconfirmed batch, and say `compared`"
     LEFT = "already handled, or no longer relevant to this partition"
 
 
@@ -546,7 +557,13 @@ class FetcherStateMachine:
             return FetchAction.LEFT
         match data.error_code:
             case ErrorCode.NONE if data.diverging_epoch.epoch < 0:
-                return FetchAction.APPEND
+                if state.unconfirmed is None:
+                    return FetchAction.APPEND
+                if data.records:
+                    return FetchAction.COMPARE
+                state.phase = FetchPhase.OUT_OF_RANGE  # The leader's log ends here, unless the response was full.
+            case ErrorCode.KAFKA_STORAGE_ERROR if state.unconfirmed is not None:
+                self.compared(state, is_damaged=False)  # The leader may need this copy for its own repair.
             case ErrorCode.NONE:
                 state.truncate(
                     _truncation_for(state.replica.log, data.diverging_epoch.epoch, data.diverging_epoch.end_offset)
@@ -585,6 +602,14 @@ class FetcherStateMachine:
         if not state.is_synced:
             self._unsynced[state.key] = None
 
+    def compared(self, state: FetchState, *, is_damaged: bool) -> None:
+        if is_damaged:
+            state.truncate(Truncation(state.offset))
+        else:
+            state.unconfirmed = None
+            state.resume()
+        self._touch(state)
+
     def _set_lag(self, state: FetchState, leader_offset: int) -> None:
         state.lag = max(0, leader_offset - state.replica.log.log_end_offset)
         if state.is_lagging:
@@ -617,8 +642,10 @@ class FetcherStateMachine:
         self._set_lag(state, log_end_offset)
         if log_end_offset < own_end_offset:
             state.truncate(Truncation(log_end_offset))
-        elif log_start_offset > own_end_offset:
+        elif log_start_offset > (own_end_offset if state.unconfirmed is None else state.offset):
             state.truncate(Truncation(log_start_offset, is_whole=True))
+        elif state.unconfirmed is not None and log_end_offset == own_end_offset:
+            self.compared(state, is_damaged=False)  # Compaction may have left the leader no batch to compare.
         else:
             # By now the leader has it.
             state.resume()

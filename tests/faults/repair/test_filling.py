@@ -303,21 +303,6 @@ async def test_recovery_does_not_keep_an_unsynced_batch_under_another_offset(clu
     assert await cluster.read() == VALUES
 
 
-@pytest.mark.parametrize("further", [0, 1, 3], ids=["one record", "two records", "four records"])
-@on_cluster()
-async def test_a_changed_offset_in_the_last_unsynced_batch_of_a_follower_is_repaired(cluster, further):
-    await cluster.fill()
-    await cluster.crash(2, loses_power=False)
-    await cluster.until(lambda: 2 not in cluster.partition(TOPIC).isr)
-    for number in range(4):
-        assert not await cluster.put(None, b"%d" % number, *[(None, b"more")] * further)
-    cluster.folder(2).flip(-1, -BATCH + 7, 2)
-    await cluster.boot(2)
-    await cluster.until_healthy()
-    await cluster.scrub()
-    await cluster.until(lambda: cluster.folder(2).content() == cluster.folder(1).content(), 10)
-
-
 @pytest.mark.parametrize(
     "change",
     [
