@@ -17,16 +17,17 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Iterable, Mapping, Sequence
+from contextlib import suppress
 from typing import Any, NamedTuple, Protocol
 
 from common.peer_errors import PeerErrorLog
-from protocol.errors import ApiError, ErrorCode
+from protocol.errors import ApiError, DecodeError, ErrorCode
 from protocol.extensions.voter_conditions import Conditions
 from protocol.ids import OffsetAndEpoch
 from protocol.messages.fetch import FetchResponse
 from protocol.messages.fetch_snapshot import FetchSnapshotResponse
 from protocol.metadata.log import NoOpRecord
-from protocol.records.batch import RecordBatch
+from protocol.records.batch import RecordBatch, iter_batches
 from protocol.schema import Message, UnsupportedVersionError
 from raft.addresses import AddressBook
 from raft.candidate import Candidate, Prospective
@@ -708,15 +709,27 @@ class RaftDriver:
                 self.suspects_damage.set()
         found = self._log.read(effect.start_offset, effect.max_bytes, effect.end_offset)
         records = found.read_nowait()
-        if records is not None:
+        if records is not None and not self._has_wrong_epoch(effect, records):
             self._respond_records(effect, records)
         else:
             self._spawn(self._send_cold_records(effect, found))
 
+    def _has_wrong_epoch(self, effect: SendRecords, records: Buffer) -> bool:
+        """No checksum covers it. A member would apply such a batch, and then find that its committed log diverges."""
+        ends = {}
+        if effect.start_offset < self._committed_offset:
+            with suppress(DecodeError):  # The member rejects that itself.
+                ends = {
+                    each.partition_leader_epoch: each.next_offset for each in iter_batches(records, partial_tail=True)
+                }
+        outline = self._started.outline
+        return any(outline.validate(end, epoch).kind is ValidationKind.DIVERGING for epoch, end in ends.items())
+
     async def _send_cold_records(self, effect: SendRecords, found: LogRange) -> None:
-        try:
+        records = None
+        with suppress(ApiError):
             records = await self._executor.run(found.read)
-        except ApiError:
+        if records is None or self._has_wrong_epoch(effect, records):
             # The member asks again, and gets the snapshot that replaces the damaged log.
             records = b""
             self.suspects_damage.set()

@@ -170,7 +170,7 @@ class KafkaMetadataLog:
 
     def begin_check(self) -> Callable[[], str | None]:
         """Returns a job that reads all files, and returns the first problem."""
-        log, snapshots = self._log, list(self._snapshots)
+        log, snapshots, epochs = self._log, list(self._snapshots), LeaderEpochs(self._log.leader_epochs.entries)
         ends = [*(each.base_offset for each in log.segments[1:]), log.log_end_offset]
         segments = [
             (each.path(), each.size, each.base_offset, end) for each, end in zip(log.segments, ends, strict=True)
@@ -180,8 +180,9 @@ class KafkaMetadataLog:
             try:
                 for path, size, base_offset, end_offset in segments:
                     file = open_uncached(log.files, path)
-                    for hole in SegmentVerification(file, size, base_offset, end_offset, LeaderEpochs()).run().holes:
-                        return str(hole)
+                    found = SegmentVerification(file, size, base_offset, end_offset, epochs).run()
+                    for defect in (*found.holes, *found.doubts):
+                        return str(defect)
                 damaged = (each for each in snapshots if read_intact_snapshot(log.files, log.directory, each) is None)
                 return next(map(file_name, damaged), None)
             except OSError as error:

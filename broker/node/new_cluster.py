@@ -49,7 +49,7 @@ async def allow_new_cluster_without_backup(
             if obstacle is None:
                 quorum.raft.allow_new_cluster()
                 break
-            cause = f"has no data, and creates no new cluster, because {obstacle}"
+            cause = f"has no metadata, and creates no new cluster, because {obstacle}"
             quorum.peer_errors.report(_KEY, "this node", cause, detail=_REMEDY, log_after_s=CHECK_INTERVAL_S)
             await asyncio.sleep(CHECK_INTERVAL_S)
         quorum.peer_errors.resolve(_KEY, "no longer waits for the backup")

@@ -1,6 +1,7 @@
 """A damaged metadata log comes back from the other voters, and its node helps to elect no shorter one."""
 
 import asyncio
+import json
 
 import pytest
 
@@ -115,3 +116,31 @@ async def test_a_leader_survives_a_damaged_header_that_a_voter_asks_for(cluster,
     await cluster.boot(away.id)
     assert "orders" in away.node.quorum.cache.image.topics.by_name
     assert len(cluster.running) == 3
+
+
+@pytest.mark.parametrize("number", [0, -1], ids=["first of its epoch", "last of its epoch"])
+@on_cluster()
+async def test_a_voter_does_not_copy_a_batch_with_an_epoch_that_had_no_leader(cluster, number):
+    await cluster.stop(cluster.nodes[3])
+    for _ in range(2):
+        await cluster.crash(1, 2, loses_power=False)
+        for each in (1, 2):
+            cluster.folder(each, METADATA).change(0, skip_epochs, "quorum-state")
+        await cluster.boot(1, 2)
+    folder = cluster.folder(cluster.controller.id, METADATA)
+    batches = list(iter_batches(folder.content()))
+    epoch = sorted({each.partition_leader_epoch for each in batches})[-2]
+    batch = [each for each in batches if each.partition_leader_epoch == epoch][number]
+    folder.flip(0, batch.position + 15, mask=epoch ^ (epoch + 1))
+    await cluster.boot(3)
+    await cluster.create("orders", [1, 2, 3])
+    assert len(cluster.running) == 3
+    assert epoch + 1 not in {
+        each.partition_leader_epoch for each in iter_batches(cluster.folder(3, METADATA).content())
+    }
+
+
+def skip_epochs(data):
+    """As elections without a winner do."""
+    state = json.loads(data)
+    return json.dumps(state | {"leaderEpoch": state["leaderEpoch"] + 2, "leaderId": -1}).encode()
