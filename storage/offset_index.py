@@ -82,6 +82,11 @@ class OffsetIndex:
         slot = bisect_right(self.relative_offsets, offset - self.base_offset)
         return self.positions[slot - 1] if slot else 0
 
+    def lookup_earlier(self, offset: int) -> int:
+        """Like `lookup`, but one entry earlier. The entries ascend, so this is safe even if one of them is damaged."""
+        slot = bisect_right(self.relative_offsets, offset - self.base_offset)
+        return self.positions[slot - 2] if slot > 1 else 0
+
     def upper_bound_offset(self, position: int) -> int | None:
         """Returns the offset of the first entry at or after `position`; None if there is none."""
         slot = bisect_right(self.positions, position - 1)

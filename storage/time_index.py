@@ -76,9 +76,10 @@ class TimeIndex:
             self.relative_offsets.append(offset - self.base_offset)
 
     def lookup(self, timestamp: int) -> int:
-        """Returns an offset up to which no record is later than `timestamp`; the base offset if nothing is known."""
+        """Returns an offset up to which no record is later than `timestamp`; the base offset if nothing is known. It is
+        one entry earlier than necessary, as in `OffsetIndex.lookup_earlier`."""
         slot = bisect_right(self.timestamps, timestamp)
-        return self.base_offset + self.relative_offsets[slot - 1] if slot else self.base_offset
+        return self.base_offset + self.relative_offsets[slot - 2] if slot > 1 else self.base_offset
 
     def truncated_to(self, offset: int) -> TimeIndex:
         """Returns an index of the entries whose offset is below `offset`."""

@@ -8,6 +8,8 @@ UnifiedLog.fetchOffsetByTimestamp; KIP-79, KIP-734.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from itertools import zip_longest
 from typing import NamedTuple
 
 from protocol.errors import ApiError, DecodeError, ErrorCode
@@ -29,15 +31,27 @@ def first_at_or_after(
 
     Unlike Kafka, this continues to the next segment if all such records of one lie before `start_offset`.
     """
-    for segment in segments:
+    for segment, following in zip_longest(segments, segments[1:]):
         if segment.largest_timestamp() < timestamp:
-            continue
-        position = segment.offset_index.lookup(max(segment.time_index.lookup(timestamp), start_offset))
+            # The last entry of a time index may be damaged. Only the segment just before the result is read for that.
+            is_next_older = following is not None and following.size and following.largest_timestamp() < timestamp
+            if is_next_older or _read_newest_timestamp(segment) < timestamp:
+                continue
+        position = segment.offset_index.lookup_earlier(max(segment.time_index.lookup(timestamp), start_offset))
         is_trimmed = all(hole.end_offset <= start_offset for hole in segment.holes)
         for batch in segment.intact_batches(position) if is_trimmed else segment.batches(position):
             if (found := first_in_batch(batch, timestamp, start_offset, max_decompressed_bytes)) is not None:
                 return found
     return None
+
+
+def _read_newest_timestamp(segment: Segment) -> int:
+    """Returns the timestamp of the batch that the time index names as the newest."""
+    with suppress(ApiError):  # Damaged batches are no evidence against the index.
+        if (place := segment.find(segment.max_timestamp_and_offset()[1])) is not None:
+            for batch in segment.batches(place.position, place.position + place.size):
+                return batch.max_timestamp
+    return NO_TIMESTAMP
 
 
 def first_in_batch(
@@ -67,7 +81,7 @@ def largest_from(segments: Sequence[Segment], start_offset: int, max_decompresse
         if segment.base_offset >= start_offset or _batch_start(segment, offset) >= start_offset:
             largest = timestamp
             continue
-        for batch in segment.batches(segment.offset_index.lookup(start_offset)):
+        for batch in segment.batches(segment.offset_index.lookup_earlier(start_offset)):
             if batch.base_offset >= start_offset:
                 largest = max(largest, batch.max_timestamp)
             elif batch.last_offset >= start_offset:
@@ -88,10 +102,10 @@ def first_with_largest(segments: Sequence[Segment], max_decompressed_bytes: int)
         timestamp, offset = segment.max_timestamp_and_offset()
         if timestamp < largest:
             continue
-        for batch in segment.batches(segment.offset_index.lookup(offset)):
-            if batch.max_timestamp == timestamp:
+        for batch in segment.batches(segment.offset_index.lookup_earlier(offset)):
+            if batch.max_timestamp >= timestamp and batch.last_offset >= offset:
                 for record in _records(batch, max_decompressed_bytes):
-                    if record.timestamp == timestamp:
+                    if record.timestamp == batch.max_timestamp:
                         return _timestamp_and_offset(batch, record)
     return None
 
