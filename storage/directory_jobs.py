@@ -155,7 +155,7 @@ def _manifest_of(log: Log, start_offset: int) -> LogManifest:
         log.is_being_merged,
         None if log.active.is_active else log.leader_epochs.checksum(),
         tuple((each.base_offset, each.size) for each in closed),
-        log.unconfirmed_batch,
+        log.unconfirmed_tail,
     )
 
 

@@ -21,7 +21,7 @@ from storage.batch_chain import TORN_BATCH
 from storage.batch_search import end_of_batches
 from storage.failures import DISK_FULL
 from storage.files import Files
-from storage.leader_epochs import LeaderEpochs
+from storage.leader_epochs import UNDEFINED_EPOCH, LeaderEpochs
 from storage.leftovers import segment_files, tidy
 from storage.load_damage import DamageSearch
 from storage.log_config import LogConfig
@@ -40,7 +40,7 @@ from storage.segment import (
     TRANSACTION_INDEX,
     Segment,
 )
-from storage.unconfirmed_batch import UnconfirmedBatch
+from storage.unconfirmed_tail import UnconfirmedTail
 
 _INDEX_TAIL: Final = Struct(">ii")
 
@@ -56,7 +56,7 @@ class LoadedLog(NamedTuple):
     """How many bytes recovery has cut off the end, whole segments included."""
     has_cut_whole_batches: bool
     replay_offset: int | None
-    unconfirmed_batch: UnconfirmedBatch | None
+    unconfirmed_tail: UnconfirmedTail | None
 
 
 class LogLoader:
@@ -100,7 +100,7 @@ class LogLoader:
         self._manifest = manifest or LogManifest()
         self._damage = DamageSearch(files, directory, manifest, leader_epochs, is_compacted=config.is_compacted)
         self._replay_offsets = [self._manifest.replay_offset]
-        self._unconfirmed = self._manifest.unconfirmed_batch
+        self._unconfirmed: UnconfirmedTail | None = None
 
     def load(self) -> LoadedLog:
         names = [] if self._is_new else self._tidy()
@@ -139,10 +139,10 @@ class LogLoader:
         # A node may load thousands of logs that are never used.
         segments[-1].close_file()
         replay_offset = min((each for each in self._replay_offsets if each is not None), default=None)
+        tails = filter(None, (self._unconfirmed, self._manifest.unconfirmed_tail))
+        tail = next((each for each in tails if each.next_offset == log_end_offset), None)
         offsets = log_start_offset, log_end_offset, recovery_point
-        return LoadedLog(
-            segments, *offsets, self._truncated_bytes, self._has_cut_whole_batches, replay_offset, self._unconfirmed
-        )
+        return LoadedLog(segments, *offsets, self._truncated_bytes, self._has_cut_whole_batches, replay_offset, tail)
 
     # files
 
@@ -337,7 +337,7 @@ class LogLoader:
             next_offset = scan.run()
             buffer = scan.buffer
             self._replay_offsets.append(scan.replay_offset)
-            self._unconfirmed = scan.unconfirmed or self._unconfirmed
+            self._extend_unconfirmed(scan, next_offset)
             is_unsealed = segments[number].is_marked_unsealed()
             if scan.problem is None:
                 if following is not None or not self._config.is_compacted:
@@ -362,6 +362,14 @@ class LogLoader:
                 self._recovery_point,
             )
         return next_offset
+
+    def _extend_unconfirmed(self, scan: SegmentScan, next_offset: int) -> None:
+        if self._unconfirmed is not None and self._unconfirmed.is_out_of_order:
+            self._unconfirmed = self._unconfirmed._replace(next_offset=next_offset)
+        elif (offset := scan.disorder_offset) is not None:
+            self._unconfirmed = UnconfirmedTail(offset, offset, next_offset, UNDEFINED_EPOCH, 0, is_out_of_order=True)
+        else:
+            self._unconfirmed = scan.unconfirmed or self._unconfirmed
 
     def _first_to_scan(self, segments: list[Segment]) -> int:
         """Returns the index of the segment with the recovery point. Earlier segments are sealed and synced."""

@@ -22,7 +22,7 @@ from protocol.ids import TopicPartition, Uuid
 from protocol.records.crc import crc32c
 from storage.files import Files, ReadableFiles
 from storage.segment import DELETED, LOG, REPLACED, SWAP, file_name
-from storage.unconfirmed_batch import UnconfirmedBatch
+from storage.unconfirmed_tail import UnconfirmedTail
 
 logger = logging.getLogger(__name__)
 
@@ -48,7 +48,7 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Of the leader epochs when the log was closed."""
     sizes: tuple[tuple[int, int], ...] = ()
     """The closed and synced segments, each with its size in bytes."""
-    unconfirmed_batch: UnconfirmedBatch | None = None
+    unconfirmed_tail: UnconfirmedTail | None = None
 
     def without_deleted(self, names: Collection[str]) -> LogManifest:
         """Drops the segments that the node itself was deleting or replacing. `names` are those in the log's folder."""

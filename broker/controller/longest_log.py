@@ -75,12 +75,9 @@ def choose_leader(
         return (first, completeness) if is_forced and first is not None else None
     if not is_forced and len(reports) < len(state.replicas) and state.waited_s < wait_s:
         return None
+    reports = {each: report for each, report in reports.items() if not _is_replaceable(each, state)}
+    present = [each for each in present if each in reports]
     ends = {each: _log_end(reports[each], reports.values()) for each in state.replicas if each in reports}
-    # No member ends within a real gap, because only old records are compacted. So there the last offset is damaged.
-    confirmed = max((ends[each] for each in present if not reports[each].unconfirmed_gap), default=(UNKNOWN, UNKNOWN))
-    for each, (epoch, offset) in list(ends.items()):
-        if (gap := reports[each].unconfirmed_gap) and (epoch, offset - gap) <= confirmed:
-            ends[each] = epoch, offset - gap - 1
     if present:
         # Any other replica may end in a later epoch with records that were never committed, and lack committed ones.
         # Its later epoch counts only if the members may have lost it, and it replaces none of their records.
@@ -93,6 +90,21 @@ def choose_leader(
         }
     leader = max(ends, key=lambda each: (ends[each], each in state.intact, each == state.fallback, each in present))
     return leader, completeness
+
+
+def _is_replaceable(broker_id: int, state: ElectionState) -> bool:
+    """Whether the log looks damaged, and that of another member is as good. No member ends within a real gap, because
+    only old records are compacted."""
+    report = state.reports[broker_id]
+    if report.suspect_end == UNKNOWN:
+        return False
+    sound = {each: other for each, other in state.reports.items() if other.suspect_end == UNKNOWN}
+    if any(each in sound for each in state.intact):
+        return True
+    members = (sound[each] for each in state.members if each in sound)
+    return broker_id not in state.intact and any(
+        other.last_epoch >= report.last_epoch and other.end_offset >= report.suspect_end for other in members
+    )
 
 
 def _extends(report: LogReport, last_epoch: int, end_offset: int) -> bool:

@@ -103,6 +103,8 @@ class RunStateFile:
         logs = self._directories.logs
         found = {name for name, log in logs.items() if log.missing is not None} | self._directories.corrupt.keys()
         found |= {name for name, log in logs.items() if log.is_end_unknown}
+        # As followers, these will be truncated.
+        found |= {name for name, log in logs.items() if log.unconfirmed_tail and log.unconfirmed_tail.is_out_of_order}
         for directory in self._directories.online:
             for name, offset in self._directories.read_high_watermarks(directory).items():
                 if offset > (logs[name].log_end_offset if name in logs else 0):

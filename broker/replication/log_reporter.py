@@ -87,6 +87,10 @@ def _report(replica: Replica, partition: PartitionRegistration) -> LogReport:
     # Only damage gives a batch an epoch that the partition has not reached.
     epochs = [each for each in log.leader_epochs.entries if each.epoch <= partition.leader_epoch]
     last_epoch = max((each.epoch for each in epochs if each.start_offset < end_offset), default=UNKNOWN)
-    gap = 0 if log.unconfirmed_batch is None else log.unconfirmed_batch.gap
+    tail, suspect_end = log.unconfirmed_tail, UNKNOWN
+    if tail is not None and (tail.is_suspect or tail.leader_epoch > partition.leader_epoch):
+        suspect_end = end_offset - tail.gap
     index = replica.topic_partition.partition
-    return LogReport(replica.topic_id, index, epoch, last_epoch, end_offset, tuple(epochs[-REPORTED_EPOCHS_MAX:]), gap)
+    return LogReport(
+        replica.topic_id, index, epoch, last_epoch, end_offset, tuple(epochs[-REPORTED_EPOCHS_MAX:]), suspect_end
+    )

@@ -39,8 +39,8 @@ class LogReport(msgspec.Struct, frozen=True, array_like=True, gc=False):
     end_offset: int
     epochs: tuple[tuple[int, int], ...] = ()
     """Its last leader epochs with their start offsets, oldest first."""
-    unconfirmed_gap: int = 0
-    """The offsets that the last batch skips, if damage may have caused that."""
+    suspect_end: int = UNKNOWN
+    """If unsynced offsets or epochs look damaged: where the log ends without the gap before its last batch."""
 
 
 class LogReports(msgspec.Struct, frozen=True, array_like=True):

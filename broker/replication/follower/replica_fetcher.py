@@ -362,14 +362,14 @@ class ReplicaFetcher:
             await slicer.pause()
 
     def _compare(self, state: FetchState, records: Any) -> None:
-        replica, batch = _replica(state), state.unconfirmed
-        assert batch is not None
-        matches = batch.matches(records)
+        replica, tail = _replica(state), state.unconfirmed
+        assert tail is not None
+        matches = tail.matches(records)
         if matches:
-            replica.log.confirm_last_batch()
+            replica.log.confirm_tail()
         elif matches is not None:
-            message = "%s: the last batch, at offset %d in epoch %d, differs from the leader's, and is fetched again"
-            logger.warning(message, replica.topic_partition, batch.base_offset, batch.leader_epoch)
+            message = "%s: the batches from offset %d on are fetched again, because a header may be damaged"
+            logger.warning(message, replica.topic_partition, tail.previous_end)
         self.machine.compared(state, is_damaged=matches is False)
 
     def _log_partition_error(self, state: FetchState, code: int) -> None:

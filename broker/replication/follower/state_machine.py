@@ -16,7 +16,7 @@ returns the last epoch and offset that they can have in common. The follower tru
 with its new last epoch, until the logs agree. A fetch offset tells the leader that everything below it is safe here, so
 a follower fetches from `own_end_offset`: with flush.messages=1, not beyond its synced records.
 
-After a crash, a last batch that recovery could not confirm is fetched again first (storage/unconfirmed_batch.py).
+After a crash, a tail that recovery could not confirm is fetched again first (storage/unconfirmed_tail.py).
 
 Counterpart: AbstractFetcherThread, PartitionFetchState, OffsetTruncationState.
 """
@@ -39,7 +39,7 @@ from protocol.messages.fetch import FetchRequest, FetchResponse
 from storage.leader_epochs import LeaderEpochs
 from storage.log import RemotePrefix
 from storage.log_config import LogConfig
-from storage.unconfirmed_batch import UnconfirmedBatch
+from storage.unconfirmed_tail import UnconfirmedTail
 
 FIRST_BACKOFF_S: Final = 0.02
 NO_EPOCH: Final = -1
@@ -186,7 +186,7 @@ class FollowerLog(Protocol):
     def config(self) -> LogConfig: ...
 
     @property
-    def unconfirmed_batch(self) -> UnconfirmedBatch | None: ...
+    def unconfirmed_tail(self) -> UnconfirmedTail | None: ...
 
     def end_offset_for_epoch(self, epoch: int) -> OffsetAndEpoch: ...
 
@@ -268,8 +268,8 @@ class FetchState:
         self.offset = 0
         self.last_fetched_epoch = NO_EPOCH
         log = replica.log
-        self.unconfirmed = log.unconfirmed_batch
-        """The batch to compare with this leader's before the log continues."""
+        self.unconfirmed = log.unconfirmed_tail
+        """The tail to compare with this leader's before the log continues."""
         self.resume()
         if self.last_fetched_epoch == NO_EPOCH and log.high_watermark < log.log_end_offset:
             # Records in a format without epochs cannot be compared with the leader's above the high watermark.
@@ -283,11 +283,13 @@ class FetchState:
         log = self.replica.log
         self.phase, self.cut = FetchPhase.FETCHING, None
         self.is_disk_full = False
-        self.unconfirmed = self.unconfirmed and log.unconfirmed_batch
+        self.unconfirmed = self.unconfirmed and log.unconfirmed_tail
         self.offset = log.log_end_offset if self.unconfirmed is None else self.unconfirmed.previous_end
         self.last_fetched_epoch = log.leader_epochs.latest
 
     def truncate(self, cut: Truncation) -> None:
+        if self.unconfirmed is not None and not cut.is_whole and cut.offset < self.unconfirmed.next_offset:
+            cut = Truncation(min(cut.offset, self.unconfirmed.previous_end))
         self.phase, self.cut = FetchPhase.TRUNCATING, cut
 
     @property
@@ -306,7 +308,7 @@ class FetchState:
 
 class FetchAction(Enum):
     APPEND = "append the records, and say `appended`"
-    COMPARE = "compare the records with the unconfirmed batch, and say `compared`"
+    COMPARE = "compare the records with the unconfirmed tail, and say `compared`"
     LEFT = "already handled, or no longer relevant to this partition"
 
 
@@ -327,6 +329,8 @@ class FetcherStateMachine:
         self._lagging: dict[FetchKey, None] = {}
         """Partitions that a quota may hold back."""
         self.session = FollowerSession()
+        self._is_session_stale = False
+        """Whether a comparison has dropped a high watermark, which the leader sends again only in a new session."""
 
     def __len__(self) -> int:
         return len(self._states)
@@ -419,6 +423,9 @@ class FetcherStateMachine:
         """Returns the next request, as far as it concerns partitions, or None if there is nothing to fetch now."""
         self._end_pauses(now_s)
         self._hold_back(now_s)
+        if self._is_session_stale and not self._has_comparisons_due():
+            self._is_session_stale = False
+            self.session.failed()
         is_full = self.session.is_full
         wanted: dict[FetchKey, PartitionRequest] = {}
         forgotten: list[FetchKey] = []
@@ -441,6 +448,10 @@ class FetcherStateMachine:
             return None
         self._changed = dict.fromkeys(keys)  # The partitions that did not fit.
         return self.session.begin(wanted, forgotten)
+
+    def _has_comparisons_due(self) -> bool:
+        states = filter(None, map(self._states.get, self._changed))
+        return any(each.unconfirmed is not None and self._is_ready(each) for each in states)
 
     def _end_pauses(self, now_s: float) -> None:
         for key in [key for key in self._pausing if self._states[key].ready_s <= now_s]:
@@ -606,7 +617,7 @@ class FetcherStateMachine:
         if is_damaged:
             state.truncate(Truncation(state.offset))
         else:
-            state.unconfirmed = None
+            state.unconfirmed, self._is_session_stale = None, True
             state.resume()
         self._touch(state)
 
@@ -638,14 +649,14 @@ class FetcherStateMachine:
         if not self.is_current(state) or state.phase is not FetchPhase.OUT_OF_RANGE:
             return
         self._needing_recovery.pop(state.key, None)
-        own_end_offset = state.replica.log.log_end_offset
+        own_end_offset, tail = state.replica.log.log_end_offset, state.unconfirmed
         self._set_lag(state, log_end_offset)
         if log_end_offset < own_end_offset:
             state.truncate(Truncation(log_end_offset))
-        elif log_start_offset > (own_end_offset if state.unconfirmed is None else state.offset):
+        elif log_start_offset > (state.offset if tail is not None and tail.is_suspect else own_end_offset):
             state.truncate(Truncation(log_start_offset, is_whole=True))
-        elif state.unconfirmed is not None and log_end_offset == own_end_offset:
-            self.compared(state, is_damaged=False)  # Compaction may have left the leader no batch to compare.
+        elif tail is not None and (log_start_offset > state.offset or log_end_offset == own_end_offset):
+            self.compared(state, is_damaged=False)  # A trim or compaction has left the leader nothing to compare.
         else:
             # By now the leader has it.
             state.resume()

@@ -42,6 +42,7 @@ async def assert_all_have(cluster, content):
     await cluster.until_healthy()
     await asyncio.sleep(6)
     assert not [each for each in (1, 2, 3) if cluster.folder(each).content() != content]
+    assert len({cluster.log(each).high_watermark for each in (1, 2, 3)}) == 1
     assert not any(map(cluster.safeguards, (1, 2, 3)))
 
 
@@ -113,7 +114,7 @@ async def test_an_intact_first_batch_of_an_epoch_is_not_truncated(cluster):
     await put_batches(cluster, b"late", 1)
     await cluster.damage("killed", lambda: None, node=2)
     await assert_all_have(cluster, cluster.folder(1).content())
-    assert (cluster.log(2).truncations, cluster.log(2).unconfirmed_batch) == (0, None)
+    assert (cluster.log(2).truncations, cluster.log(2).unconfirmed_tail) == (0, None)
 
 
 @on_cluster()
@@ -128,3 +129,55 @@ async def test_a_clean_restart_before_the_comparison_does_not_confirm_the_batch(
         await cluster.stop(cluster.nodes[2])
     await cluster.boot(2)
     await assert_all_have(cluster, cluster.folder(1).content())
+
+
+@pytest.mark.parametrize("nodes", [(1,), (1, 2, 3)], ids=["one crashes", "all crash"])
+@pytest.mark.parametrize(
+    ("counts", "number", "field", "amount"),
+    [
+        pytest.param((2, 3), 0, EPOCH, 2, id="either of two batches"),
+        pytest.param((2, 3), -2, EPOCH, 1, id="next to last"),
+        pytest.param((8, 0), 3, EPOCH, 1, id="one epoch"),
+        pytest.param((0, 1), 0, EPOCH, 64, id="only batch, too high"),
+        pytest.param((0, 1), 0, EPOCH - 3, 128, id="only batch, negative"),
+    ],
+)
+@on_cluster()
+async def test_a_log_without_a_checkpoint_of_its_epochs_does_not_spread_one(
+    cluster, nodes, counts, number, field, amount
+):
+    await put_batches(cluster, b"early", counts[0])
+    await cluster.damage("killed", lambda: None)
+    await asyncio.sleep(1)
+    await put_batches(cluster, b"late", counts[1])
+    content = cluster.folder(1).content()
+    await cluster.crash(*nodes, loses_power=False)
+    assert not cluster.folder(1).files("leader-epoch-checkpoint")
+    add_to_header(cluster.folder(1), field, amount, number)
+    await cluster.boot(*nodes)
+    await assert_all_have(cluster, content)
+    assert cluster.log(2).truncations == cluster.log(3).truncations == 0
+
+
+@POLICIES
+@pytest.mark.parametrize(("number", "amount"), [(-4, 1), (-3, -2), (-2, 1)])
+@on_cluster()
+async def test_the_longest_log_leads_with_a_damaged_epoch_and_is_repaired_in_place(cluster, policy, number, amount):
+    await begin(cluster, policy)
+    await cluster.damage("stopped", lambda: None)
+    await asyncio.sleep(1)
+    await put_batches(cluster, b"late", 4)
+    size = len(cluster.folder(1).content())
+    await put_batches(cluster, b"last", 1)
+    await asyncio.sleep(6)  # The high watermark's checkpoint then shows the others' loss.
+    content = cluster.folder(1).content()
+    await cluster.crash(1, 2, 3, loses_power=False)
+    for each in (2, 3):
+        cluster.folder(each).change(-1, lambda data: data[:size])
+    add_to_header(cluster.folder(1), EPOCH, amount, number - 1)
+    await cluster.boot(1, 2, 3)
+    await cluster.until_healthy()
+    await asyncio.sleep(3)
+    await cluster.scrub()
+    await assert_all_have(cluster, content)
+    assert cluster.log(1).leader_epochs.entries[:2] == [(0, 0), (2, 6)]

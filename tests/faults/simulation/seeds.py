@@ -75,6 +75,7 @@ REGRESSIONS: Final[dict[int, str]] = {
     7500434: "the manual did not say how to repair a changed cluster id, which fsck cannot notice",
     9000002: "a voter did not start with a damaged bootstrap snapshot, which it no longer needed",
     9000269: "a voter took itself for the only one, because the voters were in its damaged snapshot",
+    9000278: "a follower that had compared its last batch never learned the high watermark",
     9000296: "a broker believed a flipped leader epoch in its last batch of metadata, and followed no controller",
     9000462: "a follower believed a flipped leader epoch after a crash, and its leader refused its fetches",
     9000520: "damage between the check of a segment and its upload reached the tiered store",

@@ -24,7 +24,7 @@ from protocol.ids import OffsetAndEpoch, TopicPartition, Uuid
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from storage.leader_epochs import LeaderEpochs
 from storage.log_config import LogConfig
-from storage.unconfirmed_batch import UnconfirmedBatch
+from storage.unconfirmed_tail import UnconfirmedTail
 
 BACKOFF_MAX_S = 1.0
 MAX_BYTES = 1 << 20
@@ -40,7 +40,7 @@ class FakeLog:
     config: LogConfig = field(default_factory=lambda: LogConfig(segment_bytes=1 << 30))
     leading: int | None = None
     """An epoch in which it led, or leads, and appended nothing."""
-    unconfirmed_batch: UnconfirmedBatch | None = None
+    unconfirmed_tail: UnconfirmedTail | None = None
 
     @property
     def log_end_offset(self) -> int:
@@ -615,9 +615,9 @@ def test_a_partition_of_which_nothing_is_known_yet_is_held_back_too() -> None:
     assert set(asked(fetcher.next_fetch(0.5))) == {replica.key}
 
 
-def with_unconfirmed_batch():
+def with_unconfirmed_tail():
     replica = FakeReplica(*[1] * 9)
-    replica.log.unconfirmed_batch = UnconfirmedBatch(5, 8, 9, 1, 0)
+    replica.log.unconfirmed_tail = UnconfirmedTail(5, 8, 9, 1, 0)
     fetcher = made(replica)
     assert asked(fetcher.next_fetch(0.0))[replica.key].fetch_offset == 5
     return fetcher, replica
@@ -628,15 +628,25 @@ def with_unconfirmed_batch():
     [(0, 5, Truncation(5)), (0, 9, 9), (0, 20, 5), (7, 20, Truncation(7, is_whole=True))],
     ids=["it ends there", "it has no batch", "its response was full", "it starts later"],
 )
-def test_a_leader_sends_nothing_to_compare_the_unconfirmed_batch_with(start, end, expected):
-    fetcher, replica = with_unconfirmed_batch()
+def test_a_leader_sends_nothing_to_compare_the_unconfirmed_tail_with(start, end, expected):
+    fetcher, replica = with_unconfirmed_tail()
     take(fetcher, answer(replica))
     (state,) = fetcher.look_ups(0.0)
     fetcher.looked_up(state, start, end, 0.0)
     assert (state.cut or asked(fetcher.next_fetch(BACKOFF_MAX_S))[replica.key].fetch_offset) == expected
 
 
-def test_the_unconfirmed_batch_stays_if_the_leader_has_a_hole_there():
-    fetcher, replica = with_unconfirmed_batch()
+def test_the_unconfirmed_tail_stays_if_the_leader_has_a_hole_there():
+    fetcher, replica = with_unconfirmed_tail()
     take(fetcher, answer(replica, error=ErrorCode.KAFKA_STORAGE_ERROR))
+    assert asked(fetcher.next_fetch(0.0))[replica.key].fetch_offset == 9
+
+
+def test_a_trim_into_an_unconfirmed_batch_without_a_gap_truncates_nothing():
+    replica = FakeReplica(*[1] * 9)
+    replica.log.unconfirmed_tail = UnconfirmedTail(5, 5, 9, 1, 0)
+    fetcher = made(replica)
+    fetcher.next_fetch(0.0)
+    take(fetcher, answer(replica, error=ErrorCode.OFFSET_OUT_OF_RANGE))
+    fetcher.looked_up(*fetcher.look_ups(0.0), 7, 20, 0.0)
     assert asked(fetcher.next_fetch(0.0))[replica.key].fetch_offset == 9

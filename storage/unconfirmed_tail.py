@@ -1,7 +1,9 @@
-"""The last batch that recovery has found, if it follows a gap or begins a leader epoch.
+"""The end of a recovered log, if its offsets or leader epochs may be damaged. No checksum covers them.
 
-No checksum covers a batch's offset and epoch, and no later batch confirms these. Compaction and elections leave the
-same bytes as damage does, so recovery keeps the batch, and a follower compares it with the leader's log.
+That is the last batch if it follows a gap or begins an epoch, since compaction and elections leave the same bytes as
+damage does. If two epochs are out of order, either may be wrong, and the tail begins with those batches.
+
+Recovery keeps the tail, because it may be the only copy. A follower replaces it unless it matches the leader's log.
 """
 
 from __future__ import annotations
@@ -13,26 +15,34 @@ from protocol.records.batch import iter_batches
 from protocol.wire import Buffer
 
 
-class UnconfirmedBatch(NamedTuple):
+class UnconfirmedTail(NamedTuple):
     previous_end: int
     """The offset after the batch before it."""
     base_offset: int
     next_offset: int
     leader_epoch: int
     crc: int
+    is_out_of_order: bool = False
 
     @property
     def gap(self) -> int:
         return self.base_offset - self.previous_end
 
+    @property
+    def is_suspect(self) -> bool:
+        """A new epoch alone is usual."""
+        return self.gap > 0 or self.is_out_of_order
+
     def matches(self, records: Buffer) -> bool | None:
-        """Compares the batch with the leader's records from `previous_end` on. Returns None if those are damaged."""
+        """Compares the tail with the leader's records from `previous_end` on. Returns None if those are damaged."""
         try:
             batches = list(iter_batches(records, partial_tail=True))
         except DecodeError:
             return None
         if not batches or not (first := batches[0]).is_valid_crc():
             return None
+        if self.is_out_of_order:
+            return False
         if first.base_offset >= self.next_offset:
             return True  # The leader has compacted it away.
         if not self.gap or first.base_offset == self.base_offset:

@@ -5,7 +5,7 @@ import pytest
 from protocol.records.batch import iter_batches
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
-from storage.unconfirmed_batch import UnconfirmedBatch
+from storage.unconfirmed_tail import UnconfirmedTail
 
 
 def batch(offset, value=b"own", epoch=2):
@@ -29,4 +29,4 @@ def batch(offset, value=b"own", epoch=2):
 )
 def test_only_intact_batches_of_the_leader_contradict_it(records, expected):
     (own,) = iter_batches(batch(8))
-    assert UnconfirmedBatch(5, 8, 9, 2, own.crc).matches(records) is expected
+    assert UnconfirmedTail(5, 8, 9, 2, own.crc).matches(records) is expected
