@@ -39,7 +39,7 @@ class UnconfirmedTail(NamedTuple):
             batches = list(iter_batches(records, partial_tail=True))
         except DecodeError:
             return None
-        if not batches or not (first := batches[0]).is_valid_crc():
+        if not batches or not (first := batches[0]).is_valid_crc() or first.partition_leader_epoch < 0:
             return None
         if self.is_out_of_order:
             return False

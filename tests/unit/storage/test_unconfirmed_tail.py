@@ -24,6 +24,7 @@ def batch(offset, value=b"own", epoch=2):
         pytest.param(batch(6, b"other") + batch(8, b"other"), False, id="moved and compacted away"),
         pytest.param(batch(8, epoch=1), False, id="earlier epoch"),
         pytest.param(batch(5)[:-1] + b"x", None, id="damaged at the leader"),
+        pytest.param(batch(8, epoch=1 << 31), None, id="negative epoch at the leader"),
         pytest.param(batch(5)[:-1], None, id="incomplete"),
     ],
 )
