@@ -248,8 +248,8 @@ class GroupShard:
 
     def on_topics_deleted(self, topics: Mapping[str, Sequence[Uuid]]) -> None:
         """Removes the offsets of topics that exist no more. Each name comes with the ids that it had."""
-        self._deleted_topics.remove({name: {*ids, ZERO_UUID} for name, ids in topics.items()}, self._end_offset)
         self._stale_commits.on_topics_deleted(topics)
+        self._deleted_topics.remove({name: {*ids, ZERO_UUID} for name, ids in topics.items()}, self._end_offset)
         self.share.drop_deleted_topics()
 
     def _has_all_offsets(self, group: ClassicGroup) -> bool:

@@ -7,11 +7,14 @@ Apache Kafka stores stale commits as they are, and the group skips records.
 
 A rebalance ends such a generation, but only once all its deleted topics exist again: while a subscribed topic is
 unknown, kafka-go and Sarama cannot complete one, and would stop reading their other topics too.
+
+A member need not commit before that rebalance, so the next generation also reads a missing offset as the new topic's
+start. Nothing is stored for it: a group that never commits would return there at every restart.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -25,6 +28,7 @@ from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTi
 from protocol.errors import DecodeError
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment
 from protocol.messages.offset_commit import OffsetCommitRequest
+from protocol.messages.offset_fetch import OffsetFetchResponse
 from protocol.versioned import decode_versioned
 
 if TYPE_CHECKING:
@@ -39,7 +43,10 @@ if TYPE_CHECKING:
     from broker.metadata.image import TopicImage
 
 TOPICS_PER_GROUP_MAX: Final = 1000
+DEFAULT_START_MS: Final = 60_000
+"""For how long after a deletion a missing offset reads as 0. Monitoring takes it for a committed one."""
 
+FetchedTopic = OffsetFetchResponse.OffsetFetchResponseTopics
 CommittedTopic = OffsetCommitRequest.OffsetCommitRequestTopic
 CommittedPartition = OffsetCommitRequest.OffsetCommitRequestPartition
 
@@ -60,6 +67,10 @@ class StaleCommits:
         self._timers = timers
         self.by_group: dict[str, tuple[Group, dict[str, int]]] = {}
         """The last epoch in which members may have read each deleted topic. A new group of the same id has none."""
+        self._recent: set[str] = set()
+        """The groups with a deletion within DEFAULT_START_MS."""
+        self._without_commits: set[str] = set()
+        """The groups that had no offsets at the deletion, and have committed none since."""
 
     def finish_loading(self) -> Iterator[None]:
         """Finds the deletions that an earlier coordinator saw: topics that are assigned, and do not exist."""
@@ -69,11 +80,16 @@ class StaleCommits:
             yield
 
     def on_topics_deleted(self, names: Collection[str]) -> None:
+        """Call this before their offsets are removed."""
         for group_id, (group, _) in list(self.by_group.items()):
             if group.is_empty:
                 del self.by_group[group_id]
-        for classic in self._classic.groups.values():
+                self._without_commits.discard(group_id)
+        for group_id, classic in self._classic.groups.items():
+            is_first = not self._find_stale_topics(classic, group_id, classic.generation_id)
             self._note(classic, classic.generation_id, classic.subscribed_topics or (), names)
+            if is_first and group_id in self.by_group and group_id not in self._store.committed.by_group:
+                self._without_commits.add(group_id)
         for consumer in self._consumer.groups.values():
             # Its next heartbeat notices the deletion, and raises the epoch.
             self._note(consumer, consumer.epoch, consumer.subscribers, names)
@@ -89,6 +105,14 @@ class StaleCommits:
         if known is not group or len(epochs) > TOPICS_PER_GROUP_MAX:
             epochs = {}
         self.by_group[group.group_id] = group, epochs | dict.fromkeys(deleted, epoch)
+        self._recent.add(group.group_id)
+        self._timers.schedule(
+            ("deleted-topic", group.group_id), DEFAULT_START_MS, partial(self._expire, group.group_id)
+        )
+
+    def _expire(self, group_id: str, now_ms: int) -> CoordinatorResult[None]:
+        self._recent.discard(group_id)
+        return NOTHING
 
     def _find_stale_topics(self, group: Group | None, group_id: str, epoch: int) -> set[str]:
         """Returns the topics whose positions a member in this epoch may have from before their deletion."""
@@ -106,6 +130,9 @@ class StaleCommits:
         if group is None or group.state not in (GroupState.STABLE, GroupState.COMPLETING_REBALANCE):
             return False
         stale = self._find_stale_topics(group, group_id, group.generation_id)
+        has_offsets = group_id in self._store.committed.by_group or group_id not in self._without_commits
+        if not has_offsets and not stale.issuperset(group.subscribed_topics or ()):
+            return False  # Its members would lose their positions in the other topics.
         return bool(stale) and all(self._topics.id_of(name) is not None for name in stale)
 
     def _rebalance(self, group_id: str, now_ms: int) -> CoordinatorResult[None]:
@@ -130,12 +157,27 @@ class StaleCommits:
         stored = ((index, self._store.committed.get(group_id, topic.name, index)) for index in topic.partitions)
         return frozenset(index for index, each in stored if each is not None and is_valid_for(each.topic_id, topic.id))
 
-    # ---- commits
+    # ---- offsets
+
+    def fill_missing_offsets(self, group_id: str, topics: Iterable[FetchedTopic]) -> None:
+        group = self._classic.groups.get(group_id) or self._consumer.groups.get(group_id)
+        if group is None or group.is_empty or group_id not in self._recent:
+            return
+        epoch = group.generation_id if isinstance(group, ClassicGroup) else group.epoch
+        names = self._find_stale_topics(group, group_id, epoch - 1) - self._find_stale_topics(group, group_id, epoch)
+        for topic in topics:
+            if topic.name in names and (created := self._topics.image.by_name.get(topic.name)) is not None:
+                for each in topic.partitions:
+                    if each.committed_offset < 0 and not each.error_code and each.partition_index in created.partitions:
+                        each.committed_offset = 0
 
     def replace_stale_offsets(self, group: Group | None, request: OffsetCommitRequest) -> OffsetCommitRequest:
         stale = self._find_stale_topics(group, request.group_id, request.generation_id_or_member_epoch)
         if not stale:
             return request
+        if request.group_id in self._without_commits:
+            self._without_commits.remove(request.group_id)
+            self.schedule_rebalances()
         topics = [self._rewind(request.group_id, topic) if topic.name in stale else topic for topic in request.topics]
         return replace(request, topics=topics)
 

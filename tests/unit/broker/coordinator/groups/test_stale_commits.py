@@ -3,6 +3,7 @@
 import pytest
 
 from broker.coordinator.groups.classic.rebalances import RESET_WAIT_MS
+from broker.coordinator.groups.stale_commits import DEFAULT_START_MS
 from protocol.errors import ErrorCode
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment
 from protocol.versioned import encode_versioned
@@ -43,6 +44,7 @@ def create(bench, name):
 async def test_the_group_rebalances_only_at_the_creation_and_starts_the_new_topic_at_zero(fails_over):
     bench = await started()
     member = join(bench, "t", "u", "never-created")
+    bench.commit({T0: 9}, *member)
     delete(bench, "t")
     if fails_over:
         await bench.fail_over()
@@ -168,3 +170,41 @@ async def test_the_consumer_protocol_withholds_only_the_new_partitions_that_have
     member.heartbeat()
     assert (member.owned, bench.offsets()) == (everything, {T0: 0, U0: 3})
     bench.assert_log_says_the_same()
+
+
+async def test_a_group_without_offsets_keeps_its_positions_in_other_topics_until_it_commits():
+    bench = await started()
+    member = join(bench, "t", "u")
+    delete(bench, "t")
+    create(bench, "t")
+    assert bench.heartbeat(*member) == ErrorCode.NONE
+    bench.commit({T0: 10, U0: 3}, *member)
+    bench.time.pass_ms(0)
+    assert bench.heartbeat(*member) == ErrorCode.REBALANCE_IN_PROGRESS
+
+
+def fetch_first_offsets(bench):
+    return [each.partitions[0].committed_offset for each in now(bench.fetch({"t": [0], "u": [0]})).topics]
+
+
+async def test_only_the_next_generation_starts_the_new_topic_at_zero_without_a_commit():
+    bench = await started()
+    member_id, _ = join(bench, "t")
+    delete(bench, "t")
+    create(bench, "t")
+    join(bench, "t", member_id=member_id)
+    assert (fetch_first_offsets(bench), bench.offsets()) == ([0, -1], {})
+    join(bench, "t", "u", member_id=member_id)
+    assert fetch_first_offsets(bench) == [-1, -1]
+
+
+async def test_the_next_epoch_starts_the_new_topic_at_zero_for_a_limited_time():
+    bench = await started()
+    member = Member(bench, "a", "t", "u")
+    member.heartbeat()
+    delete(bench, "t")
+    create(bench, "t")
+    for expected in ([0, -1], [0, -1], [-1, -1]):
+        bench.time.pass_ms(DEFAULT_START_MS // 3)
+        member.heartbeat()
+        assert fetch_first_offsets(bench) == expected
