@@ -1,11 +1,15 @@
-"""A last batch at offset 8, after a gap from offset 5 on, is compared with the leader's records."""
+"""Which tails recovery doubts, and how they are compared with the leader's records."""
 
 import pytest
 
+from protocol.ids import TopicPartition
 from protocol.records.batch import iter_batches
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
+from storage.log import Log
+from storage.log_config import LogConfig
 from storage.unconfirmed_tail import UnconfirmedTail
+from tests.support.memory_files import MemoryFiles
 
 
 def batch(offset, value=b"own", epoch=2):
@@ -29,5 +33,22 @@ def batch(offset, value=b"own", epoch=2):
     ],
 )
 def test_only_intact_batches_of_the_leader_contradict_it(records, expected):
+    """The last batch is at offset 8, after a gap from offset 5 on."""
     (own,) = iter_batches(batch(8))
     assert UnconfirmedTail(5, 8, 9, 2, own.crc).matches(records) is expected
+
+
+@pytest.mark.parametrize("later", [(3, 3, 3), (3, 4, 4), (4, 4), (3, 4, 6, 6), (3, 3, 6, 6), (5, 5)])
+def test_a_checkpoint_from_before_a_truncation_is_corrected_and_raises_no_doubt(later):
+    def append(epochs):
+        for epoch in epochs:
+            log.append_as_follower(batch(log.log_end_offset, epoch=epoch), leader_epoch=9, now_ms=0)
+
+    place = MemoryFiles(), "/data/t-0", TopicPartition("t", 0), LogConfig()
+    log = Log.open(*place, now_ms=0)
+    append((3, 3, 5, 7))
+    log.flush(0)
+    log.truncate_to(2, 0)
+    append(later)
+    recovered = Log.open(*place, now_ms=0, recovery_point=2)
+    assert (recovered.leader_epochs.entries, recovered.unconfirmed_tail) == (log.leader_epochs.entries, None)
