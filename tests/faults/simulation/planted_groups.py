@@ -16,8 +16,8 @@ CHANGES: Final = {"members": 3, "calm_s": 3.0, "faults": 12}
 def _owners_not_awaited() -> AbstractContextManager[Any]:
     right = broker.coordinator.groups.consumer.reconciliation._next
 
-    def wrong(member: Any, target: Any, reported: Any, subscribed: Any, owners: Any) -> Any:
-        return right(member, target, reported, subscribed, {})
+    def wrong(member: Any, target: Any, reported: Any, subscribed: Any, owners: Any, withheld: Any) -> Any:
+        return right(member, target, reported, subscribed, {}, withheld)
 
     return patch.object(broker.coordinator.groups.consumer.reconciliation, "_next", wrong)
 
