@@ -36,6 +36,8 @@ class Writer:
         """The last authentication or authorization failure."""
         self._is_refused = False
         self._has_written = False
+        self._pending = 0
+        """The records without an outcome. librdkafka's own count includes queued events, such as connection errors."""
         self._topic = ""
         """Where the last record goes."""
         self.stopped_by: int | None = None
@@ -71,15 +73,14 @@ class Writer:
                 signal.signal(each, self._give_up)
         slices = 0
         with self._translate_errors():
-            while left := self._producer.flush(SLICE_S):
+            while self._producer.flush(SLICE_S):
                 self._drop_refused()
                 slices += 1
                 if self.stopped_by is not None:
                     self._producer.purge()
                 elif is_stopping and slices == EXPLAIN_AFTER_WAITS:
-                    print(
-                        f"Waiting until {pluralize(left, 'record')} can be written. Ctrl-C gives up.", file=sys.stderr
-                    )
+                    records = pluralize(self._pending, "record")
+                    print(f"Waiting until {records} can be written. Ctrl-C gives up.", file=sys.stderr)
 
     def _give_up(self, number: int, _: object) -> None:
         self.stopped_by = number
@@ -117,6 +118,7 @@ class Writer:
             self._producer.purge(in_flight=False)
 
     def _report_delivery(self, error: Any, message: Any) -> None:
+        self._pending -= 1
         if error is None:
             self._has_written = True
         else:
@@ -156,4 +158,5 @@ class Writer:
                 self._producer.poll(0)  # Raises the cause, which this exception does not name.
                 raise
             else:
+                self._pending += 1
                 return None
