@@ -35,7 +35,7 @@ def first_at_or_after(
         if segment.largest_timestamp() < timestamp:
             # The last entry of a time index may be damaged. Only the segment just before the result is read for that.
             is_next_older = following is not None and following.size and following.largest_timestamp() < timestamp
-            if is_next_older or _read_newest_timestamp(segment) < timestamp:
+            if is_next_older or not _has_batch_since(segment, timestamp):
                 continue
         position = segment.offset_index.lookup_earlier(max(segment.time_index.lookup(timestamp), start_offset))
         is_trimmed = all(hole.end_offset <= start_offset for hole in segment.holes)
@@ -45,13 +45,10 @@ def first_at_or_after(
     return None
 
 
-def _read_newest_timestamp(segment: Segment) -> int:
-    """Returns the timestamp of the batch that the time index names as the newest."""
+def _has_batch_since(segment: Segment, timestamp: int) -> bool:
     with suppress(ApiError):  # Damaged batches are no evidence against the index.
-        if (place := segment.find(segment.max_timestamp_and_offset()[1])) is not None:
-            for batch in segment.batches(place.position, place.position + place.size):
-                return batch.max_timestamp
-    return NO_TIMESTAMP
+        return segment.read_newest_timestamp() >= timestamp
+    return False
 
 
 def first_in_batch(
