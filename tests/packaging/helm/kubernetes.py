@@ -56,6 +56,17 @@ class Kubernetes:
     def get(self, *words):
         return json.loads(self.kubectl("get", *words, "-o", "json"))
 
+    def delete_pods(self, *names, grace_period_s=-1):
+        """Returns once they are gone. kubectl's own wait can mistake a pod's replacement for it, and then never ends
+        (kubernetes/kubernetes#135562)."""
+
+        def find_uids():
+            return {each["metadata"]["uid"] for each in self.get("pods")["items"] if each["metadata"]["name"] in names}
+
+        deleted = find_uids()
+        self.kubectl("delete", "pod", *names, "--wait=false", f"--grace-period={grace_period_s}")
+        wait_until(lambda: deleted.isdisjoint(find_uids()), f"the end of {names}", DEADLINE_S)
+
     def add_volumes(self, count):
         """Creates empty local volumes that belong to root, as a provisioner would."""
         items = []

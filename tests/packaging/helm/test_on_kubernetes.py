@@ -105,7 +105,7 @@ def roll(kubernetes, *values):
 
 def lose_volume(kubernetes, pod):
     kubernetes.kubectl("delete", "pvc", f"data-{pod}", "--wait=false")
-    kubernetes.kubectl("delete", "pod", pod, "--grace-period=1")
+    kubernetes.delete_pods(pod, grace_period_s=1)
 
 
 def test_one_node_grows_to_three(kubernetes):
@@ -135,7 +135,7 @@ def test_combined_nodes_roll_and_stop_one_at_a_time(kubernetes):
     with load(kubernetes, f"{HOST}:31090,{HOST}:31091"):
         roll(kubernetes)
         await_healthy(kubernetes)
-        kubernetes.kubectl("delete", "pod", "kafka-0", "kafka-1")
+        kubernetes.delete_pods("kafka-0", "kafka-1")
         await_healthy(kubernetes)
     assert "FailedPreStopHook" not in kubernetes.kubectl("get", "events")
     # The pods would wait for five minutes, which is longer than this command's timeout.
@@ -172,7 +172,7 @@ def test_brokers_are_added_without_a_restart_and_not_removed_by_accident(kuberne
     barnabas(kubernetes, "topic create alone -r 1")
     barnabas(kubernetes, "cluster reassign alone --brokers 3 -y")
     assert "decommission" in helm(kubernetes, "brokers.replicas=3", check=False).stderr
-    kubernetes.kubectl("delete", "pod", "kafka-3")  # The wait is bounded.
+    kubernetes.delete_pods("kafka-3")  # The wait is bounded.
     assert "FailedPreStopHook" in kubernetes.kubectl("get", "events")
     await_healthy(kubernetes)
     barnabas(kubernetes, "cluster decommission 3 -y")
@@ -184,7 +184,7 @@ def test_brokers_are_added_without_a_restart_and_not_removed_by_accident(kuberne
 
 def lose_all_volumes(kubernetes):
     kubernetes.kubectl("delete", "pvc", "-l", "app.kubernetes.io/name=barnabas", "--wait=false")
-    kubernetes.kubectl("delete", "pod", "-l", "barnabas/node", "--grace-period=1")
+    kubernetes.delete_pods(*addresses(kubernetes), grace_period_s=1)
 
 
 @pytest.mark.parametrize("layout", ["single", "combined", "dedicated"])
@@ -305,7 +305,7 @@ def test_without_the_hook_writes_are_rejected(kubernetes):
     with pytest.raises(AssertionError, match="in-sync replicas"), writing:
         # A write in flight holds back the later ones until it times out, so the pods must stay down for that long.
         kubernetes.kubectl("cordon", "host")
-        kubernetes.kubectl("delete", "pod", "kafka-0", "kafka-1")
+        kubernetes.delete_pods("kafka-0", "kafka-1")
         until(lambda: "in-sync replicas" in (kubernetes.directory / "load.log").read_text(), "a rejected write")
         kubernetes.kubectl("uncordon", "host")
         await_healthy(kubernetes)
