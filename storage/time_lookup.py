@@ -94,17 +94,19 @@ def _batch_start(segment: Segment, offset: int) -> int:
 def first_with_largest(segments: Sequence[Segment], max_decompressed_bytes: int) -> TimestampAndOffset | None:
     """Finds the first record with the largest timestamp. Where no record has a timestamp, all have -1, and this is the
     first record of all."""
-    largest = max(segment.max_timestamp_and_offset()[0] for segment in segments)
-    for segment in segments:
-        timestamp, offset = segment.max_timestamp_and_offset()
-        if timestamp < largest:
+    best: TimestampAndOffset | None = None
+    for segment in sorted(segments, key=lambda each: -each.max_timestamp_and_offset()[0]):
+        if best is not None and best.timestamp >= segment.max_timestamp_and_offset()[0]:
+            break
+        newest = segment.find_newest_batch()
+        if newest is None or (best is not None and best.timestamp >= newest.max_timestamp):
             continue
-        for batch in segment.batches(segment.offset_index.lookup_earlier(offset)):
-            if batch.max_timestamp >= timestamp and batch.last_offset >= offset:
-                for record in _records(batch, max_decompressed_bytes):
-                    if record.timestamp == batch.max_timestamp:
-                        return _timestamp_and_offset(batch, record)
-    return None
+        # Compaction may have emptied that batch.
+        for batch in segment.batches(newest.position):
+            if (found := first_in_batch(batch, newest.max_timestamp, 0, max_decompressed_bytes)) is not None:
+                best = found
+                break
+    return best
 
 
 def _timestamp_and_offset(batch: RecordBatch, record: Record) -> TimestampAndOffset:
