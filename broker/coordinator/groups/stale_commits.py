@@ -69,8 +69,6 @@ class StaleCommits:
         """The last epoch in which members may have read each deleted topic. A new group of the same id has none."""
         self._recent: set[str] = set()
         """The groups with a deletion within DEFAULT_START_MS."""
-        self._without_commits: set[str] = set()
-        """The groups that had no offsets at the deletion, and have committed none since."""
 
     def finish_loading(self) -> Iterator[None]:
         """Finds the deletions that an earlier coordinator saw: topics that are assigned, and do not exist."""
@@ -80,16 +78,11 @@ class StaleCommits:
             yield
 
     def on_topics_deleted(self, names: Collection[str]) -> None:
-        """Call this before their offsets are removed."""
         for group_id, (group, _) in list(self.by_group.items()):
             if group.is_empty:
                 del self.by_group[group_id]
-                self._without_commits.discard(group_id)
-        for group_id, classic in self._classic.groups.items():
-            is_first = not self._find_stale_topics(classic, group_id, classic.generation_id)
+        for classic in self._classic.groups.values():
             self._note(classic, classic.generation_id, classic.subscribed_topics or (), names)
-            if is_first and group_id in self.by_group and group_id not in self._store.committed.by_group:
-                self._without_commits.add(group_id)
         for consumer in self._consumer.groups.values():
             # Its next heartbeat notices the deletion, and raises the epoch.
             self._note(consumer, consumer.epoch, consumer.subscribers, names)
@@ -130,9 +123,6 @@ class StaleCommits:
         if group is None or group.state not in (GroupState.STABLE, GroupState.COMPLETING_REBALANCE):
             return False
         stale = self._find_stale_topics(group, group_id, group.generation_id)
-        has_offsets = group_id in self._store.committed.by_group or group_id not in self._without_commits
-        if not has_offsets and not stale.issuperset(group.subscribed_topics or ()):
-            return False  # Its members would lose their positions in the other topics.
         return bool(stale) and all(self._topics.id_of(name) is not None for name in stale)
 
     def _rebalance(self, group_id: str, now_ms: int) -> CoordinatorResult[None]:
@@ -175,9 +165,6 @@ class StaleCommits:
         stale = self._find_stale_topics(group, request.group_id, request.generation_id_or_member_epoch)
         if not stale:
             return request
-        if request.group_id in self._without_commits:
-            self._without_commits.remove(request.group_id)
-            self.schedule_rebalances()
         topics = [self._rewind(request.group_id, topic) if topic.name in stale else topic for topic in request.topics]
         return replace(request, topics=topics)
 

@@ -172,14 +172,12 @@ async def test_the_consumer_protocol_withholds_only_the_new_partitions_that_have
     bench.assert_log_says_the_same()
 
 
-async def test_a_group_without_offsets_keeps_its_positions_in_other_topics_until_it_commits():
+@pytest.mark.parametrize("topics", [["t"], ["t", "u"]])
+async def test_a_group_without_offsets_gives_up_its_positions_in_the_deleted_topic_too(topics):
     bench = await started()
-    member = join(bench, "t", "u")
+    member = join(bench, *topics)
     delete(bench, "t")
     create(bench, "t")
-    assert bench.heartbeat(*member) == ErrorCode.NONE
-    bench.commit({T0: 10, U0: 3}, *member)
-    bench.time.pass_ms(0)
     assert bench.heartbeat(*member) == ErrorCode.REBALANCE_IN_PROGRESS
 
 
