@@ -15,6 +15,7 @@ from tests.support.kafka_peer import java_command
 from tests.support.kafka_tools import KafkaTools, kafka_tools
 from tests.support.librdkafka import produce
 from tests.support.node import ROOT
+from tests.support.waiting import poll
 from zookeeper.migration.connection import ZooKeeper
 from zookeeper.migration.tree import Tree
 
@@ -75,7 +76,8 @@ def test_a_release_without_topic_ids_is_migrated(tmp_path: Path) -> None:
         assert "find LOG_DIR -name partition.metadata -delete" in undone.stdout
 
         old.start_old()
-        assert content.records(old.bootstrap) == records
+        # After a kill, Kafka serves records only up to the checkpointed high watermark until its followers fetch.
+        poll(lambda: content.records(old.bootstrap), lambda found: found == records, "the same records")
         assert content.committed(old.bootstrap) == {**content.GROUPS, "audit": 9}
         assert content.next_of(old.bootstrap, "billing") == content.GROUPS["billing"]
         content.write_transactions(old.bootstrap, "settled", range(12, 18))
