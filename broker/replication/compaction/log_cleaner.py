@@ -163,6 +163,11 @@ class _Inspection:
             and _limit(log) == self._limit
         )
 
+    def roll_inspected_segment(self, log: Log, now_ms: int) -> None:
+        """A write may have rolled it meanwhile, and the new segment is not due."""
+        if log.active is self._segments[-1]:
+            log.roll(now_ms)
+
     def is_still_there(self, log: Log) -> bool:
         """Whether the log still has all that a pass would read. It may have grown meanwhile, as busy ones do."""
         end_offset = self.cleanable.end_offset
@@ -356,7 +361,7 @@ class LogCleaner:
         """Rolls or flushes a log, so that more of it is cleanable at a later inspection."""
         if found.is_roll_due and not replica.is_stopped:
             try:
-                await replica.change_log(lambda: replica.log.roll(self._clock.wall_ms()))
+                await replica.change_log(lambda: found.roll_inspected_segment(replica.log, self._clock.wall_ms()))
             except StorageError as error:
                 replica.storage_failed(error)
         log = replica.log

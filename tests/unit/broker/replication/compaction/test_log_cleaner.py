@@ -165,6 +165,22 @@ async def test_a_quiet_topic_is_compacted_in_time(cleans: Cleaning, node: MiniNo
     assert b"personal data" not in b"".join(each.read_bytes() for each in Path(log.directory).glob("*.log"))
 
 
+async def test_a_segment_that_began_after_the_inspection_is_not_rolled(cleans, node, client, monkeypatch):
+    await configure(node, "t", max_compaction_lag_ms=str(HOUR_MS), min_cleanable_dirty_ratio="1")
+    now_ms, replica = cleans.clock.wall_ms(), replica_of(node, "t")
+    await produce(client, "t", record(b"key", b"old", timestamp=now_ms - 2 * HOUR_MS))
+
+    async def write_first(*arguments):
+        monkeypatch.undo()
+        await produce(client, "t", record(b"key", b"new", timestamp=now_ms))
+        await cleans.cleaner._prepare(*arguments)
+
+    monkeypatch.setattr(cleans.cleaner, "_prepare", write_first)
+    cleans.cleaner.start()
+    await until(lambda: replica.log.first_dirty_offset)
+    assert await read(client, "t") == {0: (b"key", b"old"), 1: (b"key", b"new")}
+
+
 async def test_both_policies_together(cleans: Cleaning, node: MiniNode, client: WireClient) -> None:
     await configure(node, "t", cleanup_policy="compact,delete", retention_ms=str(HOUR_MS))
     await fill(client, "t", 20, timestamp=cleans.clock.wall_ms() - 2 * HOUR_MS)
