@@ -334,7 +334,7 @@ class ReadableLog:
         while True:
             segments = self.segments
             try:
-                return first_with_largest(segments, max_decompressed_bytes)
+                return first_with_largest(segments, self.log_start_offset, max_decompressed_bytes)
             except OSError as e:
                 self._check_replaced(segments, e)
 

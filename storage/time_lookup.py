@@ -91,9 +91,11 @@ def _batch_start(segment: Segment, offset: int) -> int:
     return segment.base_offset if place is None else place.base_offset
 
 
-def first_with_largest(segments: Sequence[Segment], max_decompressed_bytes: int) -> TimestampAndOffset | None:
+def first_with_largest(
+    segments: Sequence[Segment], start_offset: int, max_decompressed_bytes: int
+) -> TimestampAndOffset | None:
     """Finds the first record with the largest timestamp. Where no record has a timestamp, all have -1, and this is the
-    first record of all."""
+    first record of all. Unlike Kafka, this leaves out the records before `start_offset`."""
     best: TimestampAndOffset | None = None
     for segment in sorted(segments, key=lambda each: -each.max_timestamp_and_offset()[0]):
         if best is not None and best.timestamp >= segment.max_timestamp_and_offset()[0]:
@@ -106,7 +108,10 @@ def first_with_largest(segments: Sequence[Segment], max_decompressed_bytes: int)
             if (found := first_in_batch(batch, newest.max_timestamp, 0, max_decompressed_bytes)) is not None:
                 best = found
                 break
-    return best
+    if best is None or best.offset >= start_offset:
+        return best
+    largest = largest_from(segments, start_offset, max_decompressed_bytes)
+    return first_at_or_after(segments, largest, start_offset, max_decompressed_bytes)
 
 
 def _timestamp_and_offset(batch: RecordBatch, record: Record) -> TimestampAndOffset:

@@ -382,6 +382,19 @@ class TestTimestamps:
         log.advance_log_start_offset(7)
         assert log.offset_for_timestamp(NOW) == (NOW + 21, 7, 0)
 
+    @pytest.mark.parametrize("config", [(), (SMALL,)])
+    def test_max_timestamp_leaves_out_trimmed_records(self, config) -> None:
+        log, firsts = new_log(*config), [90, 10, 95, 20, 70] * 4 + [60, 5, 30]
+        for each in firsts:
+            append(log, batch(2, timestamp=NOW + each))
+        times = [NOW + each + within for each in firsts for within in range(2)]
+        log.update_high_watermark(len(times))
+        for start in range(len(times)):
+            largest = max(times[start:])
+            assert log.offset_of_max_timestamp() == (largest, times.index(largest, start), 0)
+            log.advance_log_start_offset(start + 1)
+        assert log.offset_of_max_timestamp() is None
+
     def test_max_timestamp_survives_reopening(self) -> None:
         files = MemoryFiles()
         log = new_log(SMALL, files)

@@ -229,7 +229,12 @@ class Pair:
             if expected or ours.log_start_offset == ours.segments[0].base_offset:
                 # Else Kafka may have stopped at a segment whose newest record is below the log's start.
                 assert _numbers(ours.offset_for_timestamp(timestamp)) == expected
-        assert _numbers(ours.offset_of_max_timestamp()) == kafka.numbers("time", -3)
+        newest, expected = ours.offset_of_max_timestamp(), kafka.numbers("time", -3)
+        if expected and expected[1] < ours.log_start_offset:  # Kafka names a trimmed record.
+            assert newest is None or newest.offset >= ours.log_start_offset
+            assert ours.offset_for_timestamp(newest.timestamp + 1 if newest else 0) is None
+        else:
+            assert _numbers(newest) == expected
         assert _numbers(ours.earliest_offset()) == kafka.numbers("time", -2)
         assert _numbers(ours.latest_offset()) == kafka.numbers("time", -1)
         for epoch in range(-1, self.epoch + 2):
