@@ -216,7 +216,8 @@ class Coordinator:
             else:
                 found.others.append(key)
                 # The first leader of a new partition had not created its log yet.
-                is_new = leader in reported and registration.leader_epoch == 0 and key not in known
+                is_first = registration.leader_epoch in (0, image.topics.first_leader_epoch(topic.name))
+                is_new = leader in reported and is_first and key not in known
                 if not (is_new or is_final(known.get(key), registration)):
                     found.stale.append(key)
             yield

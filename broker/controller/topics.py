@@ -13,6 +13,8 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from broker.controller.configs import ConfigOperation, set_records
 from broker.controller.event_queue import Steps
 from broker.controller.placement import ReplicaPlacer, default_directory
@@ -114,7 +116,7 @@ def _create_topic(
     partitions = yield from placing
     charge.take(len(partitions))
     records: list[VersionedRecord] = [(TopicRecord(name=topic.name, topic_id=topic_id), 0), *config_records]
-    records += yield from _partition_records(view, topic_id, 0, partitions)
+    records += yield from _partition_records(view, topic.name, topic_id, 0, partitions)
     result = CreateTopicsResponse.CreatableTopicResult(name=topic.name, topic_id=topic_id, error_message=None)
     if response_configs is not None:
         result.num_partitions, result.replication_factor = len(partitions), len(partitions[0].replicas)
@@ -265,12 +267,14 @@ def _new_partition(view: ControllerView, replicas: Sequence[int]) -> PartitionRe
 
 
 def _partition_records(
-    view: ControllerView, topic_id: Uuid, first_index: int, partitions: Sequence[PartitionRegistration]
+    view: ControllerView, name: str, topic_id: Uuid, first_index: int, partitions: Sequence[PartitionRegistration]
 ) -> Steps[list[VersionedRecord]]:
     features = view.image.features
     version, elr_enabled = features.metadata_version, features.is_elr_enabled
     records: list[VersionedRecord] = []
-    for index, partition in enumerate(partitions, first_index):
+    leader_epoch = view.image.topics.first_leader_epoch(name)
+    for index, placed in enumerate(partitions, first_index):
+        partition = replace(placed, leader_epoch=leader_epoch)
         records.append(partition.to_record(topic_id, index, version, elr_enabled=elr_enabled))
         yield
     return records
@@ -434,4 +438,4 @@ def _create_partitions(
             check_manual_replicas(view, assignment.broker_ids, replication_factor)
             partitions.append(_manual_partition(view, index, assignment.broker_ids))
             yield
-    return (yield from _partition_records(view, topic.id, present, partitions))
+    return (yield from _partition_records(view, topic.name, topic.id, present, partitions))

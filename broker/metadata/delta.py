@@ -30,6 +30,7 @@ from broker.metadata.image import (
 from broker.metadata.part_deltas import ClientQuotasDelta, ClusterDelta, ConfigsDelta, FeaturesDelta, MapDelta
 from broker.metadata.registrations import BrokerRegistration, ControllerRegistration
 from broker.metadata.topics_delta import TopicsDelta
+from protocol.extensions.tags import Tag, decode_tag
 from protocol.features import MetadataVersion
 from protocol.ids import Uuid
 from protocol.metadata.brokers import (
@@ -297,9 +298,13 @@ def _remove_delegation_token(delta: MetadataDelta, record: RemoveDelegationToken
     delta.delegation_tokens().put(record.token_id, None)
 
 
-def _nothing(delta: MetadataDelta, record: NoOpRecord | ZkMigrationStateRecord) -> None:
-    """Changes nothing. NoOpRecord only moves the offset; ZkMigrationStateRecord is a left-over of a migration that is
-    over."""
+def _no_op(delta: MetadataDelta, record: NoOpRecord) -> None:
+    if (epochs := decode_tag(record, Tag.DELETED_TOPICS, dict[str, int])) is not None:
+        delta.topics().replace_deleted_epochs(epochs)
+
+
+def _nothing(delta: MetadataDelta, record: ZkMigrationStateRecord) -> None:
+    """The record is a left-over of a migration that is over."""
 
 
 _REPLAY: Final[Mapping[type[Message], Callable[[MetadataDelta, Any], None]]] = {
@@ -325,6 +330,6 @@ _REPLAY: Final[Mapping[type[Message], Callable[[MetadataDelta, Any], None]]] = {
     RemoveUserScramCredentialRecord: _remove_scram,
     DelegationTokenRecord: _delegation_token,
     RemoveDelegationTokenRecord: _remove_delegation_token,
-    NoOpRecord: _nothing,
+    NoOpRecord: _no_op,
     ZkMigrationStateRecord: _nothing,
 }

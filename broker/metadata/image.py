@@ -109,6 +109,14 @@ class TopicImage(msgspec.Struct, frozen=True, gc=False):
 class TopicsImage(msgspec.Struct, frozen=True):
     by_name: Mapping[str, TopicImage] = {}
     by_id: Mapping[Uuid, TopicImage] = {}
+    deleted_epochs: Mapping[str, int] = {}
+    """The highest leader epoch of each recently deleted topic, oldest deletion first."""
+
+    def first_leader_epoch(self, name: str) -> int:
+        """Returns the leader epoch of a new partition. Running clients remember epochs by topic name. If the epoch
+        started at 0 again, as in Apache Kafka, librdkafka would ignore the metadata as outdated. A higher one also
+        makes consumers validate their old positions (KIP-320), which moves them to the start of the new log."""
+        return self.deleted_epochs.get(name, -1) + 1
 
     def partition(self, topic_id: Uuid, partition_id: int) -> PartitionRegistration | None:
         topic = self.by_id.get(topic_id)

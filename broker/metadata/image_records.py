@@ -8,11 +8,13 @@ Counterpart: the write methods of MetadataImage's parts.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from broker.metadata.image import NO_PRODUCER_ID, DelegationToken, MetadataImage
+from protocol.extensions.tags import Tag, encode_tag
 from protocol.features import METADATA_VERSION
 from protocol.metadata.configs import ClientQuotaRecord, ConfigRecord, FeatureLevelRecord
+from protocol.metadata.log import NoOpRecord
 from protocol.metadata.producer_ids import ProducerIdsRecord
 from protocol.metadata.security import AccessControlEntryRecord, DelegationTokenRecord, UserScramCredentialRecord
 from protocol.metadata.topics import TopicRecord
@@ -58,6 +60,15 @@ def _topics(image: MetadataImage) -> Iterator[VersionedRecord]:
         yield TopicRecord(name=topic.name, topic_id=topic.id), 0
         for partition_id, partition in topic.partitions.items():
             yield partition.to_record(topic.id, partition_id, metadata_version, elr_enabled=elr_enabled)
+    if image.topics.deleted_epochs:
+        yield deleted_epochs_record(image.topics.deleted_epochs)
+
+
+def deleted_epochs_record(epochs: Mapping[str, int]) -> VersionedRecord:
+    """Apache Kafka has no record for them, and ignores this one."""
+    record = NoOpRecord()
+    encode_tag(record, Tag.DELETED_TOPICS, epochs)
+    return record, 0
 
 
 def _configs(image: MetadataImage) -> Iterator[VersionedRecord]:

@@ -8,8 +8,8 @@ Counterpart: TopicsDelta, TopicDelta, LocalReplicaChanges.
 
 from __future__ import annotations
 
-from collections.abc import Generator, Iterator
-from typing import NamedTuple
+from collections.abc import Generator, Iterator, Mapping
+from typing import Final, NamedTuple
 
 from broker.metadata.image import TopicImage, TopicsImage
 from broker.metadata.partitions import PartitionRegistration
@@ -21,6 +21,9 @@ from protocol.metadata.topics import (
     RemoveTopicRecord,
     TopicRecord,
 )
+
+DELETED_TOPICS_MAX: Final = 10_000
+"""As many as one request can delete. Beyond this, the leader epoch of the oldest is forgotten."""
 
 
 class PartitionInfo(NamedTuple):
@@ -130,7 +133,7 @@ class TopicDelta:
 
 
 class TopicsDelta:
-    __slots__ = ("_created", "_removed", "changed", "deleted_topic_ids", "image")
+    __slots__ = ("_created", "_deleted_epochs", "_removed", "changed", "deleted_topic_ids", "image")
 
     def __init__(self, image: TopicsImage) -> None:
         self.image = image
@@ -138,6 +141,7 @@ class TopicsDelta:
         self.deleted_topic_ids: dict[Uuid, None] = {}  # This is a set that keeps its order.
         self._created: dict[str, Uuid] = {}
         self._removed: set[Uuid] = set()
+        self._deleted_epochs: dict[str, int] | None = None
 
     def has_removed(self, topic_id: Uuid, partition: int, broker_id: int) -> bool:
         """Whether a record has removed this replica or its topic, even one that the base image does not have."""
@@ -169,12 +173,24 @@ class TopicsDelta:
             self.deleted_topic_ids[topic_id] = None
         elif changed is None:
             raise ValueError(f"removal of an unknown topic with id {topic_id.hex()}")
-        if changed is not None:
-            if self._created.get(changed.name) == topic_id:
-                del self._created[changed.name]
-            return changed.name
-        assert base is not None
-        return base.name
+        topic = base if changed is None else changed.apply()
+        assert topic is not None
+        if self._created.get(topic.name) == topic_id:
+            del self._created[topic.name]
+        self._remember_epoch(topic)
+        return topic.name
+
+    def _remember_epoch(self, topic: TopicImage) -> None:
+        if self._deleted_epochs is None:
+            self._deleted_epochs = dict(self.image.deleted_epochs)
+        epochs = self._deleted_epochs
+        earlier = epochs.pop(topic.name, 0)
+        epochs[topic.name] = max([earlier, *(each.leader_epoch for each in topic.partitions.values())])
+        if len(epochs) > DELETED_TOPICS_MAX:
+            del epochs[next(iter(epochs))]
+
+    def replace_deleted_epochs(self, epochs: Mapping[str, int]) -> None:
+        self._deleted_epochs = dict(epochs)
 
     def replay_clear_elr(self, record: ClearElrRecord) -> None:
         if record.topic_name:
@@ -187,13 +203,15 @@ class TopicsDelta:
             self._topic(topic_id).clear_elr()
 
     def finish_snapshot(self) -> None:
+        if self._deleted_epochs is None and self.image.deleted_epochs:
+            self._deleted_epochs = {}
         for topic_id in self.image.by_id:
             if topic_id not in self.changed:
                 self.deleted_topic_ids[topic_id] = None
 
     def apply(self) -> Generator[None, None, TopicsImage]:
         """Makes the image after the changes, yielding after each topic."""
-        if not self.changed and not self.deleted_topic_ids:
+        if not self.changed and not self.deleted_topic_ids and self._deleted_epochs is None:
             return self.image
         by_id, by_name = dict(self.image.by_id), dict(self.image.by_name)
         for topic_id in self.deleted_topic_ids:
@@ -204,7 +222,8 @@ class TopicsDelta:
             by_id[topic_id] = topic
             by_name[topic.name] = topic
             yield
-        return TopicsImage(by_name, by_id)
+        epochs = self.image.deleted_epochs if self._deleted_epochs is None else dict(self._deleted_epochs)
+        return TopicsImage(by_name, by_id, epochs)
 
     def local_changes(self, broker_id: int) -> LocalReplicaChanges:
         changes = LocalReplicaChanges()

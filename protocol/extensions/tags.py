@@ -23,6 +23,7 @@ class Tag(IntEnum):
     TRANSACTION_CALL = 10_006
     LAST_COMMIT = 10_007
     KNOWN_VOTERS = 10_008
+    DELETED_TOPICS = 10_009
 
 
 def set_tag(message: Message, tag: Tag, value: bytes = b"") -> None:

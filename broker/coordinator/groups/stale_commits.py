@@ -6,7 +6,8 @@ topic instead. Storing nothing would make a member with `auto.offset.reset=lates
 Apache Kafka stores stale commits as they are, and the group skips records.
 
 A rebalance ends such a generation, but only once all its deleted topics exist again: while a subscribed topic is
-unknown, kafka-go and Sarama cannot complete one, and would stop reading their other topics too.
+unknown, kafka-go and Sarama cannot complete one, and would stop reading their other topics too. It also waits
+for a group's first commit if it would only cost the members their positions in other topics.
 
 A member need not commit before that rebalance, so the next generation also reads a missing offset as the new topic's
 start. Nothing is stored for it: a group that never commits would return there at every restart.
@@ -69,6 +70,8 @@ class StaleCommits:
         """The last epoch in which members may have read each deleted topic. A new group of the same id has none."""
         self._recent: set[str] = set()
         """The groups with a deletion within DEFAULT_START_MS."""
+        self._without_commits: set[str] = set()
+        """The groups that had no offsets at the deletion, and have committed none since."""
 
     def finish_loading(self) -> Iterator[None]:
         """Finds the deletions that an earlier coordinator saw: topics that are assigned, and do not exist."""
@@ -78,9 +81,11 @@ class StaleCommits:
             yield
 
     def on_topics_deleted(self, names: Collection[str]) -> None:
+        """Call this before their offsets are removed."""
         for group_id, (group, _) in list(self.by_group.items()):
             if group.is_empty:
                 del self.by_group[group_id]
+                self._without_commits.discard(group_id)
         for classic in self._classic.groups.values():
             self._note(classic, classic.generation_id, classic.subscribed_topics or (), names)
         for consumer in self._consumer.groups.values():
@@ -94,6 +99,10 @@ class StaleCommits:
         deleted = [name for name in names if name in used]
         if group.is_empty or not deleted:
             return
+        if group.group_id in self._store.committed.by_group:
+            self._without_commits.discard(group.group_id)
+        elif not self._find_stale_topics(group, group.group_id, epoch):  # Else an earlier deletion may have taken them.
+            self._without_commits.add(group.group_id)
         known, epochs = self.by_group.get(group.group_id, (None, {}))
         if known is not group or len(epochs) > TOPICS_PER_GROUP_MAX:
             epochs = {}
@@ -123,7 +132,22 @@ class StaleCommits:
         if group is None or group.state not in (GroupState.STABLE, GroupState.COMPLETING_REBALANCE):
             return False
         stale = self._find_stale_topics(group, group_id, group.generation_id)
-        return bool(stale) and all(self._topics.id_of(name) is not None for name in stale)
+        if not stale or any(self._topics.id_of(name) is None for name in stale):
+            return False
+        return not (self._would_lose_positions(group, stale) and self._finds_new_starts(group, stale))
+
+    def _would_lose_positions(self, group: ClassicGroup, stale: set[str]) -> bool:
+        """Whether a rebalance would return the group's other topics to `auto.offset.reset`."""
+        return group.group_id in self._without_commits and not stale.issuperset(group.subscribed_topics or ())
+
+    def _finds_new_starts(self, group: ClassicGroup, stale: set[str]) -> bool:
+        """Whether the members notice the new topics by their leader epochs, which not every controller raises."""
+        image = self._topics.image
+        return group.validates_positions and all(
+            0 < image.first_leader_epoch(name) <= partition.leader_epoch
+            for name in stale
+            for partition in image.by_name[name].partitions.values()
+        )
 
     def _rebalance(self, group_id: str, now_ms: int) -> CoordinatorResult[None]:
         if not self._is_rebalance_due(group_id):
@@ -165,6 +189,9 @@ class StaleCommits:
         stale = self._find_stale_topics(group, request.group_id, request.generation_id_or_member_epoch)
         if not stale:
             return request
+        if request.group_id in self._without_commits:
+            self._without_commits.remove(request.group_id)
+            self.schedule_rebalances()
         topics = [self._rewind(request.group_id, topic) if topic.name in stale else topic for topic in request.topics]
         return replace(request, topics=topics)
 

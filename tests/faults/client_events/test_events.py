@@ -19,7 +19,10 @@ STALL_S = 120
 SHORT = {("delete_topic", "off"), ("replace_topic", "on"), ("restart_in_turn", "on"), ("kill_one", "off")}
 ALL_CELLS = [(role, name) for role in ("producer", "consumer") for name in NAMES]
 BETTER_THAN_KAFKA = {
-    "a topic is replaced by a longer one": [("consumer, new", "kafka-go")],
+    "a topic is replaced by a longer one": [
+        ("consumer, new", name) for name in ("Java", "librdkafka", "kafka-python", "kafka-go")
+    ],
+    "the deleted topic is created again": [("consumer, new", "librdkafka")],
     "power failure of all nodes": ALL_CELLS,
     "power failure, and the logs grow again": ALL_CELLS,
 }

@@ -4,7 +4,7 @@ import time
 from contextlib import ExitStack, closing
 
 import pytest
-from confluent_kafka import Consumer, Producer
+from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from tests.support.node import running_node
@@ -55,3 +55,44 @@ def test_a_rebalance_during_the_reset_to_the_end_skips_nothing(tmp_path, protoco
             write_and_read(value)
         wait_until(lambda: write_and_read(b"last") and all(new[0] in values for values in read.values()))
         assert [set(new) - values for values in read.values()] == [set()] * GROUPS
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("strategy", ["range", "cooperative-sticky", "assign"])
+def test_a_consumer_without_commits_reads_every_record_once_after_a_restart_and_a_new_topic(tmp_path, strategy):
+    """The restart raises the old leader epoch. A rebalance would make the consumer read `other` again."""
+    with running_node(tmp_path, {"auto.create.topics.enable": "false"}) as node:
+        settings, written, read = {"bootstrap.servers": node.bootstrap}, [], []
+        admin, topics = AdminClient(settings), ["events", "other"]
+
+        def has_read_all():
+            read.extend(each.value() for each in consumer.consume(1000, 0.1) if not each.error())
+            return set(read) == set(written)
+
+        def write_and_read(count):
+            producer = Producer(settings)
+            for topic in topics * count:
+                written.append(b"%d" % len(written))
+                producer.produce(topic, written[-1])
+            assert not producer.flush(30)
+            wait_until(has_read_all)
+
+        for future in admin.create_topics([NewTopic(name, 1) for name in topics]).values():
+            future.result(30)
+        node.stop()
+        node.start()
+        admin = AdminClient(settings)
+        group = {"group.id": "group", "enable.auto.commit": False, "auto.offset.reset": "earliest"}
+        if strategy != "assign":
+            group |= {"partition.assignment.strategy": strategy, "heartbeat.interval.ms": 100}
+        with closing(Consumer(settings | group)) as consumer:
+            if strategy == "assign":
+                consumer.assign([TopicPartition(name, 0) for name in topics])
+            else:
+                consumer.subscribe(topics)
+            write_and_read(10)
+            admin.delete_topics(["events"])["events"].result(30)
+            admin.create_topics([NewTopic("events", 1)])["events"].result(30)
+            for _ in range(3):
+                write_and_read(NEW_RECORDS)
+        assert len(read) == len(written)

@@ -27,6 +27,7 @@ from broker.coordinator.groups.classic.members import (
     Protocols,
     SyncReply,
     subscribed_topics,
+    validates_positions,
 )
 from broker.coordinator.groups.group import GroupType, MemberIdentity
 from protocol.coordinator.group import GroupMetadataKey, GroupMetadataValue
@@ -177,6 +178,11 @@ class ClassicGroup:
         if self.subscribed_topics is None:
             return self.is_consumer_group
         return topic in self.subscribed_topics
+
+    @property
+    def validates_positions(self) -> bool:
+        """Whether all members notice by themselves that a log was truncated or replaced."""
+        return all(validates_positions(each.metadata(self.protocol_name or "")) for each in self.members.values())
 
     @property
     def may_expire(self) -> bool:

@@ -100,6 +100,12 @@ class ClassicMember:
         )
 
 
+def validates_positions(metadata: bytes | None) -> bool:
+    """Whether the consumer checks its positions against leader epochs (KIP-320). No field says so, but the clients that
+    send version 3 of the subscription do: Java, librdkafka and franz-go. Sarama sends up to version 2, and does not."""
+    return metadata is not None and len(metadata) >= _VERSION.size and _VERSION.unpack_from(metadata)[0] >= 3
+
+
 def subscribed_topics(metadata: Iterable[bytes | None]) -> frozenset[str] | None:
     """Returns the topics of all members, or None if the metadata of one of them cannot be read."""
     topics: set[str] = set()

@@ -12,9 +12,9 @@ from tests.unit.broker.coordinator.groups.consumer.member import Member
 from tests.unit.broker.coordinator.groups.test_deleted_topics import create_again, id_of
 
 
-def join(bench, *topics, member_id=None):
+def join(bench, *topics, member_id=None, version=0):
     """Returns the id and generation of a member that is assigned the existing ones of its topics."""
-    protocols = consumer(*topics)
+    protocols = consumer(*topics, version=version)
     joining = (
         bench.join(member_id=member_id, protocols=protocols) if member_id else bench.join_known(protocols=protocols)[1]
     )
@@ -34,8 +34,8 @@ def delete(bench, name):
     bench.time.pass_ms(0)
 
 
-def create(bench, name):
-    bench.create_topic(name)
+def create(bench, name, leader_epoch=1):
+    bench.create_topic(name, leader_epoch=leader_epoch)
     bench.coordinator.on_topics_created(bench.image.offset)
     bench.time.pass_ms(0)
 
@@ -172,12 +172,36 @@ async def test_the_consumer_protocol_withholds_only_the_new_partitions_that_have
     bench.assert_log_says_the_same()
 
 
-@pytest.mark.parametrize("topics", [["t"], ["t", "u"]])
-async def test_a_group_without_offsets_gives_up_its_positions_in_the_deleted_topic_too(topics):
+@pytest.mark.parametrize(("topics", "version", "leader_epoch"), [("t", 3, 1), ("tu", 0, 1), ("tu", 2, 1), ("tu", 3, 0)])
+async def test_a_group_without_offsets_gives_up_its_positions_in_the_deleted_topic_too(topics, version, leader_epoch):
     bench = await started()
-    member = join(bench, *topics)
+    member = join(bench, *topics, version=version)
     delete(bench, "t")
+    create(bench, "t", leader_epoch)
+    assert bench.heartbeat(*member) == ErrorCode.REBALANCE_IN_PROGRESS
+
+
+@pytest.mark.parametrize("fails_over", [False, True])
+async def test_members_that_validate_their_positions_keep_them_until_they_commit(fails_over):
+    bench = await started()
+    member = join(bench, "t", "u", version=3)
+    delete(bench, "t")
+    if fails_over:
+        await bench.fail_over()
     create(bench, "t")
+    assert bench.heartbeat(*member) == ErrorCode.NONE
+    bench.commit({T0: 10, U0: 3}, *member)
+    bench.time.pass_ms(0)
+    assert (bench.offsets(), bench.heartbeat(*member)) == ({T0: 0, U0: 3}, ErrorCode.REBALANCE_IN_PROGRESS)
+
+
+async def test_a_group_whose_offsets_went_with_an_earlier_deletion_rebalances():
+    bench = await started()
+    member = join(bench, "t", "u", "v", version=3)
+    bench.commit({T0: 9}, *member)
+    for change in (delete, create):
+        change(bench, "t")
+        change(bench, "v")
     assert bench.heartbeat(*member) == ErrorCode.REBALANCE_IN_PROGRESS
 
 
