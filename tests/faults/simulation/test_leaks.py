@@ -83,7 +83,8 @@ def count_cyclic_garbage() -> Counter[str]:
     return Counter(kind.__name__ for kind in kinds if kind.__module__.startswith(PACKAGES))
 
 
-def test_churn_leaves_nothing_behind():
+def test_churn_leaves_nothing_behind(monkeypatch):
+    monkeypatch.setattr("broker.metadata.topics_delta.DELETED_TOPICS_MAX", ROUNDS)  # The first run reaches this limit.
     cluster = VirtualCluster(1, SETTINGS)
     (machine,) = cluster.machines
 

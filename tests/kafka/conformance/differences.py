@@ -150,6 +150,26 @@ DIFFERENCES: tuple[Difference, ...] = (
         "Apache Kafka throws an exception and returns UNKNOWN_SERVER_ERROR.",
     ),
     Difference(
+        "DeleteRecords",
+        "",
+        r"^(4|5|8|12|13|21): ListOffsets v7.*\.(offset|timestamp|leader_epoch)$",
+        "The offset with the largest timestamp is never that of a trimmed record.",
+        "Apache Kafka can return an offset below the log start.",
+        kafka=is_(1, 1001, 0),
+        listed_under="ListOffsets",
+    ),
+    # The first case recreates __transaction_state, whose leader epoch is the coordinator epoch in the others.
+    Difference(
+        "every API",
+        "made_by_asking|(in|beside)_a_transaction|of_a_fenced_producer|transactions_side_by_side",
+        r"(Metadata .*\.leader_epoch|\.coordinator_epoch|Fetch .*\.value)$",
+        "The leader epochs of a recreated topic start above those of the deleted one.",
+        "Apache Kafka starts at 0, and [running consumers](compatibility.md#committed-offsets) stall or skip records.",
+        kafka=is_(0, bytes(6)),
+        here=is_(1, bytes(5) + b"\1"),
+        listed_under="Metadata",
+    ),
+    Difference(
         "ListOffsets",
         "isolation",
         r"^(9|1\d): ",

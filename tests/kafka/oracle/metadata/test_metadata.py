@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from broker.controller.partition_change import ElectionType, PartitionChange
 from broker.metadata.image import EMPTY_IMAGE, MetadataImage
-from broker.metadata.image_records import VersionedRecord, image_records
+from broker.metadata.image_records import VersionedRecord, deleted_epochs_record, image_records
 from protocol.metadata.security import RemoveUserScramCredentialRecord
 from protocol.metadata.serde import decode_record, encode_record
 from protocol.metadata.topics import PartitionChangeRecord, PartitionRecord
@@ -92,9 +92,17 @@ def test_kafka_builds_the_same_image_from_a_log() -> None:
     for history, answer in zip(histories, ask("image", questions), strict=True):
         theirs = [from_text(text) for text in answer.split()]
         ours = replayed(EMPTY_IMAGE, history)
+        ours = replayed(ours, [deleted_epochs_record({})])  # Kafka remembers nothing of deleted topics.
         assert content(replayed(EMPTY_IMAGE, theirs)) == content(ours)
         # And in the same versions of records, so either can read the other's snapshots.
         assert sorted(_kinds(theirs)) == sorted(_kinds(list(image_records(ours))))
+
+
+def test_kafka_ignores_the_epochs_of_deleted_topics() -> None:
+    records = list(image_records(view_of(*cluster(1)).image))
+    histories = records, [*records, deleted_epochs_record({"t": 7})]
+    plain, extended = ask("image", [" ".join(map(to_text, each)) for each in histories])
+    assert plain == extended
 
 
 def _kinds(records: Sequence[VersionedRecord]) -> list[tuple[str, int]]:
