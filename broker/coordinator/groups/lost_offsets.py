@@ -100,8 +100,8 @@ class LostOffsets:
             return
         if any(self._topics.id_of(each) is None for each in group.subscribed_topics or ()):
             return  # Some clients would assign nothing (stale_commits.py).
-        if group.group_id not in self._store.committed.by_group and group.validates_positions:
-            return  # A rebalance would replace their corrected positions with auto.offset.reset.
+        if group.validates_positions and not self._classic.rebalances.has_all_offsets(group):
+            return  # They correct their own positions, and a rebalance would replace some with auto.offset.reset.
         if self._old_generations.get(group.group_id, ())[:2] != (group, group.generation_id):
             self._old_generations[group.group_id] = group, group.generation_id, since_ms
         self._timers.schedule(("lost-records", group.group_id), 0, partial(self._rebalance, group))

@@ -44,7 +44,7 @@ class ClassicRebalancer:
     _settings: GroupSettings
     _timers: ShardTimers
     _counters: GroupCounters
-    _has_all_offsets: Callable[[ClassicGroup], bool]
+    has_all_offsets: Callable[[ClassicGroup], bool]
 
     # ---- sessions
 
@@ -98,7 +98,7 @@ class ClassicRebalancer:
     def _complete_join_if_all_joined(self, group: ClassicGroup, now_ms: int) -> CoordinatorResult[None]:
         if group.state is not GroupState.PREPARING_REBALANCE or not group.has_all_members_joined:
             return NOTHING
-        if not (group.awaits_resets and group.members and self._has_all_offsets(group)):
+        if not (group.awaits_resets and group.members and self.has_all_offsets(group)):
             return self._complete_join(group, now_ms)
         self._timers.schedule(_resets_key(group.group_id), RESET_WAIT_MS, partial(self._end_reset_wait, group.group_id))
         return NOTHING

@@ -12,16 +12,17 @@ from tests.unit.broker.coordinator.groups.test_stale_commits import join
 @pytest.mark.parametrize(
     ("version", "commits", "expected"),
     [
-        (3, False, ErrorCode.NONE),
-        (3, True, ErrorCode.REBALANCE_IN_PROGRESS),
-        (2, False, ErrorCode.REBALANCE_IN_PROGRESS),
+        (3, 0, ErrorCode.NONE),
+        (3, 2, ErrorCode.NONE),
+        (3, 3, ErrorCode.REBALANCE_IN_PROGRESS),
+        (2, 0, ErrorCode.REBALANCE_IN_PROGRESS),
     ],
 )
-async def test_members_without_offsets_keep_the_positions_that_they_validate(version, commits, expected):
+async def test_members_that_lack_an_offset_keep_the_positions_that_they_validate(version, commits, expected):
     bench = await started()
     member = join(bench, "t", version=version)
-    if commits:
-        bench.commit({T0: 9}, *member)
+    for index in range(commits):
+        bench.commit({("t", index): 9}, *member)
     bench.losses.by_topic["t"] = {0: (Loss(leader_epoch=1, end_offset=5, time_ms=bench.time.wall_ms()),)}
     for listener in bench.losses.listeners:
         listener({TopicPartition(*T0)})
