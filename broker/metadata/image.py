@@ -118,6 +118,11 @@ class TopicsImage(msgspec.Struct, frozen=True):
         makes consumers validate their old positions (KIP-320), which moves them to the start of the new log."""
         return self.deleted_epochs.get(name, -1) + 1
 
+    def has_raised_epochs(self, name: str) -> bool:
+        """Whether the topic exists again, above its old epochs. Another program's controller starts it at 0."""
+        topic, first = self.by_name.get(name), self.first_leader_epoch(name)
+        return topic is not None and all(0 < first <= each.leader_epoch for each in topic.partitions.values())
+
     def partition(self, topic_id: Uuid, partition_id: int) -> PartitionRegistration | None:
         topic = self.by_id.get(topic_id)
         return None if topic is None else topic.partitions.get(partition_id)

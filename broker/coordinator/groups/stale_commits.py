@@ -6,11 +6,11 @@ topic instead. Storing nothing would make a member with `auto.offset.reset=lates
 Apache Kafka stores stale commits as they are, and the group skips records.
 
 A rebalance ends such a generation, but only once all its deleted topics exist again: while a subscribed topic is
-unknown, kafka-go and Sarama cannot complete one, and would stop reading their other topics too. It also waits
-for a group's first commit if it would only cost the members their positions in other topics.
+unknown, kafka-go and Sarama cannot complete one, and would stop reading their other topics too. There is none if
+it would only cost the members their positions in other topics. Then a commit's leader epoch says whether it is stale.
 
-A member need not commit before that rebalance, so the next generation also reads a missing offset as the new topic's
-start. Nothing is stored for it: a group that never commits would return there at every restart.
+A member need not commit before that rebalance, so the first generation that asks reads a missing offset as the new
+topic's start. Nothing is stored for it: a group that never commits would return there at every restart.
 """
 
 from __future__ import annotations
@@ -24,12 +24,14 @@ from msgspec.structs import replace
 
 from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
 from broker.coordinator.groups.classic.rebalances import RESET_WAIT_MS
+from broker.coordinator.groups.lost_offsets import NO_EPOCH
 from broker.coordinator.groups.offsets import is_valid_for
 from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers
 from protocol.errors import DecodeError
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment
 from protocol.messages.offset_commit import OffsetCommitRequest
 from protocol.messages.offset_fetch import OffsetFetchResponse
+from protocol.messages.txn_offset_commit import TxnOffsetCommitRequest
 from protocol.versioned import decode_versioned
 
 if TYPE_CHECKING:
@@ -68,10 +70,10 @@ class StaleCommits:
         self._timers = timers
         self.by_group: dict[str, tuple[Group, dict[str, int]]] = {}
         """The last epoch in which members may have read each deleted topic. A new group of the same id has none."""
-        self._recent: set[str] = set()
-        """The groups with a deletion within DEFAULT_START_MS."""
+        self._recent: dict[str, dict[str, int | None]] = {}
+        """The deletions within DEFAULT_START_MS by group, with the first epoch that read the new topic's offsets."""
         self._without_commits: set[str] = set()
-        """The groups that had no offsets at the deletion, and have committed none since."""
+        """The groups that had no offsets at the deletion, and committed none before the creation."""
 
     def finish_loading(self) -> Iterator[None]:
         """Finds the deletions that an earlier coordinator saw: topics that are assigned, and do not exist."""
@@ -80,12 +82,15 @@ class StaleCommits:
                 self._note(group, group.generation_id, _read_assigned_topics(group), missing)
             yield
 
-    def on_topics_deleted(self, names: Collection[str]) -> None:
-        """Call this before their offsets are removed."""
+    def _forget_empty_groups(self) -> None:
         for group_id, (group, _) in list(self.by_group.items()):
             if group.is_empty:
                 del self.by_group[group_id]
+                self._recent.pop(group_id, None)
                 self._without_commits.discard(group_id)
+
+    def on_topics_deleted(self, names: Collection[str]) -> None:
+        """Call this before their offsets are removed."""
         for classic in self._classic.groups.values():
             self._note(classic, classic.generation_id, classic.subscribed_topics or (), names)
         for consumer in self._consumer.groups.values():
@@ -106,14 +111,15 @@ class StaleCommits:
         known, epochs = self.by_group.get(group.group_id, (None, {}))
         if known is not group or len(epochs) > TOPICS_PER_GROUP_MAX:
             epochs = {}
+            self._recent.pop(group.group_id, None)
         self.by_group[group.group_id] = group, epochs | dict.fromkeys(deleted, epoch)
-        self._recent.add(group.group_id)
+        self._recent.setdefault(group.group_id, {}).update(dict.fromkeys(deleted))
         self._timers.schedule(
             ("deleted-topic", group.group_id), DEFAULT_START_MS, partial(self._expire, group.group_id)
         )
 
     def _expire(self, group_id: str, now_ms: int) -> CoordinatorResult[None]:
-        self._recent.discard(group_id)
+        self._recent.pop(group_id, None)
         return NOTHING
 
     def _find_stale_topics(self, group: Group | None, group_id: str, epoch: int) -> set[str]:
@@ -124,6 +130,7 @@ class StaleCommits:
     # ---- rebalances
 
     def schedule_rebalances(self) -> None:
+        self._forget_empty_groups()
         for group_id in filter(self._is_rebalance_due, self.by_group):
             self._timers.schedule(("recreated-topic", group_id), 0, partial(self._rebalance, group_id))
 
@@ -134,20 +141,14 @@ class StaleCommits:
         stale = self._find_stale_topics(group, group_id, group.generation_id)
         if not stale or any(self._topics.id_of(name) is None for name in stale):
             return False
-        return not (self._would_lose_positions(group, stale) and self._finds_new_starts(group, stale))
+        return not self._keeps_positions(group, stale)
 
-    def _would_lose_positions(self, group: ClassicGroup, stale: set[str]) -> bool:
-        """Whether a rebalance would return the group's other topics to `auto.offset.reset`."""
-        return group.group_id in self._without_commits and not stale.issuperset(group.subscribed_topics or ())
-
-    def _finds_new_starts(self, group: ClassicGroup, stale: set[str]) -> bool:
-        """Whether the members notice the new topics by their leader epochs, which not every controller raises."""
-        image = self._topics.image
-        return group.validates_positions and all(
-            0 < image.first_leader_epoch(name) <= partition.leader_epoch
-            for name in stale
-            for partition in image.by_name[name].partitions.values()
-        )
+    def _keeps_positions(self, group: ClassicGroup, stale: set[str]) -> bool:
+        """Whether the members find the new topics' starts by themselves, while a rebalance would return their other
+        topics to `auto.offset.reset`."""
+        if group.group_id not in self._without_commits or stale.issuperset(group.subscribed_topics or ()):
+            return False
+        return group.validates_positions and all(map(self._topics.image.has_raised_epochs, stale))
 
     def _rebalance(self, group_id: str, now_ms: int) -> CoordinatorResult[None]:
         if not self._is_rebalance_due(group_id):
@@ -175,12 +176,15 @@ class StaleCommits:
 
     def fill_missing_offsets(self, group_id: str, topics: Iterable[FetchedTopic]) -> None:
         group = self._classic.groups.get(group_id) or self._consumer.groups.get(group_id)
-        if group is None or group.is_empty or group_id not in self._recent:
+        known, _ = self.by_group.get(group_id, (None, {}))
+        if group is None or group is not known or group.is_empty or not (recent := self._recent.get(group_id)):
             return
         epoch = group.generation_id if isinstance(group, ClassicGroup) else group.epoch
-        names = self._find_stale_topics(group, group_id, epoch - 1) - self._find_stale_topics(group, group_id, epoch)
+        names = {name for name, first in recent.items() if first in (None, epoch)}
+        names -= self._find_stale_topics(group, group_id, epoch)
         for topic in topics:
             if topic.name in names and (created := self._topics.image.by_name.get(topic.name)) is not None:
+                recent[topic.name] = epoch
                 for each in topic.partitions:
                     if each.committed_offset < 0 and not each.error_code and each.partition_index in created.partitions:
                         each.committed_offset = 0
@@ -189,15 +193,30 @@ class StaleCommits:
         stale = self._find_stale_topics(group, request.group_id, request.generation_id_or_member_epoch)
         if not stale:
             return request
-        if request.group_id in self._without_commits:
-            self._without_commits.remove(request.group_id)
-            self.schedule_rebalances()
-        topics = [self._rewind(request.group_id, topic) if topic.name in stale else topic for topic in request.topics]
+        is_validated = isinstance(group, ClassicGroup) and self._keeps_positions(group, stale)
+        if not is_validated:
+            self._without_commits.discard(request.group_id)
+        topics = [
+            self._rewind(request.group_id, topic, is_validated) if topic.name in stale else topic
+            for topic in request.topics
+        ]
         return replace(request, topics=topics)
 
-    def _rewind(self, group_id: str, topic: CommittedTopic) -> CommittedTopic:
-        partitions = []
+    def drop_default_epochs(self, request: OffsetCommitRequest | TxnOffsetCommitRequest) -> None:
+        """Sarama and kafka-go send leader epoch 0 if they have none. In a recreated topic that epoch ends at offset 0,
+        so a Java consumer would return there."""
+        deleted = self._topics.image.deleted_epochs
+        for topic in request.topics if deleted else ():
+            for each in topic.partitions if topic.name in deleted else ():
+                if each.committed_leader_epoch == 0:
+                    each.committed_leader_epoch = NO_EPOCH
+
+    def _rewind(self, group_id: str, topic: CommittedTopic, is_validated: bool) -> CommittedTopic:
+        partitions, old_epochs = [], range(self._topics.image.first_leader_epoch(topic.name))
         for each in topic.partitions:
+            if is_validated and each.committed_leader_epoch not in old_epochs:
+                partitions.append(each)
+                continue
             partition = CommittedPartition(partition_index=each.partition_index, committed_offset=0)
             stored = self._store.committed.get(group_id, topic.name, each.partition_index)
             if stored is not None and stored.topic_id == self._topics.id_of(topic.name):

@@ -182,7 +182,7 @@ async def test_a_group_without_offsets_gives_up_its_positions_in_the_deleted_top
 
 
 @pytest.mark.parametrize("fails_over", [False, True])
-async def test_members_that_validate_their_positions_keep_them_until_they_commit(fails_over):
+async def test_members_that_validate_their_positions_keep_them_and_are_judged_by_leader_epoch(fails_over):
     bench = await started()
     member = join(bench, "t", "u", version=3)
     delete(bench, "t")
@@ -190,9 +190,21 @@ async def test_members_that_validate_their_positions_keep_them_until_they_commit
         await bench.fail_over()
     create(bench, "t")
     assert bench.heartbeat(*member) == ErrorCode.NONE
-    bench.commit({T0: 10, U0: 3}, *member)
-    bench.time.pass_ms(0)
-    assert (bench.offsets(), bench.heartbeat(*member)) == ({T0: 0, U0: 3}, ErrorCode.REBALANCE_IN_PROGRESS)
+    for offset, leader_epoch, stored in [(10, 0, 0), (4, 1, 4), (10, 0, 4), (6, -1, 6)]:
+        bench.commit({T0: offset}, *member, leader_epoch=leader_epoch, topic_id=id_of(bench))
+        bench.time.pass_ms(0)
+        assert (bench.offsets(), bench.heartbeat(*member)) == ({T0: stored}, ErrorCode.NONE)
+
+
+@pytest.mark.parametrize(("sent", "stored"), [(0, [-1, 0]), (1, [1, 1])])
+async def test_leader_epoch_zero_means_none_in_a_recreated_topic(sent, stored):
+    bench = await started()
+    delete(bench, "t")
+    create(bench, "t")
+    bench.commit({T0: 90, U0: 3}, leader_epoch=sent)
+    topics = now(bench.fetch({"t": [0], "u": [0]})).topics
+    assert [each.partitions[0].committed_leader_epoch for each in topics] == stored
+    bench.assert_log_says_the_same()
 
 
 async def test_a_group_whose_offsets_went_with_an_earlier_deletion_rebalances():
@@ -230,3 +242,16 @@ async def test_the_next_epoch_starts_the_new_topic_at_zero_for_a_limited_time():
         bench.time.pass_ms(DEFAULT_START_MS // 3)
         member.heartbeat()
         assert fetch_first_offsets(bench) == expected
+
+
+@pytest.mark.parametrize(("is_stopped", "expected"), [(False, 0), (True, -1)])
+async def test_a_group_that_rebalanced_meanwhile_starts_at_zero_too_unless_it_was_stopped(is_stopped, expected):
+    bench = await started()
+    member_id, _ = join(bench, "t", "u")
+    delete(bench, "t")
+    join(bench, "t", "u", member_id=member_id)
+    if is_stopped:
+        bench.leave((member_id, None))
+    create(bench, "t")
+    join(bench, "t", "u", member_id=None if is_stopped else member_id)
+    assert fetch_first_offsets(bench) == [expected, -1]
