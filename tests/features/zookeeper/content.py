@@ -24,7 +24,7 @@ from confluent_kafka.admin import (  # type: ignore[attr-defined]
 
 from tests.support.kafka_tools import KafkaTools
 from tests.support.librdkafka import DEADLINE_S, Read, group_consumer, produce, read_topics
-from tests.support.waiting import wait_until
+from tests.support.waiting import poll, wait_until
 
 TOPICS: Final = {"orders": 3, "compacted": 1, "settled": 2, "unfinished": 1}
 GROUPS: Final = {"billing": 40, "audit": 7}
@@ -164,6 +164,15 @@ def listed(bootstrap: str, tools: KafkaTools) -> dict[str, list[str]]:
         assert done.code == 0, f"{name}: {done.text}"
         found[name] = sorted(filter(None, _clean(done.out.splitlines())))
     return found
+
+
+def listed_by_kafka(bootstrap: str, tools: KafkaTools) -> dict[str, list[str]]:
+    """Soon after a start, the tool can succeed on old brokers and list no groups, although it did a moment before."""
+    return poll(
+        partial(listed, bootstrap, tools),
+        lambda found: {line.split()[0] for line in found["groups"]} >= GROUPS.keys(),
+        "the old brokers list all groups",
+    )
 
 
 def _clean(lines: list[str]) -> Iterator[str]:

@@ -96,7 +96,7 @@ def test_a_cluster_is_migrated_rolled_back_and_migrated_again(
 ) -> None:
     old.start_old()
     opened = content.fill(old.bootstrap, tools)
-    listed, records = content.listed(old.bootstrap, tools), content.records(old.bootstrap)
+    listed, records = content.listed_by_kafka(old.bootstrap, tools), content.records(old.bootstrap)
     refused = old.migrate("--out", str(tmp_path / "new"))
     assert refused.returncode == 1 and "the cluster runs" in refused.stderr
     old.stop_old()
@@ -129,12 +129,12 @@ def test_a_cluster_is_migrated_rolled_back_and_migrated_again(
     assert undone.returncode == 0, undone.stdout + undone.stderr
 
     old.start_old()
-    assert content.listed(old.bootstrap, tools) == listed
+    assert content.listed_by_kafka(old.bootstrap, tools) == listed
     assert content.records(old.bootstrap) == records
     assert content.committed(old.bootstrap) == {**content.GROUPS, "audit": 9}
     content.write_transactions(old.bootstrap, "settled", range(12, 18))
     produce(old.bootstrap, "orders", [b"with the old brokers"])
-    listed, records = content.listed(old.bootstrap, tools), content.records(old.bootstrap)
+    listed, records = content.listed_by_kafka(old.bootstrap, tools), content.records(old.bootstrap)
     old.stop_old()
 
     old.take_over(tmp_path / "again")
