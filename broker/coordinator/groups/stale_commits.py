@@ -104,14 +104,15 @@ class StaleCommits:
         deleted = [name for name in names if name in used]
         if group.is_empty or not deleted:
             return
-        if group.group_id in self._store.committed.by_group:
-            self._without_commits.discard(group.group_id)
-        elif not self._find_stale_topics(group, group.group_id, epoch):  # Else an earlier deletion may have taken them.
-            self._without_commits.add(group.group_id)
         known, epochs = self.by_group.get(group.group_id, (None, {}))
-        if known is not group or len(epochs) > TOPICS_PER_GROUP_MAX:
+        earlier = self._find_stale_topics(group, group.group_id, epoch)
+        if known is not group or len(epochs) > TOPICS_PER_GROUP_MAX or self._keeps_positions(group, earlier):
             epochs = {}
             self._recent.pop(group.group_id, None)
+        if group.group_id in self._store.committed.by_group:
+            self._without_commits.discard(group.group_id)
+        elif not earlier:  # Otherwise an earlier deletion may have taken its offsets.
+            self._without_commits.add(group.group_id)
         self.by_group[group.group_id] = group, epochs | dict.fromkeys(deleted, epoch)
         self._recent.setdefault(group.group_id, {}).update(dict.fromkeys(deleted))
         self._timers.schedule(
@@ -143,9 +144,11 @@ class StaleCommits:
             return False
         return not self._keeps_positions(group, stale)
 
-    def _keeps_positions(self, group: ClassicGroup, stale: set[str]) -> bool:
+    def _keeps_positions(self, group: Group | None, stale: set[str]) -> bool:
         """Whether the members find the new topics' starts by themselves, while a rebalance would return their other
         topics to `auto.offset.reset`."""
+        if not stale or not isinstance(group, ClassicGroup):
+            return False
         if group.group_id not in self._without_commits or stale.issuperset(group.subscribed_topics or ()):
             return False
         return group.validates_positions and all(map(self._topics.image.has_raised_epochs, stale))
@@ -193,7 +196,7 @@ class StaleCommits:
         stale = self._find_stale_topics(group, request.group_id, request.generation_id_or_member_epoch)
         if not stale:
             return request
-        is_validated = isinstance(group, ClassicGroup) and self._keeps_positions(group, stale)
+        is_validated = self._keeps_positions(group, stale)
         if not is_validated:
             self._without_commits.discard(request.group_id)
         topics = [

@@ -255,3 +255,13 @@ async def test_a_group_that_rebalanced_meanwhile_starts_at_zero_too_unless_it_wa
     create(bench, "t")
     join(bench, "t", "u", member_id=None if is_stopped else member_id)
     assert fetch_first_offsets(bench) == [expected, -1]
+
+
+async def test_a_later_deletion_does_not_make_validated_positions_stale_again():
+    bench = await started()
+    member = join(bench, "t", "u", version=3)
+    delete(bench, "t")
+    create(bench, "t")
+    delete(bench, "u")
+    bench.commit({T0: 4}, *member, leader_epoch=1, topic_id=id_of(bench))
+    assert bench.offsets() == {T0: 4}
