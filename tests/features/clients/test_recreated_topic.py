@@ -48,6 +48,8 @@ def test_a_rebalance_during_the_reset_to_the_end_skips_nothing(tmp_path, protoco
             time.sleep(HEARTBEAT_INTERVALS_S[protocol] / GROUPS - 0.05)
         wait_until(lambda: write_and_read(b"old"))
         wait_until(lambda: write_and_read(b"committed", "idle"))
+        for consumer in read:  # A group without offsets would not be rebalanced.
+            consumer.commit(offsets=consumer.position([TopicPartition("idle", 0)]), asynchronous=False)
         admin.delete_topics(["events"])["events"].result(30)
         producer = create("events")
         new = [b"%d" % number for number in range(NEW_RECORDS)]
