@@ -9,14 +9,15 @@ A rebalance ends such a generation, but only once all its deleted topics exist a
 unknown, kafka-go and Sarama cannot complete one, and would stop reading their other topics too. There is none if
 it would only cost the members their positions in other topics. Then a commit's leader epoch says whether it is stale.
 
-A member need not commit before that rebalance, so the first generation that asks reads a missing offset as the new
-topic's start. Nothing is stored for it: a group that never commits would return there at every restart.
+A member need not commit before that rebalance, so the first generation with the new topic reads a missing offset as
+its start. Nothing is stored for it: a group that never commits would return there at every restart.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
+from dataclasses import dataclass, field
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -54,6 +55,19 @@ CommittedTopic = OffsetCommitRequest.OffsetCommitRequestTopic
 CommittedPartition = OffsetCommitRequest.OffsetCommitRequestPartition
 
 
+@dataclass(slots=True)
+class _Deletions:
+    """The deleted topics of one group. A new group of the same id has none."""
+
+    group: ClassicGroup | ConsumerGroup
+    last_epochs: dict[str, int] = field(default_factory=dict)
+    """The last epoch in which members may have read each of them."""
+    recent: dict[str, int | None] = field(default_factory=dict)
+    """Those deleted within DEFAULT_START_MS, with the first epoch that read the new topic's offsets."""
+    has_commits: bool = False
+    """Whether the group had offsets at the deletion, or committed some before the creation."""
+
+
 class StaleCommits:
     def __init__(
         self,
@@ -68,12 +82,7 @@ class StaleCommits:
         self._store = store
         self._topics = topics
         self._timers = timers
-        self.by_group: dict[str, tuple[Group, dict[str, int]]] = {}
-        """The last epoch in which members may have read each deleted topic. A new group of the same id has none."""
-        self._recent: dict[str, dict[str, int | None]] = {}
-        """The deletions within DEFAULT_START_MS by group, with the first epoch that read the new topic's offsets."""
-        self._without_commits: set[str] = set()
-        """The groups that had no offsets at the deletion, and committed none before the creation."""
+        self.by_group: dict[str, _Deletions] = {}
 
     def finish_loading(self) -> Iterator[None]:
         """Finds the deletions that an earlier coordinator saw: topics that are assigned, and do not exist."""
@@ -81,13 +90,6 @@ class StaleCommits:
             if missing := [name for name in group.subscribed_topics or () if self._topics.id_of(name) is None]:
                 self._note(group, group.generation_id, _read_assigned_topics(group), missing)
             yield
-
-    def _forget_empty_groups(self) -> None:
-        for group_id, (group, _) in list(self.by_group.items()):
-            if group.is_empty:
-                del self.by_group[group_id]
-                self._recent.pop(group_id, None)
-                self._without_commits.discard(group_id)
 
     def on_topics_deleted(self, names: Collection[str]) -> None:
         """Call this before their offsets are removed."""
@@ -104,34 +106,34 @@ class StaleCommits:
         deleted = [name for name in names if name in used]
         if group.is_empty or not deleted:
             return
-        known, epochs = self.by_group.get(group.group_id, (None, {}))
-        earlier = self._find_stale_topics(group, group.group_id, epoch)
-        if known is not group or len(epochs) > TOPICS_PER_GROUP_MAX or self._keeps_positions(group, earlier):
-            epochs = {}
-            self._recent.pop(group.group_id, None)
-        if group.group_id in self._store.committed.by_group:
-            self._without_commits.discard(group.group_id)
-        elif not earlier:  # Otherwise an earlier deletion may have taken its offsets.
-            self._without_commits.add(group.group_id)
-        self.by_group[group.group_id] = group, epochs | dict.fromkeys(deleted, epoch)
-        self._recent.setdefault(group.group_id, {}).update(dict.fromkeys(deleted))
-        self._timers.schedule(
-            ("deleted-topic", group.group_id), DEFAULT_START_MS, partial(self._expire, group.group_id)
-        )
+        earlier = self._find_stale_topics(group, epoch)
+        known = self._find_deletions(group) or _Deletions(group)
+        if len(known.last_epochs) > TOPICS_PER_GROUP_MAX or self._keeps_positions(group, earlier):
+            known.last_epochs, known.recent = {}, {}
+        # An earlier deletion may have taken its offsets.
+        known.has_commits = group.group_id in self._store.committed.by_group or (known.has_commits and bool(earlier))
+        known.last_epochs |= dict.fromkeys(deleted, epoch)
+        known.recent |= dict.fromkeys(deleted)
+        self.by_group[group.group_id] = known
+        self._timers.schedule(("deleted-topic", group.group_id), DEFAULT_START_MS, partial(self._expire, known))
 
-    def _expire(self, group_id: str, now_ms: int) -> CoordinatorResult[None]:
-        self._recent.pop(group_id, None)
+    def _expire(self, known: _Deletions, now_ms: int) -> CoordinatorResult[None]:
+        known.recent.clear()
         return NOTHING
 
-    def _find_stale_topics(self, group: Group | None, group_id: str, epoch: int) -> set[str]:
+    def _find_deletions(self, group: Group | None) -> _Deletions | None:
+        known = None if group is None else self.by_group.get(group.group_id)
+        return known if known is not None and known.group is group else None
+
+    def _find_stale_topics(self, group: Group | None, epoch: int) -> set[str]:
         """Returns the topics whose positions a member in this epoch may have from before their deletion."""
-        known, epochs = self.by_group.get(group_id, (None, {}))
-        return {name for name, last in epochs.items() if 0 <= epoch <= last} if known is group else set()
+        known = self._find_deletions(group)
+        return {name for name, last in known.last_epochs.items() if 0 <= epoch <= last} if known else set()
 
     # ---- rebalances
 
     def schedule_rebalances(self) -> None:
-        self._forget_empty_groups()
+        self.by_group = {group_id: known for group_id, known in self.by_group.items() if not known.group.is_empty}
         for group_id in filter(self._is_rebalance_due, self.by_group):
             self._timers.schedule(("recreated-topic", group_id), 0, partial(self._rebalance, group_id))
 
@@ -139,7 +141,7 @@ class StaleCommits:
         group = self._classic.groups.get(group_id)
         if group is None or group.state not in (GroupState.STABLE, GroupState.COMPLETING_REBALANCE):
             return False
-        stale = self._find_stale_topics(group, group_id, group.generation_id)
+        stale = self._find_stale_topics(group, group.generation_id)
         if not stale or any(self._topics.id_of(name) is None for name in stale):
             return False
         return not self._keeps_positions(group, stale)
@@ -149,7 +151,7 @@ class StaleCommits:
         topics to `auto.offset.reset`."""
         if not stale or not isinstance(group, ClassicGroup):
             return False
-        if group.group_id not in self._without_commits or stale.issuperset(group.subscribed_topics or ()):
+        if self.by_group[group.group_id].has_commits or stale.issuperset(group.subscribed_topics or ()):
             return False
         return group.validates_positions and all(map(self._topics.image.has_raised_epochs, stale))
 
@@ -165,7 +167,7 @@ class StaleCommits:
         image = self._topics.image
         waits = {name: end for name, end in group.resetting_until_ms.items() if 0 < end - now_ms <= RESET_WAIT_MS}
         if any(topic_id not in image.by_id for topic_id in member.revoking):
-            waits |= dict.fromkeys(self._find_stale_topics(group, group.group_id, member.epoch), now_ms + RESET_WAIT_MS)
+            waits |= dict.fromkeys(self._find_stale_topics(group, member.epoch), now_ms + RESET_WAIT_MS)
         group.resetting_until_ms = waits
         topics = filter(None, map(image.by_name.get, waits))
         return {topic.id: self.find_committed(group.group_id, topic) for topic in topics}
@@ -173,32 +175,37 @@ class StaleCommits:
     def find_committed(self, group_id: str, topic: TopicImage) -> frozenset[int]:
         """Returns the partitions in which the group has an offset."""
         stored = ((index, self._store.committed.get(group_id, topic.name, index)) for index in topic.partitions)
-        return frozenset(index for index, each in stored if each is not None and is_valid_for(each.topic_id, topic.id))
+        return frozenset(
+            index
+            for index, each in stored
+            if each is not None and each.committed_offset >= 0 and is_valid_for(each.topic_id, topic.id)
+        )
 
     # ---- offsets
 
     def fill_missing_offsets(self, group_id: str, topics: Iterable[FetchedTopic]) -> None:
-        group = self._classic.groups.get(group_id) or self._consumer.groups.get(group_id)
-        known, _ = self.by_group.get(group_id, (None, {}))
-        if group is None or group is not known or group.is_empty or not (recent := self._recent.get(group_id)):
+        known = self._find_deletions(self._classic.groups.get(group_id) or self._consumer.groups.get(group_id))
+        if known is None or known.group.is_empty or not known.recent:
             return
+        group = known.group
         epoch = group.generation_id if isinstance(group, ClassicGroup) else group.epoch
-        names = {name for name, first in recent.items() if first in (None, epoch)}
-        names -= self._find_stale_topics(group, group_id, epoch)
+        names = {name for name, first in known.recent.items() if first in (None, epoch)}
+        names -= self._find_stale_topics(group, epoch)
         for topic in topics:
             if topic.name in names and (created := self._topics.image.by_name.get(topic.name)) is not None:
-                recent[topic.name] = epoch
+                if known.recent[topic.name] is None and _is_assigned(group, created):  # Otherwise a tool is asking.
+                    known.recent[topic.name] = epoch
                 for each in topic.partitions:
                     if each.committed_offset < 0 and not each.error_code and each.partition_index in created.partitions:
                         each.committed_offset = 0
 
     def replace_stale_offsets(self, group: Group | None, request: OffsetCommitRequest) -> OffsetCommitRequest:
-        stale = self._find_stale_topics(group, request.group_id, request.generation_id_or_member_epoch)
+        stale = self._find_stale_topics(group, request.generation_id_or_member_epoch)
         if not stale:
             return request
         is_validated = self._keeps_positions(group, stale)
         if not is_validated:
-            self._without_commits.discard(request.group_id)
+            self.by_group[request.group_id].has_commits = True
         topics = [
             self._rewind(request.group_id, topic, is_validated) if topic.name in stale else topic
             for topic in request.topics
@@ -229,6 +236,12 @@ class StaleCommits:
                 partition.committed_metadata = stored.metadata
             partitions.append(partition)
         return replace(topic, partitions=partitions)
+
+
+def _is_assigned(group: ClassicGroup | ConsumerGroup, topic: TopicImage) -> bool:
+    if isinstance(group, ClassicGroup):
+        return topic.name in _read_assigned_topics(group)
+    return any(topic.id in member.assigned for member in group.members.values())
 
 
 def _read_assigned_topics(group: ClassicGroup) -> set[str]:

@@ -265,3 +265,14 @@ async def test_a_later_deletion_does_not_make_validated_positions_stale_again():
     delete(bench, "u")
     bench.commit({T0: 4}, *member, leader_epoch=1, topic_id=id_of(bench))
     assert bench.offsets() == {T0: 4}
+
+
+async def test_a_tool_that_asks_before_the_members_does_not_change_where_they_start():
+    bench = await started()
+    member_id, _ = join(bench, "t", "u")
+    delete(bench, "t")
+    join(bench, "t", "u", member_id=member_id)
+    create(bench, "t")
+    fetch_first_offsets(bench)
+    join(bench, "t", "u", member_id=member_id)
+    assert fetch_first_offsets(bench) == [0, -1]
