@@ -6,6 +6,10 @@ is corrected whenever it is read, until a sweep has stored the correction.
 A consumer that survives the loss may commit an old position later. Its leader epoch shows that. Many clients send none,
 so a classic group also has to rebalance, which makes them read their offsets again, and the commits of its previous
 generation count as old. All this ends a day after the loss.
+
+A rebalance also returns partitions without a committed offset to `auto.offset.reset`, which would skip the records that
+arrived while the members were reconnecting. So a group that lacks an offset first gets time to read and commit those.
+It does not rebalance at all if it commits nothing, or if its members correct their own positions.
 """
 
 from __future__ import annotations
@@ -38,11 +42,14 @@ if TYPE_CHECKING:
 SWEEP_KEY: Final = ("move-offsets-back",)
 EXPIRY_KEY: Final = ("forget-losses",)
 RETRY_MS: Final = 1000
+COMMIT_WAIT_MAX_MS: Final = 30_000
+"""Members reconnect within their session timeout, but what they read during the wait, they read again afterwards."""
 OLD_POSITIONS_MAX: Final = 10_000
 """Beyond this the oldest is forgotten. Its next commit may then move back too, which skips no record."""
 POLL_INTERVAL_MS: Final = 300_000
 """A consumer outside a group commits within this time, by default. A later commit without a member is a tool's."""
 NO_EPOCH: Final = -1
+LATEST: Final = -1
 
 
 class LostOffsets:
@@ -96,18 +103,36 @@ class LostOffsets:
         self._schedule_sweep(0)
 
     def _end_generation(self, group: ClassicGroup, topics: Iterable[str], since_ms: int) -> None:
-        if group.is_empty or not any(map(group.is_subscribed_to, topics)):
+        if group.is_empty or not any(map(group.is_subscribed_to, topics)) or not self._can_rebalance(group):
             return
-        if any(self._topics.id_of(each) is None for each in group.subscribed_topics or ()):
-            return  # Some clients would assign nothing (stale_commits.py).
         if group.validates_positions and not self._classic.rebalances.has_all_offsets(group):
-            return  # They correct their own positions, and a rebalance would replace some with auto.offset.reset.
-        if self._old_generations.get(group.group_id, ())[:2] != (group, group.generation_id):
+            return
+        if not self._is_in_old_generation(group):
             self._old_generations[group.group_id] = group, group.generation_id, since_ms
-        self._timers.schedule(("lost-records", group.group_id), 0, partial(self._rebalance, group))
+        session_ms = max((each.session_timeout_ms for each in group.members.values()), default=0)
+        self._schedule_rebalance(group, wait_ms=min(session_ms, COMMIT_WAIT_MAX_MS))
 
-    def _rebalance(self, group: ClassicGroup, now_ms: int) -> CoordinatorResult[None]:
+    def _can_rebalance(self, group: ClassicGroup) -> bool:
+        """While a subscribed topic is missing, some clients would assign nothing (stale_commits.py)."""
+        return all(self._topics.id_of(each) is not None for each in group.subscribed_topics or ())
+
+    def _is_in_old_generation(self, group: ClassicGroup) -> bool:
+        return self._old_generations.get(group.group_id, ())[:2] == (group, group.generation_id)
+
+    def _schedule_rebalance(self, group: ClassicGroup, *, wait_ms: int, delay_ms: int = 0) -> None:
+        self._timers.schedule(("lost-records", group.group_id), delay_ms, partial(self._rebalance, group, wait_ms))
+
+    def _rebalance(self, group: ClassicGroup, wait_ms: int, now_ms: int) -> CoordinatorResult[None]:
+        if self._classic.groups.get(group.group_id) is not group or not self._is_in_old_generation(group):
+            return NOTHING
         if group.state not in (GroupState.STABLE, GroupState.COMPLETING_REBALANCE):
+            return NOTHING
+        if wait_ms > 0 and not self._classic.rebalances.has_all_offsets(group):
+            self._schedule_rebalance(group, wait_ms=wait_ms - RETRY_MS, delay_ms=RETRY_MS)
+            return NOTHING
+        keys = self._store.keys_in(group.group_id, self.losses.by_topic)
+        if not self._can_rebalance(group) or not any(map(self._has_offset, keys)):
+            del self._old_generations[group.group_id]
             return NOTHING
         return self._classic.rebalances.reload_offsets(group, "a subscribed topic may have lost records", now_ms)
 
@@ -141,6 +166,9 @@ class LostOffsets:
             return stored
         # Sarama commits the epoch that it has read with all later offsets, which would then count as old.
         return msgspec.structs.replace(stored, committed_offset=offset, leader_epoch=NO_EPOCH)
+
+    def _has_offset(self, key: OffsetKey) -> bool:
+        return any(each.committed_offset >= 0 for each in self._store.all_of(*key))
 
     def _is_beyond_loss(self, key: OffsetKey) -> bool:
         return any(
@@ -219,7 +247,8 @@ class LostOffsets:
         loss: Loss,
         now_ms: int,
     ) -> bool:
-        if not 0 <= loss.end_offset < offset:
+        # KafkaJS commits LATEST when its old position is out of range, which would replace the corrected offset.
+        if loss.end_offset < 0 or not (offset > loss.end_offset or (offset == LATEST and self._has_offset(key))):
             return False
         stored = self._store.committed.get(*key)
         if stored is not None and self.correct(key.topic, key.partition, stored).committed_offset > loss.end_offset:
@@ -230,14 +259,18 @@ class LostOffsets:
         # Producers before KIP-447, such as aiokafka's, do not say which member they commit for.
         assumed = group.generation_id if group is not None and is_transactional and generation < 0 else generation
         if (
-            0 <= assumed <= old_generation
+            group is not None
+            and 0 <= assumed <= old_generation
             and since_ms <= loss.time_ms
             and group is self._classic.groups.get(key.group_id)
         ):
             if is_transactional:
+                self._schedule_rebalance(group, wait_ms=0)  # Waiting brings no commits from such a group.
                 # The position may be new, and then its records would be processed twice.
                 raise ApiError(ErrorCode.ILLEGAL_GENERATION)
             return True
+        if offset == LATEST:
+            return False
         may_be_consumer = stored is not None and not is_transactional and now_ms < loss.time_ms + POLL_INTERVAL_MS
         if epoch == 0 and (generation >= 0 or may_be_consumer):
             # Some clients always send 0, and must not be held back for good.

@@ -5,26 +5,78 @@ import pytest
 from protocol.errors import ErrorCode
 from protocol.extensions.log_recovery import Loss
 from protocol.ids import TopicPartition
-from tests.unit.broker.coordinator.groups.bench import T0, started
-from tests.unit.broker.coordinator.groups.test_stale_commits import join
+from tests.unit.broker.coordinator.groups.bench import SESSION_MS, T0, now, started
+from tests.unit.broker.coordinator.groups.test_stale_commits import delete, join
+
+
+async def lose_records(*topics, commits, version=0):
+    """All three partitions of the topic t continue at offset 5."""
+    bench = await started()
+    member = join(bench, "t", *topics, version=version)
+    for index in range(commits):
+        bench.commit({("t", index): 9}, *member)
+    loss = Loss(leader_epoch=1, end_offset=5, time_ms=bench.time.wall_ms())
+    bench.losses.by_topic["t"], bench.losses.latest_ms = dict.fromkeys(range(3), (loss,)), loss.time_ms
+    for listener in bench.losses.listeners:
+        listener({TopicPartition("t", index) for index in range(3)})
+    bench.time.pass_ms(0)
+    return bench, member
+
+
+def await_rebalance(bench, member):
+    """Returns after how many milliseconds it begins, or None."""
+    for passed_ms in range(0, 60_000, 1000):
+        if error := bench.heartbeat(*member):
+            assert error == ErrorCode.REBALANCE_IN_PROGRESS
+            return passed_ms
+        bench.time.pass_ms(1000)
+    return None
 
 
 @pytest.mark.parametrize(
-    ("version", "commits", "expected"),
-    [
-        (3, 0, ErrorCode.NONE),
-        (3, 2, ErrorCode.NONE),
-        (3, 3, ErrorCode.REBALANCE_IN_PROGRESS),
-        (2, 0, ErrorCode.REBALANCE_IN_PROGRESS),
-    ],
+    ("version", "commits", "delay_ms"),
+    [(3, 0, None), (3, 2, None), (3, 3, 0), (2, 0, None), (2, 2, SESSION_MS), (2, 3, 0)],
 )
-async def test_members_that_lack_an_offset_keep_the_positions_that_they_validate(version, commits, expected):
-    bench = await started()
-    member = join(bench, "t", version=version)
-    for index in range(commits):
-        bench.commit({("t", index): 9}, *member)
-    bench.losses.by_topic["t"] = {0: (Loss(leader_epoch=1, end_offset=5, time_ms=bench.time.wall_ms()),)}
-    for listener in bench.losses.listeners:
-        listener({TopicPartition(*T0)})
-    bench.time.pass_ms(0)
-    assert bench.heartbeat(*member) == expected
+async def test_only_a_group_with_all_offsets_rebalances_at_once(version, commits, delay_ms):
+    assert await_rebalance(*await lose_records(commits=commits, version=version)) == delay_ms
+
+
+async def test_the_wait_ends_with_the_last_missing_offset_and_its_commits_count_as_old():
+    bench, member = await lose_records(commits=2)
+    bench.commit({T0: 12, ("t", 2): 8}, *member)
+    assert await_rebalance(bench, member) == 1000
+    assert bench.offsets() == {("t", index): 5 for index in range(3)}
+
+
+async def test_a_group_that_has_rebalanced_by_itself_does_not_do_so_again():
+    bench, (member_id, _) = await lose_records(commits=2)
+    assert await_rebalance(bench, join(bench, "t", member_id=member_id)) is None
+
+
+async def test_a_topic_that_is_deleted_during_the_wait_prevents_the_rebalance():
+    bench, member = await lose_records("u", commits=2)
+    delete(bench, "u")
+    assert await_rebalance(bench, member) is None
+
+
+async def test_a_first_commit_after_the_wait_is_stored_as_it_is():
+    bench, member = await lose_records(commits=0)
+    await_rebalance(bench, member)
+    bench.commit({T0: 12}, *member)
+    assert bench.offsets() == {T0: 12}
+
+
+@pytest.mark.parametrize(
+    ("commits", "stored", "delay_ms"), [(3, [5, 5, 5], 0), (1, [5, -1, -1], SESSION_MS), (0, [-1, -1, -1], None)]
+)
+async def test_the_reset_that_kafkajs_commits_neither_replaces_an_offset_nor_counts_as_one(commits, stored, delay_ms):
+    bench, member = await lose_records(commits=commits)
+    bench.commit({("t", index): -1 for index in range(3)}, *member)
+    assert [each.committed_offset for each in now(bench.fetch({"t": [0, 1, 2]})).topics[0].partitions] == stored
+    assert await_rebalance(bench, member) == delay_ms
+
+
+async def test_the_next_generation_may_commit_a_reset():
+    bench, (member_id, _) = await lose_records(commits=1)
+    bench.commit({T0: -1}, *join(bench, "t", member_id=member_id), leader_epoch=0)
+    assert now(bench.fetch({"t": [0]})).topics[0].partitions[0].committed_offset == -1
