@@ -156,6 +156,7 @@ DIFFERENCES: tuple[Difference, ...] = (
         "The offset with the largest timestamp is never that of a trimmed record.",
         "Apache Kafka can return an offset below the log start.",
         kafka=is_(1, 1001, 0),
+        here=is_(3, 5, 6, 1000, -1),
         listed_under="ListOffsets",
     ),
     # The first case recreates __transaction_state, whose leader epoch is the coordinator epoch in the others.
