@@ -91,6 +91,21 @@ def cut_power_and_refill(deployment):
 
 
 @scenario
+def cut_power_with_idle_topic(deployment):
+    """Most libraries commit nothing for a partition without records, so a rebalance would skip its first ones."""
+    deployment.partitions = deployment.main_partitions
+    _stop_writing_second_topics(deployment)
+    with _without_power(deployment) as lost:
+        with deployment.paused():
+            _start_all(deployment)
+            _check_lost(deployment, lost)
+            _start_writing_second_topics(deployment)
+            deployment.logs.append(deployment.partitions, 2 * LOST_RECORDS)
+        deployment.judged_from_start = deployment.second_partitions
+        yield "power failure, and an idle topic gets records"
+
+
+@scenario
 def repair(deployment):
     """Every consumer runs into a hole, which can be filled only once one replica is whole again."""
     with deployment.running():
@@ -130,7 +145,10 @@ def delete_topic(deployment):
     """The new topic does not reach the consumers' old positions during the observation."""
     with deployment.running(second_topics_start=3000):
         _stop_writing_second_topics(deployment)
-        _delete_second_topics(deployment)
+        # If aiokafka learns of it before its coordinator, it rejoins at once, and finds the new topic minutes later.
+        with deployment.paused():
+            _delete_second_topics(deployment)
+            _await_latest_metadata(deployment)
         yield "a subscribed topic is deleted"
         _create_second_topics(deployment)
         yield "the deleted topic is created again"
@@ -233,6 +251,12 @@ def _check_lost(deployment, lost):
     assert lost - _stored_values(deployment), "the kernel has written everything back, so nothing is tested"
 
 
+def _await_latest_metadata(deployment):
+    with deployment.connect() as client:
+        create_topics(client, [NewTopic("marker", assignment=REPLICAS[:1])])
+    deployment.await_metadata(lambda found: ("marker", 0) in found, "all nodes have the latest metadata")
+
+
 def _expect(deployment, partitions):
     deployment.new_partitions = partitions
     deployment.partitions = deployment.partitions + partitions
@@ -259,6 +283,10 @@ def _create_second_topics(deployment):
     otherwise keep asking the old one for offsets, depending on when it last fetched metadata."""
     with deployment.connect() as client:
         create_topics(client, [NewTopic(each.topic, assignment=REPLICAS[:1]) for each in deployment.second_partitions])
+    _start_writing_second_topics(deployment)
+
+
+def _start_writing_second_topics(deployment):
     _expect(deployment, deployment.second_partitions)
     for each in deployment.applications:
         each.write_only_to(*each.topics)

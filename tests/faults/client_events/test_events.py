@@ -25,6 +25,7 @@ BETTER_THAN_KAFKA = {
     "the deleted topic is created again": [("consumer, new", "librdkafka")],
     "power failure of all nodes": ALL_CELLS,
     "power failure, and the logs grow again": ALL_CELLS,
+    "power failure, and an idle topic gets records": ALL_CELLS,
 }
 """Cells that must continue: Barnabas keeps old positions off new records."""
 CASES = [
