@@ -15,6 +15,7 @@ its start. Nothing is stored for it: a group that never commits would return the
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -66,6 +67,8 @@ class _Deletions:
     """Those deleted within DEFAULT_START_MS, with the first epoch that read the new topic's offsets."""
     has_commits: bool = False
     """Whether the group had offsets at the deletion, or committed some before the creation."""
+    has_new_partitions: bool = False
+    """Whether a new topic has more partitions than are assigned. Members would find them only minutes later."""
 
 
 class StaleCommits:
@@ -88,7 +91,7 @@ class StaleCommits:
         """Finds the deletions that an earlier coordinator saw: topics that are assigned, and do not exist."""
         for group in list(self._classic.groups.values()):
             if missing := [name for name in group.subscribed_topics or () if self._topics.id_of(name) is None]:
-                self._note(group, group.generation_id, _read_assigned_topics(group), missing)
+                self._note(group, group.generation_id, _count_assigned(group), missing)
             yield
 
     def on_topics_deleted(self, names: Collection[str]) -> None:
@@ -110,8 +113,10 @@ class StaleCommits:
         known = self._find_deletions(group) or _Deletions(group)
         if len(known.last_epochs) > TOPICS_PER_GROUP_MAX or self._keeps_positions(group, earlier):
             known.last_epochs, known.recent = {}, {}
+        by_topic = self._store.committed.by_group.get(group.group_id, {})
+        has_offsets = any(each.committed_offset >= 0 for stored in by_topic.values() for each in stored.values())
         # An earlier deletion may have taken its offsets.
-        known.has_commits = group.group_id in self._store.committed.by_group or (known.has_commits and bool(earlier))
+        known.has_commits = has_offsets or (known.has_commits and bool(earlier))
         known.last_epochs |= dict.fromkeys(deleted, epoch)
         known.recent |= dict.fromkeys(deleted)
         self.by_group[group.group_id] = known
@@ -134,8 +139,18 @@ class StaleCommits:
 
     def schedule_rebalances(self) -> None:
         self.by_group = {group_id: known for group_id, known in self.by_group.items() if not known.group.is_empty}
+        for known in self.by_group.values():
+            known.has_new_partitions = self._has_new_partitions(known)
         for group_id in filter(self._is_rebalance_due, self.by_group):
             self._timers.schedule(("recreated-topic", group_id), 0, partial(self._rebalance, group_id))
+
+    def _has_new_partitions(self, known: _Deletions) -> bool:
+        group = known.group
+        if not isinstance(group, ClassicGroup) or not (stale := self._find_stale_topics(group, group.generation_id)):
+            return False
+        assigned = _count_assigned(group)
+        topics = filter(None, map(self._topics.image.by_name.get, stale))
+        return any(len(topic.partitions) > assigned[topic.name] for topic in topics)
 
     def _is_rebalance_due(self, group_id: str) -> bool:
         group = self._classic.groups.get(group_id)
@@ -151,7 +166,8 @@ class StaleCommits:
         topics to `auto.offset.reset`."""
         if not stale or not isinstance(group, ClassicGroup):
             return False
-        if self.by_group[group.group_id].has_commits or stale.issuperset(group.subscribed_topics or ()):
+        known = self.by_group[group.group_id]
+        if known.has_commits or known.has_new_partitions or stale.issuperset(group.subscribed_topics or ()):
             return False
         return group.validates_positions and all(map(self._topics.image.has_raised_epochs, stale))
 
@@ -203,9 +219,14 @@ class StaleCommits:
         stale = self._find_stale_topics(group, request.generation_id_or_member_epoch)
         if not stale:
             return request
+        known = self.by_group[request.group_id]
+        if not known.has_commits and all(
+            each.committed_offset < 0 for topic in request.topics for each in topic.partitions
+        ):
+            return request  # KafkaJS commits its resets, even if it commits nothing else.
         is_validated = self._keeps_positions(group, stale)
         if not is_validated:
-            self.by_group[request.group_id].has_commits = True
+            known.has_commits = True
         topics = [
             self._rewind(request.group_id, topic, is_validated) if topic.name in stale else topic
             for topic in request.topics
@@ -240,14 +261,16 @@ class StaleCommits:
 
 def _is_assigned(group: ClassicGroup | ConsumerGroup, topic: TopicImage) -> bool:
     if isinstance(group, ClassicGroup):
-        return topic.name in _read_assigned_topics(group)
+        return topic.name in _count_assigned(group)
     return any(topic.id in member.assigned for member in group.members.values())
 
 
-def _read_assigned_topics(group: ClassicGroup) -> set[str]:
-    names: set[str] = set()
+def _count_assigned(group: ClassicGroup) -> Counter[str]:
+    """Returns the number of assigned partitions by topic."""
+    counts: Counter[str] = Counter()
     for member in group.members.values():
         with suppress(DecodeError):  # The group's leader may send any bytes, or none.
             assignment, _ = decode_versioned(ConsumerProtocolAssignment, member.assignment, allow_newer=True)
-            names.update(each.topic for each in assignment.assigned_partitions)
-    return names
+            for each in assignment.assigned_partitions:
+                counts[each.topic] += len(each.partitions)
+    return counts

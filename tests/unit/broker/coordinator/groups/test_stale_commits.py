@@ -7,21 +7,21 @@ from broker.coordinator.groups.stale_commits import DEFAULT_START_MS
 from protocol.errors import ErrorCode
 from protocol.messages.consumer_protocol import ConsumerProtocolAssignment
 from protocol.versioned import encode_versioned
-from tests.unit.broker.coordinator.groups.bench import DELAY_MS, T0, U0, consumer, now, started
+from tests.unit.broker.coordinator.groups.bench import DELAY_MS, T0, U0, consumer, now, started, subscription
 from tests.unit.broker.coordinator.groups.consumer.member import Member
 from tests.unit.broker.coordinator.groups.test_deleted_topics import create_again, id_of
 
 
-def join(bench, *topics, member_id=None, version=0):
+def join(bench, *topics, member_id=None, version=0, assignor="range"):
     """Returns the id and generation of a member that is assigned the existing ones of its topics."""
-    protocols = consumer(*topics, version=version)
+    protocols = [(assignor, subscription(*topics, version=version))]
     joining = (
         bench.join(member_id=member_id, protocols=protocols) if member_id else bench.join_known(protocols=protocols)[1]
     )
     bench.time.pass_ms(DELAY_MS)
     member = now(joining).member_id, now(joining).generation_id
     existing = [name for name in topics if name in bench.image.topics.by_name]
-    assigned = [ConsumerProtocolAssignment.TopicPartition(topic=name, partitions=[0]) for name in existing]
+    assigned = [ConsumerProtocolAssignment.TopicPartition(topic=name, partitions=[0, 1, 2]) for name in existing]
     assignment = encode_versioned(ConsumerProtocolAssignment(assigned_partitions=assigned), 0)
     assert now(bench.sync(*member, {member[0]: assignment})).error_code == ErrorCode.NONE
     return member
@@ -34,8 +34,8 @@ def delete(bench, name):
     bench.time.pass_ms(0)
 
 
-def create(bench, name, leader_epoch=1):
-    bench.create_topic(name, leader_epoch=leader_epoch)
+def create(bench, name, leader_epoch=1, partitions=3):
+    bench.create_topic(name, partitions, leader_epoch=leader_epoch)
     bench.coordinator.on_topics_created(bench.image.offset)
     bench.time.pass_ms(0)
 
@@ -275,4 +275,26 @@ async def test_a_tool_that_asks_before_the_members_does_not_change_where_they_st
     create(bench, "t")
     fetch_first_offsets(bench)
     join(bench, "t", "u", member_id=member_id)
+    assert fetch_first_offsets(bench) == [0, -1]
+
+
+@pytest.mark.parametrize(("partitions", "expected"), [(2, ErrorCode.NONE), (4, ErrorCode.REBALANCE_IN_PROGRESS)])
+async def test_added_partitions_need_a_rebalance_even_if_the_members_validate_their_positions(partitions, expected):
+    bench = await started()
+    member = join(bench, "t", "u", version=3)
+    delete(bench, "t")
+    create(bench, "t", partitions=partitions)
+    assert bench.heartbeat(*member) == expected
+
+
+@pytest.mark.parametrize(("earlier", "stored"), [(9, 0), (-1, -1)])
+async def test_a_committed_reset_stores_the_start_only_for_a_group_that_commits_offsets(earlier, stored):
+    bench = await started()
+    member = join(bench, "t")
+    bench.commit({T0: earlier}, *member)
+    delete(bench, "t")
+    create(bench, "t")
+    bench.commit({T0: -1}, *member)
+    assert bench.offsets() == {T0: stored}
+    join(bench, "t", member_id=member[0])
     assert fetch_first_offsets(bench) == [0, -1]
