@@ -13,7 +13,7 @@ from typing import Final
 
 from broker.api.handlers.context import RequestContext
 from broker.api.handlers.group_requests import share_requests
-from broker.coordinator.groups.share.end_offsets import EARLIEST
+from broker.coordinator.groups.end_offsets import EARLIEST
 from broker.coordinator.share_state.values import (
     NO_COUNT,
     NO_START_OFFSET,

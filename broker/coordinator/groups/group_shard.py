@@ -18,6 +18,7 @@ from broker.coordinator.groups.classic.membership import Membership
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.expiry import DeletedTopics, OffsetExpiry
 from broker.coordinator.groups.group import STREAMS_RECORD_TYPES, Group, Groups, LazyGroupManager
+from broker.coordinator.groups.loss_rebalances import FindEmpty, LossRebalances
 from broker.coordinator.groups.lost_offsets import LostOffsets
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.offset_records import offset_tombstones
@@ -73,6 +74,7 @@ class GroupShard:
         topics: TopicMetadataCache,
         retention_clock: Clock,
         losses: Losses,
+        find_empty: FindEmpty,
     ) -> None:
         from broker.coordinator.groups.consumer.consumer_groups import ConsumerGroups  # a new node has no groups yet
         from broker.coordinator.groups.share.share_groups import ShareGroups
@@ -108,7 +110,8 @@ class GroupShard:
             *(kind.decoded_record_types for kind in self.groups.kinds)
         )
         self._stale_commits: StaleCommits = StaleCommits(self.classic, self.consumer, self.store, topics, timers)
-        self._lost_offsets = LostOffsets(losses, self.store, self.classic, topics, timers)
+        rebalances = LossRebalances(losses, self.store, self.classic, topics, timers, find_empty)
+        self._lost_offsets = LostOffsets(losses, self.store, self.classic, rebalances, timers)
         self.offsets = OffsetRequests(
             self.groups,
             self.store,

@@ -4,12 +4,8 @@ A stored offset is from before a loss if its commit time is; later commits get a
 is corrected whenever it is read, until a sweep has stored the correction.
 
 A consumer that survives the loss may commit an old position later. Its leader epoch shows that. Many clients send none,
-so a classic group also has to rebalance, which makes them read their offsets again, and the commits of its previous
-generation count as old. All this ends a day after the loss.
-
-A rebalance also returns partitions without a committed offset to `auto.offset.reset`, which would skip the records that
-arrived while the members were reconnecting. So a group that lacks an offset first gets time to read and commit those.
-It does not rebalance at all if it commits nothing, or if its members correct their own positions.
+so a classic group may also have to rebalance (loss_rebalances.py), and the commits of its previous generation then
+count as old. All this ends a day after the loss.
 """
 
 from __future__ import annotations
@@ -21,14 +17,13 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
-from broker.coordinator.groups.modern.topics import TopicMetadataCache
-from broker.coordinator.groups.offset_records import value_version
+from broker.coordinator.groups.classic.classic_group import ClassicGroup
+from broker.coordinator.groups.loss_rebalances import LossRebalances
+from broker.coordinator.groups.offset_records import build_offset_record
 from broker.coordinator.groups.offsets import OffsetAndMetadata, OffsetKey, OffsetStore
 from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers
 from broker.coordinator.runtime.sweep import Sweep
 from broker.metadata.losses import RECENT_MS, Adjustment, Losses
-from protocol.coordinator.group import OffsetCommitKey, OffsetCommitValue
 from protocol.coordinator.serde import CoordinatorRecord
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.log_recovery import Loss
@@ -42,8 +37,6 @@ if TYPE_CHECKING:
 SWEEP_KEY: Final = ("move-offsets-back",)
 EXPIRY_KEY: Final = ("forget-losses",)
 RETRY_MS: Final = 1000
-COMMIT_WAIT_MAX_MS: Final = 30_000
-"""Members reconnect within their session timeout, but what they read during the wait, they read again afterwards."""
 OLD_POSITIONS_MAX: Final = 10_000
 """Beyond this the oldest is forgotten. Its next commit may then move back too, which skips no record."""
 POLL_INTERVAL_MS: Final = 300_000
@@ -58,7 +51,7 @@ class LostOffsets:
         losses: Losses,
         store: OffsetStore,
         classic: ClassicGroups,
-        topics: TopicMetadataCache,
+        rebalances: LossRebalances,
         timers: ShardTimers,
     ) -> None:
         self.losses = losses
@@ -66,13 +59,10 @@ class LostOffsets:
         """Whether a loss is recent, or its corrections are not all stored."""
         self._store = store
         self._classic = classic
-        self._topics = topics
+        self._rebalances = rebalances
         self._timers = timers
         self._known_from: dict[TopicPartition, tuple[int, int]] = {}
         """The time of the last loss, and the end of this shard's log when it learned of it."""
-        self._old_generations: dict[str, tuple[ClassicGroup, int, int]] = {}
-        """The last generation that began before the losses from a certain time on. It has only groups that existed
-        at the last loss."""
         self._old_positions: OrderedDict[OffsetKey, int] = OrderedDict()
         """The first offset beyond a loss that was committed with leader epoch 0."""
         self._is_sweeping = False
@@ -95,53 +85,28 @@ class LostOffsets:
         self._known_from = {key: each for key, each in self._known_from.items() if self.losses.of(*key)}
         self._known_from |= {key: (loss.time_ms, end_offset) for key, loss in new.items()}
         self._old_positions.clear()
-        groups = self._classic.groups
-        self._old_generations = {key: each for key, each in self._old_generations.items() if groups.get(key) is each[0]}
+        self._rebalances.forget_deleted_groups()
         topics, since_ms = {each.topic for each in new}, min((each.time_ms for each in new.values()), default=0)
         for group in self._classic.groups.values():
             self._end_generation(group, topics, since_ms)
         self._schedule_sweep(0)
 
     def _end_generation(self, group: ClassicGroup, topics: Iterable[str], since_ms: int) -> None:
-        if group.is_empty or not any(map(group.is_subscribed_to, topics)) or not self._can_rebalance(group):
-            return
-        if group.validates_positions and not self._classic.rebalances.has_all_offsets(group):
-            return
-        if not self._is_in_old_generation(group):
-            self._old_generations[group.group_id] = group, group.generation_id, since_ms
-        session_ms = max((each.session_timeout_ms for each in group.members.values()), default=0)
-        self._schedule_rebalance(group, wait_ms=min(session_ms, COMMIT_WAIT_MAX_MS))
+        if not group.is_empty and any(map(group.is_subscribed_to, topics)):
+            self._rebalances.end_generation(group, since_ms, partial(self._has_read_lost_records, group))
 
-    def _can_rebalance(self, group: ClassicGroup) -> bool:
-        """While a subscribed topic is missing, some clients would assign nothing (stale_commits.py)."""
-        return all(self._topics.id_of(each) is not None for each in group.subscribed_topics or ())
-
-    def _is_in_old_generation(self, group: ClassicGroup) -> bool:
-        return self._old_generations.get(group.group_id, ())[:2] == (group, group.generation_id)
-
-    def _schedule_rebalance(self, group: ClassicGroup, *, wait_ms: int, delay_ms: int = 0) -> None:
-        self._timers.schedule(("lost-records", group.group_id), delay_ms, partial(self._rebalance, group, wait_ms))
-
-    def _rebalance(self, group: ClassicGroup, wait_ms: int, now_ms: int) -> CoordinatorResult[None]:
-        if self._classic.groups.get(group.group_id) is not group or not self._is_in_old_generation(group):
-            return NOTHING
-        if group.state not in (GroupState.STABLE, GroupState.COMPLETING_REBALANCE):
-            return NOTHING
-        if wait_ms > 0 and not self._classic.rebalances.has_all_offsets(group):
-            self._schedule_rebalance(group, wait_ms=wait_ms - RETRY_MS, delay_ms=RETRY_MS)
-            return NOTHING
+    def _has_read_lost_records(self, group: ClassicGroup) -> bool:
         keys = self._store.keys_in(group.group_id, self.losses.by_topic)
-        if not self._can_rebalance(group) or not any(map(self._has_offset, keys)):
-            del self._old_generations[group.group_id]
-            return NOTHING
-        return self._classic.rebalances.reload_offsets(group, "a subscribed topic may have lost records", now_ms)
+        return any(
+            self._is_beyond_loss(key) or self._was_moved_back(key) for key in keys if group.is_subscribed_to(key.topic)
+        )
 
     def _expire(self, now_ms: int) -> CoordinatorResult[None]:
         if (left_ms := self.losses.latest_ms + RECENT_MS - now_ms) > 0:
             self._timers.schedule(EXPIRY_KEY, left_ms, self._expire)
         elif not (self._is_sweeping or self._is_sweep_due):
             self.corrects_reads = False
-            self._old_generations.clear()
+            self._rebalances.by_group.clear()
             self._old_positions.clear()
         return NOTHING
 
@@ -167,8 +132,13 @@ class LostOffsets:
         # Sarama commits the epoch that it has read with all later offsets, which would then count as old.
         return msgspec.structs.replace(stored, committed_offset=offset, leader_epoch=NO_EPOCH)
 
-    def _has_offset(self, key: OffsetKey) -> bool:
-        return any(each.committed_offset >= 0 for each in self._store.all_of(*key))
+    def _was_moved_back(self, key: OffsetKey) -> bool:
+        """An earlier coordinator may have stored the correction, and stopped before the rebalance."""
+        return any(
+            each.committed_offset == loss.end_offset >= 0 and each.commit_timestamp_ms > loss.time_ms
+            for loss in self.losses.of(key.topic, key.partition)[-1:]
+            for each in self._store.all_of(*key)
+        )
 
     def _is_beyond_loss(self, key: OffsetKey) -> bool:
         return any(
@@ -200,7 +170,7 @@ class LostOffsets:
                 return ()
             corrected = self.correct(key.topic, key.partition, stored)
             moved[key] = _describe(key, stored.committed_offset, corrected.committed_offset)
-            return (_record_of(key, corrected, max(now_ms, self.losses.latest_ms + 1)),)
+            return (build_offset_record(key, corrected, max(now_ms, self.losses.latest_ms + 1)),)
 
         def on_end(error: ErrorCode, count: int) -> None:
             self._is_sweeping = False
@@ -238,6 +208,13 @@ class LostOffsets:
         if stored is None or stored.committed_offset != loss.end_offset:
             self.losses.report(Adjustment.OFFSET, _describe(key, offset, loss.end_offset))
 
+    def _predates(self, group_id: str, generation: int, loss: Loss) -> bool:
+        group = self._classic.groups.get(group_id)
+        if group is None or generation != group.generation_id:
+            return False
+        since_ms = group.current_state_timestamp_ms or 0
+        return self._rebalances.is_ending(group_id, generation, loss) or since_ms <= loss.time_ms
+
     def _is_old(
         self,
         request: OffsetCommitRequest | TxnOffsetCommitRequest,
@@ -247,30 +224,25 @@ class LostOffsets:
         loss: Loss,
         now_ms: int,
     ) -> bool:
-        # KafkaJS commits LATEST when its old position is out of range, which would replace the corrected offset.
-        if loss.end_offset < 0 or not (offset > loss.end_offset or (offset == LATEST and self._has_offset(key))):
+        if loss.end_offset < 0 or (offset <= loss.end_offset and offset != LATEST):
             return False
         stored = self._store.committed.get(*key)
         if stored is not None and self.correct(key.topic, key.partition, stored).committed_offset > loss.end_offset:
             return False  # The group has read past the loss since.
         generation = request.generation_id_or_member_epoch
+        if offset == LATEST:
+            # KafkaJS commits this when its position is out of range, even if it commits nothing else.
+            return (
+                stored is not None and stored.committed_offset >= 0 and self._predates(key.group_id, generation, loss)
+            )
         is_transactional = isinstance(request, TxnOffsetCommitRequest)
-        group, old_generation, since_ms = self._old_generations.get(key.group_id, (None, -1, 0))
         # Producers before KIP-447, such as aiokafka's, do not say which member they commit for.
-        assumed = group.generation_id if group is not None and is_transactional and generation < 0 else generation
-        if (
-            group is not None
-            and 0 <= assumed <= old_generation
-            and since_ms <= loss.time_ms
-            and group is self._classic.groups.get(key.group_id)
-        ):
+        if self._rebalances.is_ending(key.group_id, None if is_transactional and generation < 0 else generation, loss):
             if is_transactional:
-                self._schedule_rebalance(group, wait_ms=0)  # Waiting brings no commits from such a group.
+                self._rebalances.stop_waiting(key.group_id)
                 # The position may be new, and then its records would be processed twice.
                 raise ApiError(ErrorCode.ILLEGAL_GENERATION)
             return True
-        if offset == LATEST:
-            return False
         may_be_consumer = stored is not None and not is_transactional and now_ms < loss.time_ms + POLL_INTERVAL_MS
         if epoch == 0 and (generation >= 0 or may_be_consumer):
             # Some clients always send 0, and must not be held back for good.
@@ -283,16 +255,3 @@ class LostOffsets:
 
 def _describe(key: OffsetKey, before: int, after: int) -> str:
     return f"{key.group_id!r} in {key.topic}-{key.partition} from {before} to {after}"
-
-
-def _record_of(key: OffsetKey, offset: OffsetAndMetadata, now_ms: int) -> CoordinatorRecord:
-    value = OffsetCommitValue(
-        offset=offset.committed_offset,
-        leader_epoch=offset.leader_epoch,
-        metadata=offset.metadata,
-        commit_timestamp=now_ms,
-        expire_timestamp=offset.expire_timestamp_ms,
-        topic_id=offset.topic_id,
-    )
-    record_key = OffsetCommitKey(group=key.group_id, topic=key.topic, partition=key.partition)
-    return CoordinatorRecord(record_key, value, value_version(offset.expire_timestamp_ms))

@@ -11,8 +11,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetStore
-from protocol.coordinator.group import OffsetCommitKey
+from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, OffsetKey, OffsetStore
+from protocol.coordinator.group import OffsetCommitKey, OffsetCommitValue
 from protocol.coordinator.serde import CoordinatorRecord
 
 OFFSET_COMMIT_VALUE_VERSION: Final = 3
@@ -36,3 +36,16 @@ def offset_tombstones(store: OffsetStore, group_id: str) -> list[CoordinatorReco
         if store.committed.get(group_id, topic, partition) is None:
             records.append(offset_tombstone(group_id, topic, partition))
     return records
+
+
+def build_offset_record(key: OffsetKey, offset: OffsetAndMetadata, now_ms: int) -> CoordinatorRecord:
+    value = OffsetCommitValue(
+        offset=offset.committed_offset,
+        leader_epoch=offset.leader_epoch,
+        metadata=offset.metadata,
+        commit_timestamp=now_ms,
+        expire_timestamp=offset.expire_timestamp_ms,
+        topic_id=offset.topic_id,
+    )
+    record_key = OffsetCommitKey(group=key.group_id, topic=key.topic, partition=key.partition)
+    return CoordinatorRecord(record_key, value, value_version(offset.expire_timestamp_ms))

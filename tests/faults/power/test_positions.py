@@ -10,18 +10,18 @@ from broker.coordinator.share_state.values import Initialize, SharePartitionKey
 from broker.coordinator.transactions.marker_sender import MarkerSender
 from protocol.coordinator.partitioning import SHARE_STATE_TOPIC
 from protocol.errors import ErrorCode
+from protocol.messages.consumer_protocol import ConsumerProtocolSubscription
 from protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
 from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
 from protocol.messages.share_fetch import ShareFetchRequest, ShareFetchResponse
 from protocol.messages.sync_group import SyncGroupRequest, SyncGroupResponse
+from protocol.versioned import encode_versioned
 from tests.faults.simulation.clients import TOPIC
 from tests.faults.simulation.loop import WALL_START_MS
 from tests.faults.simulation.power_cluster import WITHOUT_SYNCS, PowerCluster, try_commit
 from tests.faults.simulation.transactional_producer import OLDER, MustAbortError
 from tests.support.requests_in_memory import delete
-
-SUBSCRIPTION = b"\0\0\0\0\0\1\0\6events\xff\xff\xff\xff"
 
 sizes = pytest.mark.parametrize("size", [1, 3])
 
@@ -46,9 +46,10 @@ async def lose_50_of_60(cluster, offset=60, **member):
     await cluster.write([b"new"] * 100)
 
 
-async def join(cluster, member_id=""):
+async def join(cluster, member_id="", topics=(TOPIC,)):
     coordinator = cluster.group().coordinator
-    protocols = [JoinGroupRequest.JoinGroupRequestProtocol(name="range", metadata=SUBSCRIPTION)]
+    subscription = encode_versioned(ConsumerProtocolSubscription(topics=list(topics)), 0)
+    protocols = [JoinGroupRequest.JoinGroupRequestProtocol(name="range", metadata=subscription)]
     request = JoinGroupRequest(
         group_id="billing",
         member_id=member_id,
@@ -207,9 +208,9 @@ def test_what_is_kept_about_old_positions_is_limited_and_expires(monkeypatch):
             assert await try_commit(group, 5) and await try_commit(group, 60, 0)
             assert (await group.awaited_offsets([0]))[0] == 10
         lost = cluster.running[0].broker.groups.runtime.active_shard(0)._lost_offsets
-        assert (len(lost._old_positions), len(lost._old_generations), lost.corrects_reads) == (2, 1, True)
+        assert (len(lost._old_positions), len(lost._rebalances.by_group), lost.corrects_reads) == (2, 1, True)
         await asyncio.sleep(31)
-        assert not (lost._old_positions or lost._old_generations)
+        assert not (lost._old_positions or lost._rebalances.by_group)
         with patch.object(lost, "correct") as correct:
             assert await committed(cluster) == 10
         correct.assert_not_called()
@@ -335,5 +336,24 @@ def test_a_position_that_may_be_old_keeps_the_epoch_that_its_consumer_validates(
         assert await fetch_position() == (10, -1)
         await commit(cluster, 50, 0)
         assert await fetch_position() == (50, 0)
+
+    cluster.run(test)
+
+
+def test_only_empty_partitions_get_an_offset_before_the_rebalance_wherever_they_are():
+    cluster = PowerCluster(3)
+    empty, used = ([f"{prefix}-{node}" for node in cluster.nodes] for prefix in ("empty", "used"))
+
+    async def test():
+        for name in empty + used:
+            await cluster.create(name, [int(name[-1])])
+        for name in used:
+            assert not await cluster.produce(name, size=1)
+        await lose_50_of_60(cluster, **await join(cluster, topics=[TOPIC, *empty, *used]))
+        await asyncio.sleep(10)
+        request = OffsetFetchRequest(group_id="billing", topics=None)
+        topics = (await cluster.group().coordinator.ask(request, OffsetFetchResponse, 5)).topics
+        offsets = {each.name: each.partitions[0].committed_offset for each in topics}
+        assert offsets == {TOPIC: 10} | dict.fromkeys(empty, 0)
 
     cluster.run(test)

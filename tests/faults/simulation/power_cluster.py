@@ -94,7 +94,11 @@ class PowerCluster(TopicCluster):
 
     async def until_healthy(self):
         count = len(self.running)
-        await self.until(lambda: all(each.has_leader and len(each.isr) == count for each in self.all_partitions()))
+        await self.until(
+            lambda: all(
+                each.has_leader and len(each.isr) == min(count, len(each.replicas)) for each in self.all_partitions()
+            )
+        )
 
     @property
     def adjustments(self):

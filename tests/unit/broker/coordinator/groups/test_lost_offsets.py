@@ -6,15 +6,16 @@ from protocol.errors import ErrorCode
 from protocol.extensions.log_recovery import Loss
 from protocol.ids import TopicPartition
 from tests.unit.broker.coordinator.groups.bench import SESSION_MS, T0, now, started
-from tests.unit.broker.coordinator.groups.test_stale_commits import delete, join
+from tests.unit.broker.coordinator.groups.test_stale_commits import create, delete, join
 
 
-async def lose_records(*topics, commits, version=0):
+async def lose_records(*topics, commits, offset=9, leader_epoch=-1, empty=(), **options):
     """All three partitions of the topic t continue at offset 5."""
     bench = await started()
-    member = join(bench, "t", *topics, version=version)
+    member = join(bench, "t", *topics, **options)
     for index in range(commits):
-        bench.commit({("t", index): 9}, *member)
+        bench.commit({("t", index): offset}, *member, leader_epoch=leader_epoch)
+    bench.empty_partitions.update(empty)
     loss = Loss(leader_epoch=1, end_offset=5, time_ms=bench.time.wall_ms())
     bench.losses.by_topic["t"], bench.losses.latest_ms = dict.fromkeys(range(3), (loss,)), loss.time_ms
     for listener in bench.losses.listeners:
@@ -59,9 +60,8 @@ async def test_a_topic_that_is_deleted_during_the_wait_prevents_the_rebalance():
     assert await_rebalance(bench, member) is None
 
 
-async def test_a_first_commit_after_the_wait_is_stored_as_it_is():
+async def test_a_first_commit_of_a_group_that_does_not_rebalance_is_stored_as_it_is():
     bench, member = await lose_records(commits=0)
-    await_rebalance(bench, member)
     bench.commit({T0: 12}, *member)
     assert bench.offsets() == {T0: 12}
 
@@ -80,3 +80,52 @@ async def test_the_next_generation_may_commit_a_reset():
     bench, (member_id, _) = await lose_records(commits=1)
     bench.commit({T0: -1}, *join(bench, "t", member_id=member_id), leader_epoch=0)
     assert now(bench.fetch({"t": [0]})).topics[0].partitions[0].committed_offset == -1
+
+
+@pytest.mark.parametrize("fails_over", [False, True])
+@pytest.mark.parametrize(("offset", "delay_ms"), [(4, None), (5, None), (6, SESSION_MS)])
+async def test_a_group_that_lacks_an_offset_rebalances_only_if_it_has_read_lost_records(offset, delay_ms, fails_over):
+    bench, member = await lose_records(commits=2, offset=offset)
+    if fails_over:
+        await bench.fail_over()
+        bench.time.pass_ms(0)
+    assert await_rebalance(bench, member) == delay_ms
+
+
+async def test_a_reset_ends_at_the_surviving_end_if_the_last_commits_are_lost_too():
+    bench, member = await lose_records(commits=1, offset=3)
+    bench.commit({T0: -1}, *member)
+    assert (bench.offsets(), await_rebalance(bench, member)) == ({T0: 5}, None)
+
+
+async def test_a_cooperative_group_does_not_rebalance():
+    assert await_rebalance(*await lose_records(commits=3, version=3, assignor="cooperative-sticky")) is None
+
+
+@pytest.mark.parametrize("fails_over", [False, True])
+async def test_a_group_that_validates_and_commits_leader_epochs_is_judged_by_those(fails_over):
+    bench, member = await lose_records(commits=3, version=3, leader_epoch=0)
+    for leader_epoch, stored in [(0, 5), (1, 12)]:
+        bench.commit({T0: 12}, *member, leader_epoch=leader_epoch)
+        assert bench.offsets()[T0] == stored
+    if fails_over:
+        await bench.fail_over()
+    assert await_rebalance(bench, member) is None
+
+
+async def test_an_empty_partition_gets_its_start_unless_the_group_commits_first():
+    bench, member = await lose_records("u", commits=3, empty={("u", index): 7 for index in range(3)})
+    bench.commit({("u", 0): 8}, *member)
+    assert await_rebalance(bench, member) == 1000
+    assert [bench.offsets()["u", index] for index in range(3)] == [8, 7, 7]
+    bench.assert_log_says_the_same()
+
+
+async def test_the_start_of_a_deleted_topic_is_not_stored_for_its_successor():
+    bench, _ = await lose_records("u", "v", commits=3, empty={("u", 0): 7})
+    bench.empty_partitions.clear()
+    delete(bench, "v")
+    delete(bench, "u")
+    create(bench, "u")
+    bench.time.pass_ms(2000)
+    assert ("u", 0) not in bench.offsets()

@@ -1,4 +1,4 @@
-"""Asks the leaders of partitions for the start and the end of their logs, from which the lag of a share group follows.
+"""Asks the leaders of partitions for the start and the end of their logs, such as for the lag of a share group.
 
 Counterpart: NetworkPartitionMetadataClient.
 """
@@ -42,6 +42,7 @@ class EndOffsets:
         self._endpoint_of = endpoint_of
         self._connect = connect
         self._connections: dict[int, tuple[Endpoint, CoordinatorConnection]] = {}
+        self._tasks: set[asyncio.Task[dict[TopicPartition, int]]] = set()
 
     async def of(self, partitions: Iterable[TopicPartition], timestamp: int = LATEST) -> dict[TopicPartition, int]:
         """A partition is missing from the result if its leader does not answer."""
@@ -50,6 +51,22 @@ class EndOffsets:
         for some in await asyncio.gather(*(self._ask(leader, each, timestamp) for leader, each in by_leader.items())):
             found |= some
         return found
+
+    def find_empty(self, partitions: Iterable[TopicPartition]) -> asyncio.Future[dict[TopicPartition, int]]:
+        """Returns the start offsets of those that are known to have no records."""
+        task = asyncio.create_task(self._find_empty(partitions))
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        return task
+
+    async def _find_empty(self, partitions: Iterable[TopicPartition]) -> dict[TopicPartition, int]:
+        starts = await self.of(partitions, EARLIEST)
+        ends = await self.of(starts)
+        for partition in ends:
+            # A new leader's high watermark may be behind. Other leaders refuse ListOffsets meanwhile.
+            if (replica := self._replicas.find(*partition)) is not None and replica.state.is_leader:
+                ends[partition] = replica.log.log_end_offset
+        return {partition: end for partition, end in ends.items() if end == starts[partition]}
 
     def _leader_of(self, partition: TopicPartition) -> int:
         topic = self._image().topics.by_name.get(partition.topic)
@@ -108,5 +125,7 @@ class EndOffsets:
         return known[1]
 
     def close(self) -> None:
+        for task in self._tasks:
+            task.cancel()
         for _, connection in self._connections.values():
             connection.close()

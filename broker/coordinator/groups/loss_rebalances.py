@@ -1,0 +1,161 @@
+"""Rebalances the classic groups that need it to read their corrected offsets after a log has lost records.
+
+A rebalance has costs. It waits for dead members, and returns partitions without a committed offset to
+`auto.offset.reset`, which can skip records. So groups that correct their own positions are left alone, and one that
+lacks an offset rebalances only if it has provably read lost records. Before that, its empty partitions get their start
+as an offset, and it has time to commit what arrived in the others while its members were reconnecting.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING, Final, TypeAlias
+
+from broker.coordinator.groups.classic.classic_group import ClassicGroup, GroupState
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
+from broker.coordinator.groups.offset_records import build_offset_record
+from broker.coordinator.groups.offsets import OffsetAndMetadata, OffsetKey, OffsetStore
+from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult, ShardTimers
+from broker.metadata.losses import RECENT_MS, Losses
+from protocol.coordinator.serde import CoordinatorRecord
+from protocol.extensions.log_recovery import Loss
+from protocol.ids import TopicPartition, Uuid
+
+if TYPE_CHECKING:
+    from broker.coordinator.groups.classic.classic_groups import ClassicGroups
+
+CHECK_INTERVAL_MS: Final = 1000
+COMMIT_WAIT_MAX_MS: Final = 30_000
+"""Members reconnect within their session timeout, but what they read during the wait, they read again afterwards."""
+OFFSETS_PER_CHECK_MAX: Final = 1000
+"""They are written as one batch."""
+COOPERATIVE_ASSIGNOR: Final = "cooperative-sticky"
+
+FindEmpty: TypeAlias = Callable[[Iterable[TopicPartition]], asyncio.Future[dict[TopicPartition, int]]]
+"""Returns the start offsets of those partitions that have no records."""
+
+
+@dataclass(slots=True)
+class _OldGeneration:
+    """A group's last generation that began before the losses from `since_ms` on."""
+
+    group: ClassicGroup
+    id: int
+    since_ms: int
+    wait_ms: int = 0
+    lookup: tuple[dict[TopicPartition, Uuid], asyncio.Future[dict[TopicPartition, int]]] | None = None
+    """The partitions that lacked an offset, with their topic ids, and the empty ones among them."""
+
+
+class LossRebalances:
+    def __init__(
+        self,
+        losses: Losses,
+        store: OffsetStore,
+        classic: ClassicGroups,
+        topics: TopicMetadataCache,
+        timers: ShardTimers,
+        find_empty: FindEmpty,
+    ) -> None:
+        self._losses = losses
+        self._store = store
+        self._classic = classic
+        self._topics = topics
+        self._timers = timers
+        self._find_empty = find_empty
+        self.by_group: dict[str, _OldGeneration] = {}
+
+    def forget_deleted_groups(self) -> None:
+        self.by_group = {group_id: old for group_id, old in self.by_group.items() if self._find(group_id)}
+
+    def _find(self, group_id: str) -> _OldGeneration | None:
+        old = self.by_group.get(group_id)
+        return old if old is not None and old.group is self._classic.groups.get(group_id) else None
+
+    def is_ending(self, group_id: str, generation: int | None, loss: Loss) -> bool:
+        """Whether this generation, by default the current one, has to read its offsets again because of the loss."""
+        old = self._find(group_id)
+        if old is None or loss.time_ms < old.since_ms:
+            return False
+        return 0 <= (old.group.generation_id if generation is None else generation) <= old.id
+
+    def end_generation(self, group: ClassicGroup, since_ms: int, has_read_lost_records: Callable[[], bool]) -> None:
+        if not (self._can_reload_offsets(group) and self._needs_rebalance(group, has_read_lost_records)):
+            return
+        old = self._find(group.group_id)
+        if old is None or old.id != group.generation_id:
+            old = self.by_group[group.group_id] = _OldGeneration(group, group.generation_id, since_ms)
+        session_ms = max((each.session_timeout_ms for each in group.members.values()), default=0)
+        old.wait_ms = min(session_ms, COMMIT_WAIT_MAX_MS)
+        self._schedule_check(group.group_id, 0)
+
+    def stop_waiting(self, group_id: str) -> None:
+        self.by_group[group_id].wait_ms = 0
+
+    def _can_reload_offsets(self, group: ClassicGroup) -> bool:
+        """Cooperative members keep their positions. While a topic is missing, some clients would assign nothing."""
+        topic_ids = map(self._topics.id_of, group.subscribed_topics or ())
+        return group.protocol_name != COOPERATIVE_ASSIGNOR and None not in topic_ids
+
+    def _needs_rebalance(self, group: ClassicGroup, has_read_lost_records: Callable[[], bool]) -> bool:
+        has_all_offsets = self._classic.rebalances.has_all_offsets(group)
+        if not group.validates_positions:
+            return has_all_offsets or has_read_lost_records()
+        # If the application commits offsets without their epochs, only the generation tells old ones from new ones.
+        by_topic = self._store.committed.by_group.get(group.group_id, {})
+        return has_all_offsets and all(
+            each.leader_epoch < 0 for stored in by_topic.values() for each in stored.values()
+        )
+
+    def _schedule_check(self, group_id: str, delay_ms: int) -> None:
+        self._timers.schedule(("lost-records", group_id), delay_ms, partial(self._check, group_id))
+
+    def _check(self, group_id: str, now_ms: int) -> CoordinatorResult[None]:
+        old = self._find(group_id)
+        if old is None or old.id != old.group.generation_id or now_ms >= self._losses.latest_ms + RECENT_MS:
+            return NOTHING
+        if old.group.state not in (GroupState.STABLE, GroupState.COMPLETING_REBALANCE):
+            return NOTHING
+        missing = self._find_uncommitted(old.group)
+        if records := self._commit_empty(old, missing, now_ms):
+            self._schedule_check(group_id, 0)
+            return CoordinatorResult(None, records)
+        if missing and old.wait_ms > 0:
+            old.lookup = old.lookup or (missing, self._find_empty(missing))
+            old.wait_ms -= CHECK_INTERVAL_MS
+            self._schedule_check(group_id, CHECK_INTERVAL_MS)
+            return NOTHING
+        if not self._can_reload_offsets(old.group):
+            del self.by_group[group_id]
+            return NOTHING
+        return self._classic.rebalances.reload_offsets(old.group, "a subscribed topic may have lost records", now_ms)
+
+    def _find_uncommitted(self, group: ClassicGroup) -> dict[TopicPartition, Uuid]:
+        topics = filter(None, map(self._topics.image.by_name.get, sorted(group.subscribed_topics or ())))
+        return {
+            TopicPartition(topic.name, index): topic.id
+            for topic in topics
+            for index in topic.partitions
+            if all(each.committed_offset < 0 for each in self._store.all_of(group.group_id, topic.name, index))
+        }
+
+    def _commit_empty(
+        self, old: _OldGeneration, missing: dict[TopicPartition, Uuid], now_ms: int
+    ) -> list[CoordinatorRecord]:
+        """Only in an empty partition is a member's position known, whatever its `auto.offset.reset`."""
+        if old.lookup is None or not old.lookup[1].done():
+            return []
+        (topic_ids, found), old.lookup = old.lookup, None
+        starts = {} if found.cancelled() else found.result()
+        partitions = [each for each in starts if missing.get(each) == topic_ids[each]]
+        return [
+            build_offset_record(
+                OffsetKey(old.group.group_id, *each),
+                OffsetAndMetadata(starts[each], topic_id=topic_ids[each]),
+                max(now_ms, self._losses.latest_ms + 1),
+            )
+            for each in partitions[:OFFSETS_PER_CHECK_MAX]
+        ]
