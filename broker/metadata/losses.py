@@ -45,7 +45,7 @@ class Losses:
         self._clock = clock
         self.by_topic: dict[str, dict[int, tuple[Loss, ...]]] = {}
         self.latest_ms = -1
-        """The time of the latest loss. Offsets committed afterwards get a later time, whatever the clock says."""
+        """The time of the latest loss."""
         self.listeners: list[Callable[[Set[TopicPartition]], None]] = []
         self._counts: Counter[Adjustment] = Counter()
         self._examples: dict[Adjustment, list[str]] = {}
@@ -55,6 +55,10 @@ class Losses:
     def of(self, topic: str, partition: int) -> tuple[Loss, ...]:
         partitions = self.by_topic.get(topic)
         return partitions.get(partition, ()) if partitions else ()
+
+    def choose_commit_time(self, now_ms: int) -> int:
+        """An offset that is committed after a loss gets a later time, whatever the clock says."""
+        return max(now_ms, self.latest_ms + 1)
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
         topics = delta.topics_delta

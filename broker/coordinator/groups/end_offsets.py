@@ -12,13 +12,14 @@ from typing import TYPE_CHECKING, Final
 from broker.environment.time_slicing import group_by
 from broker.metadata.image import MetadataImage
 from broker.metadata.registrations import Endpoint
+from broker.network.broker_links import BrokerConnections
 from broker.replication.replica_manager import ReplicaManager
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import TopicPartition, by_topic
 from protocol.schema import UnsupportedVersionError
 
 if TYPE_CHECKING:
-    from broker.coordinator.share_state.remote_coordinator import CoordinatorConnection
+    from broker.network.peer import Peer
 
 TIMEOUT_S: Final = 5.0
 LATEST: Final = -1
@@ -33,15 +34,13 @@ class EndOffsets:
         replicas: ReplicaManager,
         image: Callable[[], MetadataImage],
         endpoint_of: Callable[[int], Endpoint | None],
-        connect: Callable[[Endpoint], CoordinatorConnection],
+        connect: Callable[[Endpoint], Peer],
     ) -> None:
         """`endpoint_of` gives the endpoint of a broker that is alive."""
         self._node_id = node_id
         self._replicas = replicas
         self._image = image
-        self._endpoint_of = endpoint_of
-        self._connect = connect
-        self._connections: dict[int, tuple[Endpoint, CoordinatorConnection]] = {}
+        self._connections = BrokerConnections(endpoint_of, connect)
         self._tasks: set[asyncio.Task[dict[TopicPartition, int]]] = set()
 
     async def of(self, partitions: Iterable[TopicPartition], timestamp: int = LATEST) -> dict[TopicPartition, int]:
@@ -90,9 +89,6 @@ class EndOffsets:
         # a single node never needs it
         from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 
-        endpoint = self._endpoint_of(leader)
-        if endpoint is None:
-            return {}
         topics = [
             ListOffsetsRequest.ListOffsetsTopic(
                 name=name,
@@ -105,8 +101,8 @@ class EndOffsets:
         ]
         try:
             request = ListOffsetsRequest(replica_id=CONSUMER_ID, topics=topics)
-            response = await self._connection_to(leader, endpoint).send(request, timeout_s=TIMEOUT_S)
-        except (OSError, UnsupportedVersionError):
+            response = await self._connections.to(leader).send(request, timeout_s=TIMEOUT_S)
+        except (ApiError, OSError, UnsupportedVersionError):
             return {}
         assert isinstance(response, ListOffsetsResponse)
         return {
@@ -116,16 +112,7 @@ class EndOffsets:
             if each.error_code == ErrorCode.NONE
         }
 
-    def _connection_to(self, broker_id: int, endpoint: Endpoint) -> CoordinatorConnection:
-        known = self._connections.get(broker_id)
-        if known is None or known[0] != endpoint:
-            if known is not None:
-                known[1].close()
-            known = self._connections[broker_id] = endpoint, self._connect(endpoint)
-        return known[1]
-
     def close(self) -> None:
         for task in self._tasks:
             task.cancel()
-        for _, connection in self._connections.values():
-            connection.close()
+        self._connections.close()

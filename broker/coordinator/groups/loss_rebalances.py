@@ -155,7 +155,7 @@ class LossRebalances:
             build_offset_record(
                 OffsetKey(old.group.group_id, *each),
                 OffsetAndMetadata(starts[each], topic_id=topic_ids[each]),
-                max(now_ms, self._losses.latest_ms + 1),
+                self._losses.choose_commit_time(now_ms),
             )
             for each in partitions[:OFFSETS_PER_CHECK_MAX]
         ]

@@ -170,7 +170,7 @@ class LostOffsets:
                 return ()
             corrected = self.correct(key.topic, key.partition, stored)
             moved[key] = _describe(key, stored.committed_offset, corrected.committed_offset)
-            return (build_offset_record(key, corrected, max(now_ms, self.losses.latest_ms + 1)),)
+            return (build_offset_record(key, corrected, self.losses.choose_commit_time(now_ms)),)
 
         def on_end(error: ErrorCode, count: int) -> None:
             self._is_sweeping = False
@@ -200,7 +200,7 @@ class LostOffsets:
                         self._report_commit(key, each.committed_offset, loss)
                         each.committed_offset = loss.end_offset
                         each.committed_leader_epoch = NO_EPOCH
-        return max(now_ms, self.losses.latest_ms + 1)
+        return self.losses.choose_commit_time(now_ms)
 
     def _report_commit(self, key: OffsetKey, offset: int, loss: Loss) -> None:
         """A consumer may repeat its old position, which counts as one adjustment."""
