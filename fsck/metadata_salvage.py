@@ -21,7 +21,7 @@ from protocol.schema import Message
 from raft.records import control_records, data_records
 from raft.snapshots import SUFFIX, LoadedSnapshot, SnapshotError, file_name, parse_file_name
 from raft.voters import VoterSet
-from storage.batch_chain import BatchChain, DamagedRange
+from storage.damage.batch_chain import BatchChain, DamagedRange
 from storage.files import ReadableFiles
 from storage.leftovers import base_offsets_of
 from storage.segment import LOG

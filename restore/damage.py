@@ -15,9 +15,9 @@ from restore.errors import DamagedLogError
 from storage.backup.data_objects import check_range
 from storage.backup.encoding import BackupFormatError
 from storage.backup.points import Range
-from storage.batch_chain import BatchChain
+from storage.damage.batch_chain import BatchChain
+from storage.damage.holes import Defect
 from storage.files import BytesReader, PositionalReader
-from storage.holes import Defect
 
 
 class Damage(NamedTuple):

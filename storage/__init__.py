@@ -4,6 +4,7 @@
     segment.py     one segment with its indexes
     log_loader.py  finds a log's files at the start; recovery.py repairs them after an unclean stop
     directory.py   a log directory with its checkpoints, and all log directories of a node
+    damage/        finds damaged or missing records, and writes repaired segments
 
 The owner passes time and settings (`LogConfig`) in. Nothing here knows replicas, Raft or the node's configuration.
 

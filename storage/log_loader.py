@@ -4,7 +4,7 @@ In order: interrupted operations are finished or undone (leftovers.py); segments
 (leftovers.py); the rest are segments. After a clean shutdown only the tail of the last one is checked. Otherwise every
 segment from the one with the recovery point on is scanned (recovery.py): where the valid batches end, the log ends, and
 the rest is deleted. Finally, leader epochs and producer state are brought to the log's end. Damage to synced records
-becomes a hole (load_damage.py), so the log keeps its start and its end.
+becomes a hole (damage/load_damage.py), so the log keeps its start and its end.
 
 It shares no state, so each log can load on any thread. Kafka's counterpart: LogLoader.
 """
@@ -17,16 +17,17 @@ from struct import Struct
 from typing import Final, NamedTuple
 
 from protocol.errors import ApiError
-from storage.batch_chain import TORN_BATCH
 from storage.batch_search import end_of_batches
+from storage.damage.batch_chain import TORN_BATCH
+from storage.damage.load_damage import DamageSearch
+from storage.damage.lost_segments import mark_lost
+from storage.damage.unconfirmed_tail import UnconfirmedTail
 from storage.failures import DISK_FULL
 from storage.files import Files
 from storage.leader_epochs import UNDEFINED_EPOCH, LeaderEpochs
 from storage.leftovers import segment_files, tidy
-from storage.load_damage import DamageSearch
 from storage.log_config import LogConfig
 from storage.log_setup import RandRange, draw_jitter_ms
-from storage.lost_segments import mark_lost
 from storage.manifest import LogManifest
 from storage.offset_index import ENTRY_BYTES, CorruptIndexError
 from storage.open_segments import OpenSegments
@@ -40,7 +41,6 @@ from storage.segment import (
     TRANSACTION_INDEX,
     Segment,
 )
-from storage.unconfirmed_tail import UnconfirmedTail
 
 _INDEX_TAIL: Final = Struct(">ii")
 

@@ -20,9 +20,9 @@ import msgspec
 from protocol.extensions.files import SEGMENT_MANIFEST
 from protocol.ids import TopicPartition, Uuid
 from protocol.records.crc import crc32c
+from storage.damage.unconfirmed_tail import UnconfirmedTail
 from storage.files import Files, ReadableFiles
 from storage.segment import DELETED, LOG, REPLACED, SWAP, file_name
-from storage.unconfirmed_tail import UnconfirmedTail
 
 logger = logging.getLogger(__name__)
 

@@ -23,11 +23,12 @@ from protocol.records.batch import HEADER_BYTES
 from protocol.records.compression import DEFAULT_MAX_DECOMPRESSED_BYTES
 from protocol.wire import Buffer
 from storage import transaction_index
-from storage.batch_chain import CHUNK_BYTES, TORN_BATCH
 from storage.batch_search import end_of_batches
+from storage.damage.batch_chain import CHUNK_BYTES, TORN_BATCH
+from storage.damage.holes import Defect, Evidence, HoleError
+from storage.damage.verification import SegmentVerification
 from storage.failures import storage_error
 from storage.files import BytesReader, File, Files
-from storage.holes import Defect, Evidence, HoleError
 from storage.leader_epochs import LeaderEpochs
 from storage.log_config import LogConfig
 from storage.log_slice import LogSlice
@@ -36,7 +37,6 @@ from storage.open_segments import OpenSegments
 from storage.segment import Segment
 from storage.time_lookup import TimestampAndOffset, first_at_or_after, first_with_largest, largest_from
 from storage.transaction_index import AbortedTransaction
-from storage.verification import SegmentVerification
 
 NO_TIMESTAMP: Final = -1
 _BASE_OFFSET: Final = attrgetter("base_offset")

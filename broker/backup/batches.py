@@ -8,9 +8,9 @@ from typing import NamedTuple
 from protocol.records.batch import CURRENT_MAGIC
 from protocol.wire import Buffer
 from storage.backup.points import Gap
-from storage.batch_chain import BatchChain
+from storage.damage.batch_chain import BatchChain
+from storage.damage.holes import Defect
 from storage.files import BytesReader
-from storage.holes import Defect
 
 
 class CheckedBatches(NamedTuple):

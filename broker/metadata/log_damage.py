@@ -29,14 +29,14 @@ from raft.log import BOOTSTRAP_SNAPSHOT_ID
 from raft.records import ControlRecord, control_records
 from raft.snapshots import SUFFIX, SnapshotError, file_name, parse_file_name, read_control_records
 from storage import segment
-from storage.batch_chain import BatchChain
 from storage.checkpoints import LEADER_EPOCH_CHECKPOINT
+from storage.damage.batch_chain import BatchChain
+from storage.damage.lost_segments import find_lost_segments
+from storage.damage.verification import SegmentVerification
 from storage.failures import CorruptLogError, repair_advice
 from storage.files import Files
 from storage.leader_epochs import LeaderEpochs
 from storage.leftovers import base_offsets_of, segment_files
-from storage.lost_segments import find_lost_segments
-from storage.verification import SegmentVerification
 
 logger = logging.getLogger(__name__)
 

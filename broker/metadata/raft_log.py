@@ -40,10 +40,12 @@ from raft.snapshots import (
     file_name,
     read_last_contained_timestamp,
 )
+from storage.damage.holes import HoleError
+from storage.damage.uncached_file import open_uncached
+from storage.damage.verification import SegmentVerification
 from storage.failures import TransientStorageError, storage_error
 from storage.files import Files, ReadableFiles
 from storage.flush import FlushJob
-from storage.holes import HoleError
 from storage.leader_epochs import LeaderEpochs
 from storage.leftovers import base_offsets_of
 from storage.log import Log, remove_files
@@ -51,8 +53,6 @@ from storage.log_config import LogConfig
 from storage.log_slice import LogSlice
 from storage.segment import LOG
 from storage.segment import file_name as segment_file_name
-from storage.uncached_file import open_uncached
-from storage.verification import SegmentVerification
 
 logger = logging.getLogger(__name__)
 

@@ -1,7 +1,7 @@
 """Checks and repairs the segments of one replica. Disk access runs on the directory's scrub lane.
 
 Compacted replicas differ, so a compacted log takes only batches of exactly the damaged size. Otherwise it merges its
-closed segments with those of an in-sync replica (storage/segment_merge.py).
+closed segments with those of an in-sync replica (storage/damage/segment_merge.py).
 """
 
 from __future__ import annotations
@@ -20,16 +20,16 @@ from broker.replication.directories.flusher import sync_replicas
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
 from protocol.records.batch import CURRENT_MAGIC, RecordBatch
+from storage.damage.holes import Defect, Evidence
+from storage.damage.log_verification import LogVerifier, SegmentReport, shows_compaction, widen_gaps
+from storage.damage.lost_segments import mark_lost
+from storage.damage.segment_copy import SegmentCopy
+from storage.damage.segment_merge import SegmentMerge, find_dependent_offsets
 from storage.failures import TransientStorageError
-from storage.holes import Defect, Evidence
 from storage.leftovers import remove_cleaned
 from storage.log_setup import rebuild_leader_epochs
-from storage.log_verification import LogVerifier, SegmentReport, shows_compaction, widen_gaps
-from storage.lost_segments import mark_lost
 from storage.readable_log import floor_of
 from storage.segment import Segment
-from storage.segment_copy import SegmentCopy
-from storage.segment_merge import SegmentMerge, find_dependent_offsets
 from storage.segment_replacement import SegmentReplacement
 
 logger = logging.getLogger(__name__)

@@ -19,7 +19,7 @@ from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.records.batch import CURRENT_MAGIC, RecordBatch, iter_batches
 from protocol.schema import UnsupportedVersionError
 from protocol.wire import Buffer
-from storage.holes import Defect
+from storage.damage.holes import Defect
 
 FETCH_BYTES: Final = 1 << 20
 FETCH_WAIT_MS: Final = 500

@@ -22,8 +22,8 @@ from common.backoff import exponential_delay
 from protocol.errors import ApiError, StorageError
 from protocol.extensions.safeguards import Reason
 from protocol.ids import TopicPartition
+from storage.damage.holes import Evidence
 from storage.failures import TransientStorageError, storage_error
-from storage.holes import Evidence
 from storage.segment import Segment
 
 logger = logging.getLogger(__name__)
@@ -192,7 +192,7 @@ class RepairService:
     async def _repair(self, replica: Replica, case: _Case) -> None:
         from broker.repair.log_repair import LogChangedError, LogRepair  # Most nodes never need these.
         from broker.repair.peers import NoSourceError, Peers
-        from storage.segment_copy import BadCopyError
+        from storage.damage.segment_copy import BadCopyError
 
         log, repair, before = replica.log, LogRepair(self._manager, replica, self.note_repair), self.repairs
         try:

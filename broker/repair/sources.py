@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from broker.repair.peers import NoSourceError, Peers
-from storage.holes import Defect
+from storage.damage.holes import Defect
 from storage.log import Log
 
 

@@ -47,9 +47,9 @@ from config.dynamic import ConfigLayers
 from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.extensions.safeguards import Reason
 from protocol.ids import TopicPartition, Uuid, uuid_to_string
+from storage.damage.holes import Evidence
 from storage.directory import LoadJob, LogDirectory
 from storage.failures import ForeignFolderError, TransientStorageError
-from storage.holes import Evidence
 from storage.log import Log
 from storage.log_config import LogConfig
 from storage.log_setup import is_damaged_topic_id

@@ -28,9 +28,9 @@ from broker.tiering.work_queue import WorkQueue
 from common.log_throttle import LogThrottle
 from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.ids import uuid_to_string
+from storage.damage.log_verification import LogVerifier
 from storage.log import Log
 from storage.log_config import LogConfig
-from storage.log_verification import LogVerifier
 from storage.readable_log import floor_of
 from storage.remote.errors import StoreAccessError, StoreError
 from storage.remote.partition_state import Lineage

@@ -2,7 +2,7 @@
 
     log.py             one log, using:
       layout.py          its files, and leftovers
-      segment.py         one segment: storage/batch_chain.py finds its batches, indexes.py verifies its indexes
+      segment.py         one segment: storage/damage/batch_chain.py finds its batches, indexes.py verifies its indexes
       producers.py       the replay of batches, to check producer snapshots and transaction indexes
       epochs.py          the leader epoch checkpoint
     directory.py       a log directory with its checkpoints, and all directories of one node

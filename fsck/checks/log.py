@@ -24,12 +24,12 @@ from protocol.errors import DecodeError
 from protocol.ids import Uuid
 from protocol.records.batch import RecordBatch
 from storage import transaction_index
-from storage.batch_chain import DamagedRange
 from storage.checkpoints import PARTITION_METADATA, decode_partition_metadata, is_torn_partition_metadata
+from storage.damage.batch_chain import DamagedRange
+from storage.damage.lost_segments import find_lost_segments, find_shortened_segments
 from storage.failures import explain
 from storage.files import ReadableFiles
 from storage.leftovers import foreign_among
-from storage.lost_segments import find_lost_segments, find_shortened_segments
 from storage.offset_index import CorruptIndexError
 from storage.producer_snapshot import SUFFIX, snapshot_offsets
 from storage.segment import LOG, TIME_INDEX, TRANSACTION_INDEX, file_name

@@ -12,9 +12,9 @@ from fsck.checks.log import LogReport
 from fsck.checks.remedies import COPY_ANEW
 from protocol.ids import TopicPartition
 from storage.checkpoints import CLEAN_SHUTDOWN, decode_clean_shutdown
+from storage.damage.lost_segments import end_of_file, find_absent_segments, find_shortened_segments
 from storage.files import ReadableFiles
 from storage.leftovers import base_offsets_of
-from storage.lost_segments import end_of_file, find_absent_segments, find_shortened_segments
 from storage.manifest import NO_EPOCH, LogManifest, read_manifest
 from storage.segment import LOG, file_name
 

@@ -13,7 +13,7 @@ from protocol.errors import DecodeError
 from protocol.records.batch import CURRENT_MAGIC, RecordBatch
 from protocol.records.compression import DecompressionLimitError
 from protocol.records.walk import decode_records, walk_records
-from storage.batch_chain import BatchChain, DamagedRange
+from storage.damage.batch_chain import BatchChain, DamagedRange
 from storage.files import ReadableFiles
 from storage.offset_index import RELATIVE_OFFSET_MAX, CorruptIndexError, OffsetIndex
 from storage.segment import INDEX, LOG, TIME_INDEX

@@ -25,7 +25,7 @@ from protocol.records.batch import (
     RecordBatch,
 )
 from protocol.records.crc import crc32c
-from storage.batch_chain import BatchChain, DamagedRange
+from storage.damage.batch_chain import BatchChain, DamagedRange
 from storage.files import File, ReadableFiles
 from storage.leftovers import finished_among, leftovers_among
 from storage.segment import LOG, SWAP, file_name

@@ -1,4 +1,4 @@
-/* The fast path of storage/verification.py. It runs without the GIL, so it cannot call Python's checksum function. */
+/* The fast path of storage/damage/verification.py. It runs without the GIL, so it cannot call Python's checksum function. */
 #if defined(__x86_64__)
 #define CRC_TARGET __attribute__((target("sse4.2")))
 #define HAS_CRC __builtin_cpu_supports("sse4.2")

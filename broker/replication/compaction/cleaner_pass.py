@@ -21,10 +21,10 @@ from broker.replication.compaction.cleanable_range import CleanableRange
 from broker.replication.replica import Replica
 from protocol.errors import ApiError
 from storage.compaction.job import CompactionJob, CompactionResult, Replacement, SourceSegment
+from storage.damage.log_verification import LogVerifier
 from storage.failures import TransientStorageError
 from storage.leftovers import remove_cleaned
 from storage.log import Log
-from storage.log_verification import LogVerifier
 from storage.offset_index import CorruptIndexError
 from storage.retention import expiry_period
 from storage.segment import Segment

@@ -31,10 +31,10 @@ from broker.replication.replica import Replica
 from broker.replication.throttles import ReplicationQuotas
 from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.ids import ZERO_UUID, TopicPartition, Uuid
+from storage.damage.holes import HoleError
 from storage.directory import CheckpointJob, LogDirectories, LogDirectory
 from storage.directory_names import NAME_BYTES_MAX, DirectoryKind, marked_name
 from storage.failures import ForeignFolderError, TransientStorageError
-from storage.holes import HoleError
 from storage.log import Log
 from storage.readable_log import RemoteOffsetError
 

@@ -16,7 +16,7 @@ returns the last epoch and offset that they can have in common. The follower tru
 with its new last epoch, until the logs agree. A fetch offset tells the leader that everything below it is safe here, so
 a follower fetches from `own_end_offset`: with flush.messages=1, not beyond its synced records.
 
-After a crash, a tail that recovery could not confirm is fetched again first (storage/unconfirmed_tail.py).
+After a crash, a tail that recovery could not confirm is fetched again first (storage/damage/unconfirmed_tail.py).
 
 Counterpart: AbstractFetcherThread, PartitionFetchState, OffsetTruncationState.
 """
@@ -36,10 +36,10 @@ from common.backoff import exponential_delay
 from protocol.errors import ErrorCode
 from protocol.ids import OffsetAndEpoch, TopicPartition, Uuid
 from protocol.messages.fetch import FetchRequest, FetchResponse
+from storage.damage.unconfirmed_tail import UnconfirmedTail
 from storage.leader_epochs import LeaderEpochs
 from storage.log import RemotePrefix
 from storage.log_config import LogConfig
-from storage.unconfirmed_tail import UnconfirmedTail
 
 FIRST_BACKOFF_S: Final = 0.02
 NO_EPOCH: Final = -1

@@ -7,9 +7,9 @@ def _of(module, *names):
 
 GUARDS = [
     (
-        ["storage/test_retention.py", "storage/test_lost_segments.py"],
+        ["storage/test_retention.py", "storage/damage/test_lost_segments.py"],
         [
-            *_of("storage.lost_segments", "find_lost_segments"),
+            *_of("storage.damage.lost_segments", "find_lost_segments"),
             *_of("storage.segment", "Segment.checked_largest_timestamp"),
             *_of("storage.retention", "count_deletable", "_count_prefix", "_below_log_start", "_older_than"),
             *_of("storage.log", "Log._count_deletable", "Log._count_below", "Log._has_local_retention"),

@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 from broker.coordinator.groups import group_shard, offset_requests
 from protocol.ids import Uuid
-from storage import load_damage
+from storage.damage import load_damage
 from storage.log import Log
 from tests.faults.simulation.plan import COMBINED_PROPERTIES, COMBINED_SETTINGS
 from tests.faults.simulation.planting import Bug

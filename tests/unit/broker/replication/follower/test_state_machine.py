@@ -22,9 +22,9 @@ from broker.replication.follower.state_machine import (
 from protocol.errors import ErrorCode
 from protocol.ids import OffsetAndEpoch, TopicPartition, Uuid
 from protocol.messages.fetch import FetchRequest, FetchResponse
+from storage.damage.unconfirmed_tail import UnconfirmedTail
 from storage.leader_epochs import LeaderEpochs
 from storage.log_config import LogConfig
-from storage.unconfirmed_tail import UnconfirmedTail
 
 BACKOFF_MAX_S = 1.0
 MAX_BYTES = 1 << 20

@@ -29,8 +29,8 @@ from protocol.records.batch import (
     read_batch,
 )
 from protocol.records.crc import crc32c
+from storage.damage.holes import Defect, Evidence
 from storage.files import PositionalReader
-from storage.holes import Defect, Evidence
 from storage.offset_index import RELATIVE_OFFSET_MAX
 
 CHUNK_BYTES: Final = 1 << 20

@@ -10,7 +10,9 @@ from typing import NamedTuple
 from protocol.errors import ApiError, DecodeError
 from storage import transaction_index
 from storage.checkpoints import EpochEntry
-from storage.holes import Defect, Evidence, HoleError
+from storage.damage.holes import Defect, Evidence, HoleError
+from storage.damage.uncached_file import open_uncached
+from storage.damage.verification import DOUBTS_MAX, SegmentVerification
 from storage.leader_epochs import LeaderEpochs
 from storage.log import Log
 from storage.offset_index import CorruptIndexError, OffsetIndex
@@ -18,8 +20,6 @@ from storage.readable_log import floor_of
 from storage.segment import INDEX, TIME_INDEX, TRANSACTION_INDEX, Segment
 from storage.time_index import TimeIndex
 from storage.transaction_index import AbortedTransaction
-from storage.uncached_file import open_uncached
-from storage.verification import DOUBTS_MAX, SegmentVerification
 
 
 class SegmentReport(NamedTuple):

@@ -14,10 +14,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from protocol.records.batch import RecordBatch
-from storage.holes import Defect
+from storage.damage.holes import Defect
+from storage.damage.segment_copy import SegmentCopy
 from storage.log import Log
 from storage.segment import Segment
-from storage.segment_copy import SegmentCopy
 
 
 def find_dependent_offsets(log: Log, holes: Sequence[Defect]) -> range:

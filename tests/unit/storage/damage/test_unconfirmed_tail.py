@@ -6,9 +6,9 @@ from protocol.ids import TopicPartition
 from protocol.records.batch import iter_batches
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
+from storage.damage.unconfirmed_tail import UnconfirmedTail
 from storage.log import Log
 from storage.log_config import LogConfig
-from storage.unconfirmed_tail import UnconfirmedTail
 from tests.support.memory_files import MemoryFiles
 
 

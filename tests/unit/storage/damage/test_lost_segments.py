@@ -9,9 +9,9 @@ import pytest
 from fsck.checks.findings import FindingKind, Findings
 from fsck.checks.log import LogCheck, LogState
 from fsck.repairs.salvage import plan_salvage
+from storage.damage.lost_segments import find_lost_segments, find_shortened_segments
 from storage.failures import CorruptLogError
 from storage.log_config import LogConfig
-from storage.lost_segments import find_lost_segments, find_shortened_segments
 from tests.support.files_check import damage_in
 from tests.support.memory_files import MemoryFiles
 from tests.unit.storage.logs import DIRECTORY, NOW, append, new_log, offsets, open_log

@@ -9,13 +9,13 @@ import pytest
 from protocol.records.builder import build_batch
 from protocol.records.control import EndTransactionMarker, encode_end_transaction_marker
 from protocol.records.record import Record
-from storage import verification
 from storage.checkpoints import EpochEntry
+from storage.damage import verification
+from storage.damage.uncached_file import open_uncached
 from storage.files import BytesReader, DiskFiles
 from storage.leader_epochs import LeaderEpochs
 from storage.offset_index import OffsetIndex
 from storage.time_index import TimeIndex
-from storage.uncached_file import open_uncached
 
 
 def random_segment(rng, count, *, has_gaps=False):

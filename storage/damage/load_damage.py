@@ -5,14 +5,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from storage.damage.holes import Defect, Evidence
+from storage.damage.lost_segments import find_absent_segments, find_lost_segments, find_shortened_segments, mark_lost
+from storage.damage.verification import SegmentVerification
 from storage.failures import CorruptLogError, repair_advice
 from storage.files import Files
-from storage.holes import Defect, Evidence
 from storage.leader_epochs import LeaderEpochs
-from storage.lost_segments import find_absent_segments, find_lost_segments, find_shortened_segments, mark_lost
 from storage.manifest import LogManifest
 from storage.segment import INDEX, LOG, TIME_INDEX, Segment, file_name
-from storage.verification import SegmentVerification
 
 
 class DamageSearch:

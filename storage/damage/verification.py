@@ -16,9 +16,9 @@ from protocol.errors import DecodeError
 from protocol.native import native as _native
 from protocol.records.batch import CURRENT_MAGIC, RecordBatch
 from protocol.records.control import ControlRecordType, decode_control_key
-from storage.batch_chain import CHUNK_BYTES, BatchChain
+from storage.damage.batch_chain import CHUNK_BYTES, BatchChain
+from storage.damage.holes import Defect, Evidence
 from storage.files import PositionalReader
-from storage.holes import Defect, Evidence
 from storage.leader_epochs import LeaderEpochs
 from storage.offset_index import RELATIVE_OFFSET_MAX, OffsetIndex
 from storage.time_index import NO_TIMESTAMP, TimeIndex

@@ -12,12 +12,12 @@ from typing import Final
 
 from protocol.records.batch import HEADER_BYTES, LOG_OVERHEAD_BYTES, RecordBatch
 from protocol.wire import Buffer
+from storage.damage.holes import Defect, Evidence
+from storage.damage.log_verification import LogVerifier
+from storage.damage.uncached_file import open_uncached
 from storage.failures import DiskFullError
-from storage.holes import Defect, Evidence
 from storage.log import Log
-from storage.log_verification import LogVerifier
 from storage.segment import CLEANED, Segment
-from storage.uncached_file import open_uncached
 
 COPIED_BYTES: Final = 1 << 20
 RESERVES_KEPT: Final = 4
