@@ -66,6 +66,8 @@ def write(bootstrap: str) -> None:
     create_topic(bootstrap, "orders", 3, {**FOREVER, "segment.bytes": "1048576", "max.message.bytes": "1000000"})
     large = [bytes([65 + number % 26]) * 60_000 for number in range(60)]
     produce(bootstrap, "orders", large, {"enable.idempotence": True}, keys=7)
+    # No key maps to this partition. After a kill, a committed offset beyond its end would count as a loss.
+    produce(bootstrap, "orders", large[:4], partition=0)
     create_topic(bootstrap, "compacted", config={"cleanup.policy": "compact"})
     produce(bootstrap, "compacted", [f"state {number}".encode() for number in range(20)], keys=5)
     create_topic(bootstrap, "transfers", config=FOREVER)
