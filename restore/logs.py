@@ -96,6 +96,7 @@ def build_log(
         now_ms=plan.time_ms,
         log_start_offset=layout.log_start_offset,
         topic_id=layout.name.topic_id,
+        rewrite_from=layout.end_offset,
     )
     try:
         if log.log_end_offset != layout.end_offset or log.size_bytes != size:

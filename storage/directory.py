@@ -33,6 +33,7 @@ from types import MappingProxyType
 from protocol.errors import ApiError, DecodeError, StorageError
 from protocol.ids import METADATA_TOPIC_NAME, TopicPartition, Uuid
 from storage import checkpoints
+from storage.damage.unreadable import read_whole_file
 from storage.directory_jobs import (
     CheckpointJob,
     CloseJob,
@@ -359,7 +360,7 @@ class LogDirectories:
 
     def _read_offsets(self, directory: LogDirectory, name: str) -> dict[TopicPartition, int]:
         try:
-            return checkpoints.decode_offsets(self._files.read_bytes(directory.file(name)))
+            return checkpoints.decode_offsets(read_whole_file(self._files, directory.file(name)))
         except FileNotFoundError:
             return {}
         except DecodeError as e:

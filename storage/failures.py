@@ -16,6 +16,8 @@ from protocol.errors import StorageError
 
 DISK_FULL: Final = frozenset({errno.ENOSPC, errno.EDQUOT})
 SHORTAGE: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM})
+UNREADABLE: Final = frozenset({errno.EIO, errno.EBADMSG, errno.ENODATA})
+"""The errors of reading a bad sector."""
 
 
 class TransientStorageError(StorageError):

@@ -12,27 +12,32 @@ It shares no state, so each log can load on any thread. Kafka's counterpart: Log
 from __future__ import annotations
 
 import logging
+from contextlib import suppress
+from functools import partial
 from itertools import pairwise
 from struct import Struct
 from typing import Final, NamedTuple
 
 from protocol.errors import ApiError
+from protocol.extensions.files import RUN_STATE
 from storage.batch_search import end_of_batches
 from storage.damage.batch_chain import TORN_BATCH
 from storage.damage.load_damage import DamageSearch
 from storage.damage.lost_segments import mark_lost
 from storage.damage.unconfirmed_tail import UnconfirmedTail
+from storage.damage.unreadable import TolerantReader, read_range, read_whole_file
 from storage.failures import DISK_FULL
 from storage.files import Files
 from storage.leader_epochs import UNDEFINED_EPOCH, LeaderEpochs
 from storage.leftovers import segment_files, tidy
 from storage.log_config import LogConfig
-from storage.log_setup import RandRange, draw_jitter_ms
+from storage.log_setup import RandRange, draw_jitter_ms, topic_id_path
 from storage.manifest import LogManifest
 from storage.offset_index import ENTRY_BYTES, CorruptIndexError
 from storage.open_segments import OpenSegments
 from storage.producer_state import ProducerState
 from storage.recovery import CHUNK_BYTES, SegmentScan, replay_batch, replay_segments
+from storage.rewrite import rewrite_file, rewrite_range
 from storage.segment import (
     INDEX,
     LOG,
@@ -79,8 +84,9 @@ class LogLoader:
         randrange: RandRange | None,
         is_new: bool,
         manifest: LogManifest | None = None,
+        rewrite_from: int = 0,
     ) -> None:
-        """`is_new` says that there is nothing in the directory yet."""
+        """`is_new` says that there is nothing in the directory yet. `Log.open` explains the other arguments."""
         self._files = files
         self._directory = directory
         self._config = config
@@ -90,6 +96,7 @@ class LogLoader:
         self._now_ms = now_ms
         self._clean_shutdown = clean_shutdown
         self._recovery_point = recovery_point
+        self._rewrite_from = max(rewrite_from, recovery_point)
         self._log_start_offset = log_start_offset
         self._synced = range(log_start_offset, recovery_point)
         self._randrange = randrange
@@ -97,6 +104,7 @@ class LogLoader:
         self._truncated_bytes = 0
         self._has_cut_whole_batches = False
         self._rebuilt_state: ProducerState | None = None
+        self._is_partition = manifest is not None
         self._manifest = manifest or LogManifest()
         self._damage = DamageSearch(files, directory, manifest, leader_epochs, is_compacted=config.is_compacted)
         self._replay_offsets = [self._manifest.replay_offset]
@@ -270,8 +278,11 @@ class LogLoader:
         next_offset, valid_bytes = _end_of(last, self._indexed_position(last))
         if valid_bytes != last.size:
             next_offset, valid_bytes = _end_of(last, 0)
+        # An append to a block that cannot be read would fail after every start.
+        reader = TolerantReader(last.file(), last.size)
+        reader.pread(1, last.size - 1)
         last.release()
-        if valid_bytes == last.size:
+        if valid_bytes == last.size and not reader.is_unreadable(0, last.size):
             return next_offset
         logger.error("%r ends within a batch after a clean stop, recovering the log", last)
         return None
@@ -302,13 +313,13 @@ class LogLoader:
 
     def _indexed_position(self, segment: Segment) -> int:
         """Returns where the batch of the index's last entry begins if that entry makes sense, else 0."""
-        data = self._files.read_bytes(segment.path(INDEX))
+        data = read_whole_file(self._files, segment.path(INDEX))
         if not data or len(data) % ENTRY_BYTES:
             return 0
         relative_offset, position = _INDEX_TAIL.unpack_from(data, len(data) - ENTRY_BYTES)
         if not 0 < position < segment.size:
             return 0
-        header = segment.file().pread(8, position)
+        header = read_range(segment.file(), 8, position)
         base_offset = int.from_bytes(header, "big")
         return position if segment.base_offset <= base_offset <= segment.base_offset + relative_offset else 0
 
@@ -317,6 +328,7 @@ class LogLoader:
         if not segments:
             return 0
         first = self._first_to_scan(segments)
+        self._rewrite_small_files(segments, first)
         self._load_producers(segments[:first], self._log_start_offset, segments[first].base_offset)
         next_offset = segments[first].base_offset
         buffer = bytearray(CHUNK_BYTES)
@@ -333,8 +345,12 @@ class LogLoader:
                 self._recovery_point,
                 buffer,
                 following,
+                rewrite_from=self._rewrite_from,
+                rewrite=partial(rewrite_range, self._files, segments[number].path()),
             )
             next_offset = scan.run()
+            for hole in segments[number].holes:
+                self._damage.refuse_unless_repairable(f"{segments[number].path()} has lost {hole}")
             buffer = scan.buffer
             self._replay_offsets.append(scan.replay_offset)
             self._extend_unconfirmed(scan, next_offset)
@@ -363,13 +379,24 @@ class LogLoader:
             )
         return next_offset
 
+    def _rewrite_small_files(self, segments: list[Segment], first_scanned: int) -> None:
+        """Rewrites the files whose sync may have failed, and that the scan does not rebuild."""
+        if self._rewrite_from == 0:
+            rewrite_file(self._files, topic_id_path(self._directory))
+        elif first_scanned and self._rewrite_from == segments[first_scanned].base_offset:
+            # A segment that was rolled when it was already synced gets its indexes synced by the next flush.
+            for suffix in (INDEX, TIME_INDEX, TRANSACTION_INDEX):
+                rewrite_file(self._files, segments[first_scanned - 1].path(suffix))
+            rewrite_file(self._files, self._producer_state.snapshots.path(self._rewrite_from))
+
     def _extend_unconfirmed(self, scan: SegmentScan, next_offset: int) -> None:
+        """Updates the log's unconfirmed tail with the scan of its next segment."""
         if self._unconfirmed is not None and self._unconfirmed.is_out_of_order:
             self._unconfirmed = self._unconfirmed._replace(next_offset=next_offset)
         elif (offset := scan.disorder_offset) is not None:
             self._unconfirmed = UnconfirmedTail(offset, offset, next_offset, UNDEFINED_EPOCH, 0, is_out_of_order=True)
         else:
-            self._unconfirmed = scan.unconfirmed or self._unconfirmed
+            self._unconfirmed = scan.unreadable_end or scan.unconfirmed or self._unconfirmed
 
     def _first_to_scan(self, segments: list[Segment]) -> int:
         """Returns the index of the segment with the recovery point. Earlier segments are sealed and synced."""
@@ -384,6 +411,8 @@ class LogLoader:
         )
         # A process that dies can leave only a part of one batch, at the very end.
         self._has_cut_whole_batches = scan.problem != TORN_BATCH or lost_bytes > self._config.max_message_bytes
+        if self._has_cut_whole_batches and self._is_partition:
+            self._withdraw_run_state()
         for later in segments[number + 1 :]:
             later.mark_deleted()
             self._producer_state.snapshots.mark_for_deletion(later.base_offset)
@@ -392,6 +421,13 @@ class LogLoader:
         del segments[number + 1 :]
         segment.cut_at(scan.valid_bytes)
         self._truncated_bytes += lost_bytes
+
+    def _withdraw_run_state(self) -> None:
+        """Removes the proof that the crash lost nothing. After the cut, a later start could not see that it did."""
+        log_dir = self._directory.rpartition("/")[0]
+        with suppress(FileNotFoundError):
+            self._files.remove(f"{log_dir}/{RUN_STATE}")
+            self._files.sync_dir(log_dir)
 
     # producers
 

@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from protocol.errors import ApiError, DecodeError, ErrorCode
 from protocol.ids import Uuid, uuid_to_string
 from storage import checkpoints
+from storage.damage.unreadable import read_whole_file, require_readable_folder
 from storage.failures import CorruptLogError
 from storage.files import Files
 from storage.leader_epochs import LeaderEpochs
@@ -42,13 +43,14 @@ def ensure_topic_id(files: Files, directory: str, topic_id: Uuid | None) -> Uuid
     """Returns what partition.metadata says. If there is no such file, writes `topic_id` to it and returns that."""
     path = topic_id_path(directory)
     try:
-        data = files.read_bytes(path)
+        data = read_whole_file(files, path)
     except FileNotFoundError:
         data = b""
     try:
         known = checkpoints.decode_partition_metadata(data)
     except DecodeError as e:
         if not checkpoints.is_torn_partition_metadata(data):
+            require_readable_folder(files, directory)
             raise CorruptLogError(directory, str(e)) from None
         if topic_id is not None:
             files.write_atomically(path, checkpoints.encode_partition_metadata(topic_id), sync_directory=False)
@@ -67,7 +69,7 @@ def is_damaged_topic_id(found: Uuid, expected: Uuid) -> bool:
 def read_leader_epochs(files: Files, directory: str, checksum: int | None = None) -> LeaderEpochs | None:
     """Reads the leader epochs. Returns None if the file is missing or damaged: then the batches tell the epochs."""
     try:
-        data = files.read_bytes(f"{directory}/{checkpoints.LEADER_EPOCH_CHECKPOINT}")
+        data = read_whole_file(files, f"{directory}/{checkpoints.LEADER_EPOCH_CHECKPOINT}")
         epochs = LeaderEpochs(checkpoints.decode_leader_epochs(data))
         if checksum is not None and checksum != epochs.checksum():
             raise DecodeError("they have changed since the node stopped")

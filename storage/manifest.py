@@ -21,6 +21,7 @@ from protocol.extensions.files import SEGMENT_MANIFEST
 from protocol.ids import TopicPartition, Uuid
 from protocol.records.crc import crc32c
 from storage.damage.unconfirmed_tail import UnconfirmedTail
+from storage.damage.unreadable import read_whole_file
 from storage.files import Files, ReadableFiles
 from storage.segment import DELETED, LOG, REPLACED, SWAP, file_name
 
@@ -76,7 +77,7 @@ def read_manifest(files: ReadableFiles, directory: str) -> tuple[int, dict[Topic
     path = f"{directory}/{SEGMENT_MANIFEST}"
     if not files.exists(path):
         return NO_EPOCH, {}
-    data = files.read_bytes(path)
+    data = read_whole_file(files, path)
     body = data[_CRC_BYTES:]
     if not body or crc32c(body) != int.from_bytes(data[:_CRC_BYTES]):
         logger.warning("%s does not match its checksum; it is written again", path)

@@ -20,6 +20,7 @@ from typing import Final
 
 from protocol.errors import DecodeError
 from protocol.records.crc import crc32c
+from storage.damage.unreadable import read_whole_file
 from storage.files import Files
 from storage.producer_entry import ProducerStateEntry
 
@@ -124,7 +125,7 @@ class ProducerSnapshots:
         return self.offsets[0] if self.offsets else None
 
     def read(self, offset: int) -> list[ProducerStateEntry]:
-        return decode_snapshot(self._files.read_bytes(self.path(offset)))
+        return decode_snapshot(read_whole_file(self._files, self.path(offset)))
 
     def write(self, offset: int, entries: Iterable[ProducerStateEntry], *, sync: bool) -> str:
         """Writes a snapshot, and returns its path. A crash may tear the file as long as it is not synced, and its

@@ -312,7 +312,7 @@ class LogRepair:
         sources = "".join(f" from broker {each}" for each in sorted(peers.sources)[:1])
         more = f", and {len(defects) - 1} more ranges" * (len(defects) > 1)
         logger.warning("%s: repaired%s %s%s", self._log.topic_partition, sources, defects[0], more)
-        self._on_repair(self._replica, segment, defects[0].evidence is Evidence.DAMAGED_BYTES)
+        self._on_repair(self._replica, segment, defects[0].is_disk_fault)
 
     @asynccontextmanager
     async def _replacing(self, segment: Segment) -> AsyncIterator[SegmentCopy]:

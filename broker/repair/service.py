@@ -261,9 +261,7 @@ class RepairService:
         for replica, case in self._cases.items():
             # Other replicas get a moment to start, or to learn the high watermark.
             if case.failures > (0 if replica.state.is_single else 2) and (holes := replica.log.holes):
-                reason = (
-                    Reason.SEGMENT_DAMAGED if holes[0].evidence is Evidence.DAMAGED_BYTES else Reason.RECORDS_MISSING
-                )
+                reason = Reason.SEGMENT_DAMAGED if holes[0].is_disk_fault else Reason.RECORDS_MISSING
                 more = f", and {len(holes) - 1} more ranges" * (len(holes) > 1)
                 details[reason][str(replica.topic_partition)] = (
                     f"readers of this replica stop at {holes[0]}{more}. "

@@ -152,6 +152,7 @@ class LogStep:
             recovery_point=state.recovery_point,
             log_start_offset=state.log_start_offset,
             clean_shutdown=state.is_clean,
+            rewrite_from=self._state.recovery_point,
             topic_id=None if files.exists(f"{path}/{PARTITION_METADATA}") else self._topic_id,
         )
         self.offsets = log.local_start_offset, log.log_end_offset

@@ -7,7 +7,8 @@ for a batch with a matching CRC.
 The CRC covers neither the base offset nor the leader epoch. One that was corrupted upwards looks like a compaction gap
 or an election, and only the next batch tells the difference.
 
-This is the only scanner: the scrubber, the cleaner, tiering, the backup, a restore and `fsck` all judge by it.
+The scrubber, the cleaner, tiering, the backup, a restore and `fsck` all judge batches by this scanner. Crash recovery
+has its own loop (storage/recovery.py), which stops at the first damage, and asks this one for the extent of holes.
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ from protocol.records.batch import (
 )
 from protocol.records.crc import crc32c
 from storage.damage.holes import Defect, Evidence
+from storage.damage.unreadable import TolerantReader
 from storage.files import PositionalReader
 from storage.offset_index import RELATIVE_OFFSET_MAX
 
@@ -61,7 +63,7 @@ class BatchChain:
         """The offset after the last valid batch so far."""
         self.position = 0
         """Where the scan continues. A caller that has checked some of `buffered` itself advances both."""
-        self._file = file
+        self._file = TolerantReader(file, size)
         self._size = size
         self._end_offset = end_offset
         self._chunk = memoryview(b"")
@@ -103,11 +105,17 @@ class BatchChain:
                 first = first or found
                 continue
             if first is not None:
-                yield _hole(first, found.base_offset, found.position)
+                yield self._describe_hole(first, found.base_offset, found.position)
             yield found
             first, epoch, next_offset = None, max(epoch, found.partition_leader_epoch), self.next_offset
         if first is not None:
-            yield _hole(first, max(self._end_offset or 0, next_offset), self._size)
+            yield self._describe_hole(first, max(self._end_offset or 0, next_offset), self._size)
+
+    def _describe_hole(self, first: DamagedRange, end_offset: int, end_position: int) -> Defect:
+        place = first.next_offset, end_offset, first.position, end_position
+        if self._file.is_unreadable(first.position, end_position):
+            return Defect(Evidence.UNREADABLE, *place, "the disk cannot read a sector")
+        return Defect(Evidence.DAMAGED_BYTES, *place, first.problem)
 
     def _check_offset(self, batch: RecordBatch) -> RecordBatch | str:
         if batch.base_offset < self.next_offset:
@@ -244,7 +252,3 @@ class BatchChain:
             and 0 <= count <= delta + 1
         )
         return is_one
-
-
-def _hole(first: DamagedRange, end_offset: int, end_position: int) -> Defect:
-    return Defect(Evidence.DAMAGED_BYTES, first.next_offset, end_offset, first.position, end_position, first.problem)

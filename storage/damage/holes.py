@@ -14,6 +14,7 @@ from protocol.errors import ApiError, ErrorCode
 
 class Evidence(Enum):
     DAMAGED_BYTES = "the batches are damaged"
+    UNREADABLE = "the disk cannot read them"
     LOST_SEGMENT = "the segment file is missing or empty"
     SHORTENED_SEGMENT = "the segment file has lost its end"
     GAP = "the log skips them, and the topic is not compacted"
@@ -34,6 +35,7 @@ class Verdict(Enum):
 
 VERDICTS: Final = {
     Evidence.DAMAGED_BYTES: Verdict.HOLE,
+    Evidence.UNREADABLE: Verdict.HOLE,
     Evidence.LOST_SEGMENT: Verdict.HOLE,
     Evidence.SHORTENED_SEGMENT: Verdict.HOLE,
     Evidence.GAP: Verdict.COMPARE,
@@ -56,8 +58,17 @@ class Defect(NamedTuple):
     problem: str = ""
 
     @property
+    def verdict(self) -> Verdict:
+        return VERDICTS[self.evidence]
+
+    @property
     def is_hole(self) -> bool:
-        return VERDICTS[self.evidence] is Verdict.HOLE
+        return self.verdict is Verdict.HOLE
+
+    @property
+    def is_disk_fault(self) -> bool:
+        """Whether the file has bad bytes here. Otherwise the file, or its end, is absent."""
+        return self.evidence in (Evidence.DAMAGED_BYTES, Evidence.UNREADABLE)
 
     def __str__(self) -> str:
         problem = self.problem or self.evidence.value

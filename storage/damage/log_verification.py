@@ -9,9 +9,10 @@ from typing import NamedTuple
 
 from protocol.errors import ApiError, DecodeError
 from storage import transaction_index
-from storage.checkpoints import EpochEntry
+from storage.checkpoints import META_PROPERTIES, EpochEntry
 from storage.damage.holes import Defect, Evidence, HoleError
 from storage.damage.uncached_file import open_uncached
+from storage.damage.unreadable import read_whole_file
 from storage.damage.verification import DOUBTS_MAX, SegmentVerification
 from storage.leader_epochs import LeaderEpochs
 from storage.log import Log
@@ -94,7 +95,8 @@ class LogVerifier:
         while not self._find_open_transactions(segments, first):
             first -= 1
         for earlier, following in zip(segments[first:number], segments[first + 1 : number + 1], strict=True):
-            yield from self._verify(earlier, earlier.size, following.base_offset)
+            with suppress(OSError):  # Like a hole, this leaves the open transactions unknown.
+                yield from self._verify(earlier, earlier.size, following.base_offset)
         yield from self._verify(segment, size, end_offset)
 
     def _find_open_transactions(self, segments: list[Segment], number: int) -> bool:
@@ -125,6 +127,8 @@ class LogVerifier:
         if indexes is not None:
             check.expect_indexes(*indexes)
         yield from check.steps()
+        if any(each.evidence is Evidence.UNREADABLE for each in check.holes):
+            self._require_readable_disk()
         # The batches that are left do not show that the end of the file is missing.
         holes = check.holes
         if not (holes and holes[-1].end_position == size):
@@ -139,6 +143,11 @@ class LogVerifier:
             or (segment.is_active and _has_wrong_index_ends(segment, size, end_offset, check.max_timestamp))
         )
         self.report = SegmentReport(holes, [] if holes else check.doubts, is_wrong and not holes, check.aborted)
+
+    def _require_readable_disk(self) -> None:
+        """Raises OSError if an unrelated file is unreadable too. Then the disk has failed, not just a sector."""
+        with suppress(FileNotFoundError):
+            open_uncached(self._log.files, f"{self._log.log_dir}/{META_PROPERTIES}").pread(1, 0)
 
     def _is_removed(self, offset: int) -> bool:
         log, segments = self._log, self._log.segments
@@ -156,7 +165,9 @@ class LogVerifier:
             return segment.offset_index.truncated_to(end_offset), segment.time_index.truncated_to(end_offset)
         files, base_offset, path = self._log.files, segment.base_offset, segment.path(TRANSACTION_INDEX)
         with suppress(FileNotFoundError, CorruptIndexError):
-            if (files.read_bytes(path) if files.exists(path) else b"") == transaction_index.encode(segment.aborted):
-                offsets = OffsetIndex.decode(base_offset, files.read_bytes(segment.path(INDEX)), segment.size)
-                return offsets, TimeIndex.decode(base_offset, files.read_bytes(segment.path(TIME_INDEX)))
+            if (read_whole_file(files, path) if files.exists(path) else b"") == transaction_index.encode(
+                segment.aborted
+            ):
+                offsets = OffsetIndex.decode(base_offset, read_whole_file(files, segment.path(INDEX)), segment.size)
+                return offsets, TimeIndex.decode(base_offset, read_whole_file(files, segment.path(TIME_INDEX)))
         return None

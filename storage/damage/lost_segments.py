@@ -18,6 +18,7 @@ from typing import Final
 
 from protocol.errors import ApiError
 from storage.batch_search import batches_of, end_of_batches
+from storage.damage.unreadable import read_range, read_whole_file
 from storage.files import Files, ReadableFiles
 from storage.leftovers import base_offsets_of, segment_files
 from storage.segment import DELETED, INDEX, LOG, SWAP, TIME_INDEX, file_name
@@ -39,7 +40,7 @@ def find_lost_segments(
         log, index = file_name(base_offset, LOG), file_name(base_offset, TIME_INDEX)
         # Apache Kafka renames the .log before its indexes, and pads them with zeros.
         is_explained = files.file_size(f"{directory}/{log}") > 0 if log in present else log + DELETED in present
-        return not is_explained and index in present and any(files.read_bytes(f"{directory}/{index}"))
+        return not is_explained and index in present and any(read_whole_file(files, f"{directory}/{index}"))
 
     base_offsets = sorted({offset for offset, suffix in segment_files(names) if suffix in (LOG, TIME_INDEX)})
     candidates = [first for first, following in pairwise(base_offsets) if following > log_start_offset]
@@ -132,9 +133,11 @@ def _is_shortened(
 
 
 def _read_last_entry(files: ReadableFiles, path: str, entry: Struct) -> tuple[int, ...]:
-    """Returns zeros if the index has none."""
+    """Returns the last entry of an index, or zeros if it has no usable one."""
     with suppress(FileNotFoundError):
         size = files.file_size(path)
         if size and not size % entry.size:
-            return entry.unpack(files.open(path).pread(entry.size, size - entry.size))
+            fields = entry.unpack(read_range(files.open(path), entry.size, size - entry.size))
+            if fields[-1] >= 0:
+                return fields
     return 0, 0

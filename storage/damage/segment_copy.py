@@ -15,6 +15,7 @@ from protocol.wire import Buffer
 from storage.damage.holes import Defect, Evidence
 from storage.damage.log_verification import LogVerifier
 from storage.damage.uncached_file import open_uncached
+from storage.damage.unreadable import TolerantReader
 from storage.failures import DiskFullError
 from storage.log import Log
 from storage.segment import CLEANED, Segment
@@ -63,7 +64,7 @@ class SegmentCopy:
     def keep(self, position: int, end: int) -> None:
         """Copies bytes of the old segment. Those beyond the end of a shortened file become zeros."""
         if position < end:
-            file = open_uncached(self._log.files, self._old.path())
+            file = TolerantReader(open_uncached(self._log.files, self._old.path()), end)
             for start in range(position, end, COPIED_BYTES):
                 size = min(COPIED_BYTES, end - start)
                 self.append(file.pread(size, start).ljust(size, b"\0"))

@@ -7,12 +7,8 @@ import fcntl
 import mmap
 import os
 from contextlib import suppress
-from typing import Final
 
-from storage.files import File, Files, PositionalReader
-
-BLOCK_BYTES: Final = 4096
-_UNREADABLE: Final = frozenset({errno.EIO, errno.EBADMSG, errno.ENODATA})
+from storage.files import BLOCK_BYTES, File, Files, PositionalReader
 
 
 def open_uncached(files: Files, path: str) -> PositionalReader:
@@ -28,7 +24,7 @@ def open_uncached(files: Files, path: str) -> PositionalReader:
 
 
 class _AlignedReader:
-    """Returns zeros for blocks that the disk cannot read, so that only the batches in them count as damaged."""
+    """Reads whole blocks into aligned memory, as O_DIRECT requires."""
 
     def __init__(self, file: File) -> None:
         self._file = file
@@ -49,10 +45,4 @@ class _AlignedReader:
             if error.errno == errno.EINVAL:  # The file system needs larger blocks.
                 fcntl.fcntl(self._file.fileno(), fcntl.F_SETFL, 0)
                 return self._file.pread_into(buffer, offset)
-            if error.errno not in _UNREADABLE:
-                raise
-        if len(buffer) > BLOCK_BYTES:
-            starts = range(0, len(buffer), BLOCK_BYTES)
-            return sum(self._read(buffer[start : start + BLOCK_BYTES], offset + start) for start in starts)
-        buffer[:] = bytes(BLOCK_BYTES)
-        return BLOCK_BYTES
+            raise

@@ -15,6 +15,7 @@ from typing import Final
 from broker.environment.environment import Clock, Executor
 from broker.environment.periodic import PeriodicJobs
 from broker.environment.time_slicing import compute_in_slices, group_by, slices
+from broker.replication.directories.flusher import sync_replicas
 from broker.replication.directories.kept_folders import KEPT_FOLDERS_CHECK_S, check_kept_folders
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
@@ -26,6 +27,10 @@ from storage.log import Log
 
 SLICE: Final = 128
 CHECKPOINT_SLICE: Final = 1024
+UNSYNCED_BYTES_MAX: Final = 64 << 20
+"""What a log directory may keep unsynced across `SYNC_INTERVAL_S`. Recovery has to write those bytes again."""
+SYNC_INTERVAL_S: Final = 60.0
+"""Linux writes pages back after 30 seconds anyway, so these syncs add little work for the disk."""
 FLUSH_CHECK_S: Final = 1.0
 REMOVAL_CHECK_S: Final = 5.0
 FULL_DISK_CHECK_S: Final = 1.0
@@ -59,6 +64,7 @@ class LogMaintenance:
         interval_ms = config.log_retention_check_interval_ms
         jobs.start("retention", interval_ms / 1000, self.apply_retention, delay_s=first_s)
         jobs.start("flush by time", FLUSH_CHECK_S, self.flush_due)
+        jobs.start("flush by size", SYNC_INTERVAL_S, self.flush_largest)
         jobs.start("removal of files", REMOVAL_CHECK_S, self.remove_files)
         jobs.start("kept folders", KEPT_FOLDERS_CHECK_S, self.check_kept_folders)
         if any(directory.space.is_enabled for directory in self._directories.online):
@@ -116,6 +122,25 @@ class LogMaintenance:
             for replica in replicas:
                 self._manager.maybe_flush(replica)
             await asyncio.sleep(0)
+
+    async def flush_largest(self) -> None:
+        """Syncs the logs with the most unsynced bytes, until each directory is within `UNSYNCED_BYTES_MAX`."""
+        unsynced: dict[str, dict[Replica, int]] = {}
+        for path, replicas in self._by_directory():
+            unsynced.setdefault(path, {}).update((each, each.log.unflushed_bytes) for each in replicas)
+            await asyncio.sleep(0)
+        await asyncio.gather(*(self._flush_largest_in(path, sizes) for path, sizes in unsynced.items()))
+
+    async def _flush_largest_in(self, path: str, sizes: dict[Replica, int]) -> None:
+        excess = sum(sizes.values()) - UNSYNCED_BYTES_MAX
+        if excess <= 0:
+            return
+        # One log at a time, because requests that wait for a sync share the flusher's rounds with these.
+        for replica in sorted(sizes, key=sizes.__getitem__, reverse=True):
+            if excess > 0 and not replica.is_stopped:
+                await sync_replicas([replica], SYNC_INTERVAL_S)
+            excess -= sizes[replica]
+        self._manager.checkpoints.write(path, [each.log for each in sizes])
 
     async def shrink_in_sync_replicas(self) -> None:
         """Shrinks the ISRs that have lagging replicas. Runs twice per replica.lag.time.max.ms, as in Kafka."""

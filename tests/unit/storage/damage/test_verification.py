@@ -12,6 +12,7 @@ from protocol.records.record import Record
 from storage.checkpoints import EpochEntry
 from storage.damage import verification
 from storage.damage.uncached_file import open_uncached
+from storage.damage.unreadable import TolerantReader
 from storage.files import BytesReader, DiskFiles
 from storage.leader_epochs import LeaderEpochs
 from storage.offset_index import OffsetIndex
@@ -87,4 +88,7 @@ def test_a_block_that_the_disk_cannot_read_costs_only_that_block(tmp_path, monke
         return preadv(fd, buffers, offset)
 
     monkeypatch.setattr(os, "preadv", failing)
-    assert file.pread(30_000, 5) == data[5:4096] + bytes(4096) + data[8192:]
+    reader = TolerantReader(file, len(data))
+    found = data[:5] + reader.pread(30_000, 5)
+    assert (found[:4096], found[8192:]) == (data[:4096], data[8192:])
+    assert [reader.is_unreadable(each, each + 1) for each in (4095, 4096, 8191, 8192)] == [False, True, True, False]
