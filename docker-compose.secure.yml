@@ -94,6 +94,22 @@ services:
     ports: ["127.0.0.1:${NODE3_PORT:-9094}:9092"]
     volumes: ["node3:/var/lib/barnabas/data", "secrets:/etc/kafka/secrets:ro", "./ops/compose:/config:ro"]
 
+  # Optional: sends a message when something is wrong (docs/watch.md). Set a receiver in .env, and add `--profile watch`.
+  watch:
+    <<: *node
+    profiles: [watch]
+    init: true
+    hostname: watch
+    command: [barnabas, doctor, --watch, --table]
+    healthcheck: {test: [CMD, "true"]}
+    environment:
+      BARNABAS_BOOTSTRAP_SERVER: node1:19092,node2:19092,node3:19092
+      BARNABAS_WATCH_NOTIFY: ${BARNABAS_WATCH_NOTIFY:-}
+      BARNABAS_WATCH_WEBHOOK: ${BARNABAS_WATCH_WEBHOOK:-}
+      BARNABAS_WATCH_PING: ${BARNABAS_WATCH_PING:-}
+      BARNABAS_COMMAND_CONFIG: /etc/kafka/secrets/admin.properties
+    volumes: ["secrets:/etc/kafka/secrets:ro"]
+
   # Run administrative commands here, with admin.properties:
   #   docker compose -f docker-compose.secure.yml exec tools kafka-topics --bootstrap-server node1:19092 \
   #     --command-config /etc/kafka/secrets/admin.properties --create --topic app.orders --partitions 3

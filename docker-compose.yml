@@ -72,6 +72,20 @@ services:
     ports: ["127.0.0.1:${NODE3_PORT:-9094}:9092"]
     volumes: ["node3:/var/lib/barnabas/data"]
 
+  # Optional: sends a message when something is wrong (docs/watch.md). Set a receiver in .env, and add `--profile watch`.
+  watch:
+    <<: *node
+    profiles: [watch]
+    init: true
+    hostname: watch
+    command: [barnabas, doctor, --watch, --table]
+    healthcheck: {test: [CMD, "true"]}
+    environment:
+      BARNABAS_BOOTSTRAP_SERVER: node1:19092,node2:19092,node3:19092
+      BARNABAS_WATCH_NOTIFY: ${BARNABAS_WATCH_NOTIFY:-}
+      BARNABAS_WATCH_WEBHOOK: ${BARNABAS_WATCH_WEBHOOK:-}
+      BARNABAS_WATCH_PING: ${BARNABAS_WATCH_PING:-}
+
   prometheus:
     image: ${PROMETHEUS_IMAGE:-prom/prometheus:v3.5.0}
     restart: unless-stopped

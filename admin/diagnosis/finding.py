@@ -4,11 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from enum import Enum
+from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
 from common.listing import some_of
 
 NAMED_MAX: Final = 3
+GROUP_PREFIX: Final = "group:"
+
+FindingKey = tuple[str, str, str | None]
 
 
 class Severity(Enum):
@@ -27,6 +31,28 @@ class Finding(NamedTuple):
     text: str
     remedy: str
     """The fix: where possible, a command or a configuration line to copy."""
+    subject: str = ""
+    """The node or other thing that it is about. Unlike the text, it stays the same while the problem lasts."""
+    group: str | None = None
+    """The group that it is about."""
+
+    @property
+    def key(self) -> FindingKey:
+        """Identifies a problem from one check to the next."""
+        return self.kind, self.subject, self.group
+
+    def to_dict(self) -> dict[str, str]:
+        return {"kind": self.kind, "severity": self.severity.value, "text": self.text, "remedy": self.remedy}
+
+
+def is_ignored(finding: Finding, patterns: Iterable[str]) -> bool:
+    """A pattern is a kind or group:NAME, and may have the wildcards of a shell."""
+    for pattern in patterns:
+        name = finding.group if pattern.startswith(GROUP_PREFIX) else finding.kind
+        wanted = pattern.removeprefix(GROUP_PREFIX)
+        if name is not None and (name == wanted or fnmatchcase(name, wanted)):
+            return True
+    return False
 
 
 def some(names: Iterable[object]) -> str:

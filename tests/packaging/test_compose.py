@@ -83,7 +83,7 @@ def test_advertised_host_ports_are_published(variables: dict[str, str]) -> None:
 
 
 def test_every_port_is_open_on_this_host_only() -> None:
-    ports = [port for service in compose()["services"].values() for port in service["ports"]]
+    ports = [port for service in compose()["services"].values() for port in service.get("ports", ())]
     assert len(ports) == 8
     assert all(port.startswith("127.0.0.1:") for port in ports)
 

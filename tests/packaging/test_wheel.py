@@ -68,6 +68,7 @@ def test_holds_one_package_and_no_tests(wheel: Path) -> None:
     assert "barnabas/py.typed" in names
     assert "barnabas/_app/broker/__main__.py" in names
     assert "barnabas/_app/gateway/console/templates/base.html" in names
+    assert "barnabas/_app/admin/watch/barnabas-watch.service" in names
     assert not [name for name in names if "tests" in name.split("/") or Path(name).name.startswith("test_")]
     if shutil.which("cc"):
         assert names.count(f"barnabas/_app/{HELPER}") == 1

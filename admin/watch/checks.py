@@ -1,0 +1,41 @@
+"""Turns a snapshot into the watcher's input: the problems, and the limits of what the check could see. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Final, NamedTuple
+
+from admin.diagnosis.collector import reachable
+from admin.diagnosis.finding import Finding, FindingKey, Severity, is_ignored
+from admin.diagnosis.findings import NOT_CHECKED, findings
+from admin.diagnosis.snapshot import Snapshot
+
+WATCHED_NOTES: Final = frozenset({NOT_CHECKED})
+"""These kinds are problems for the watcher. Plain `doctor` has them as notes, because scripts rely on its exit code."""
+
+
+class Check(NamedTuple):
+    problems: list[Finding]
+    gaps: frozenset[str] | None = frozenset()
+    """The brokers and parts that could not be checked; None stands for the whole cluster."""
+    undecided: frozenset[FindingKey] = frozenset()
+    """The problems that a node has too little history to find or to rule out."""
+
+
+def evaluate_snapshot(snapshot: Snapshot, ignored: Collection[str]) -> Check:
+    found = (
+        each._replace(severity=Severity.WARNING) if each.kind in WATCHED_NOTES else each
+        for each in findings(snapshot)
+        if not is_ignored(each, ignored)
+    )
+    problems = [each for each in found if each.severity is not Severity.NOTE]
+    reached = {each.id for each in reachable(snapshot)}
+    missing = (f"broker {each.id}" for each in snapshot.brokers if each.id not in reached)
+    gaps = frozenset((*snapshot.unknown, *missing, *(["quorum"] if snapshot.no_quorum else [])))
+    return Check(problems, gaps if reached else None)
+
+
+def report_failure(cause: str) -> Check:
+    """Returns the result of a check that has raised an exception."""
+    remedy = "run `barnabas doctor` with the watcher's options, and read the watcher's log"
+    return Check([Finding("check-failed", Severity.CRITICAL, f"the cluster cannot be checked: {cause}", remedy)], None)

@@ -1,0 +1,86 @@
+"""A message of the watcher, as plain text and as JSON for a webhook. Pure."""
+
+from __future__ import annotations
+
+import html
+import json
+from collections.abc import Iterator, Sequence
+from enum import StrEnum
+from typing import Final, NamedTuple
+
+from admin.diagnosis.finding import Finding
+from common.escaping import escape
+from common.quantities import pluralize
+
+FINDINGS_MAX: Final = 100
+"""The limit for each list of a message."""
+LINE_CHARS_MAX: Final = 1000
+CHAT_CHARS_MAX: Final = 3500
+"""Slack splits a text of more than 4,000 characters, which would end the code block."""
+
+
+class Event(StrEnum):
+    STARTED = "started"
+    PROBLEM = "problem"
+    REMINDER = "reminder"
+    IMPROVED = "improved"
+    ALL_CLEAR = "all-clear"
+
+
+class Notification(NamedTuple):
+    event: Event
+    findings: Sequence[Finding] = ()
+    unchecked: Sequence[Finding] = ()
+    """The reported problems that the last check could neither find nor rule out."""
+    ended: Sequence[Finding] = ()
+    host: str = ""
+    """The watcher's host."""
+    cluster: str = ""
+    """The bootstrap servers."""
+    time: str = ""
+
+    @property
+    def title(self) -> str:
+        """One line, without any name from the cluster."""
+        count = len(self.findings) + len(self.unchecked)
+        problems = pluralize(count, "problem")
+        summary = {
+            Event.STARTED: f"the watcher has started, and finds {problems if count else 'no problem'}",
+            Event.PROBLEM: problems,
+            Event.REMINDER: f"still {problems}",
+            Event.IMPROVED: f"{pluralize(len(self.ended), 'problem')} ended, {count:,} left",
+            Event.ALL_CLEAR: "all clear",
+        }[self.event]
+        return f"Barnabas on {escape(self.host)}: {summary}"
+
+    def to_text(self) -> str:
+        return f"{self.title}\n{self._body()}\n"
+
+    def to_json(self) -> str:
+        lists = {
+            name: [{**each.to_dict(), "group": each.group} for each in getattr(self, name)[:FINDINGS_MAX]]
+            for name in ("findings", "unchecked", "ended")
+        }
+        return json.dumps({"text": self._chat_text(), "title": self.title, **self._asdict(), **lists})
+
+    def _chat_text(self) -> str:
+        """A code block turns off markup and mentions. Slack reads <...> even there, and backticks could end it."""
+        body = html.escape(self._body(), quote=False).replace("`", "'")
+        if len(body) > CHAT_CHARS_MAX:
+            body = f"{body[:CHAT_CHARS_MAX]}\n... 'barnabas doctor' shows the rest."
+        return f"{self.title}\n```\n{body}\n```"
+
+    def _body(self) -> str:
+        lines = map(escape, self._lines())
+        return "\n".join(each if len(each) <= LINE_CHARS_MAX else f"{each[:LINE_CHARS_MAX]}..." for each in lines)
+
+    def _lines(self) -> Iterator[str]:
+        yield f"Cluster {self.cluster}, checked at {self.time}"
+        for label, found in ((None, self.findings), ("not checked again", self.unchecked), ("ended", self.ended)):
+            for each in found[:FINDINGS_MAX]:
+                yield ""
+                yield f"{label or each.severity.value} [{each.kind}]: {each.text}"
+                if label is None:
+                    yield from (f"    {line}" for line in each.remedy.split("\n"))
+            if len(found) > FINDINGS_MAX:
+                yield f"and {len(found) - FINDINGS_MAX:,} more"

@@ -1,0 +1,90 @@
+"""Delivers one message to a command or a URL. Both may hold secrets, so no error repeats them."""
+
+from __future__ import annotations
+
+import os
+import signal
+import string
+import subprocess
+import sys
+import urllib.request
+from contextlib import suppress
+from http.client import HTTPException
+from typing import Final
+from urllib.error import URLError
+from urllib.parse import quote, unquote, urlsplit
+
+from admin.watch.notification import Notification
+from client.schemas.access import basic
+from common.version import __version__
+
+TIMEOUT_S: Final = 30.0
+
+
+class DeliveryError(Exception):
+    """A receiver has not confirmed a message."""
+
+
+def run_command(command: str, notification: Notification, timeout_s: float = TIMEOUT_S) -> None:
+    """Runs a shell command with the text on its standard input. Raises DeliveryError."""
+    environment = {**os.environ, "BARNABAS_TITLE": notification.title, "BARNABAS_EVENT": notification.event.value}
+    try:
+        process = subprocess.Popen(
+            command, shell=True, stdin=subprocess.PIPE, stdout=sys.__stderr__, env=environment, start_new_session=True
+        )
+    except OSError as error:
+        raise DeliveryError(f"it cannot be started: {error.strerror}") from None
+    with process:
+        try:
+            process.communicate(notification.to_text().encode(), timeout_s)
+        except subprocess.TimeoutExpired:
+            with suppress(OSError):
+                os.killpg(process.pid, signal.SIGKILL)
+            raise DeliveryError(f"it has not ended within {timeout_s:g} s") from None
+    if process.returncode:
+        raise DeliveryError(f"its exit code is {process.returncode}")
+
+
+class HttpReceiver:
+    def __init__(self, url: str, timeout_s: float = TIMEOUT_S) -> None:
+        """Raises ValueError."""
+        try:
+            parts = urlsplit(url)
+            is_valid = parts.scheme in ("http", "https") and (parts.hostname or "").encode("idna") and parts.port != 0
+        except ValueError:
+            is_valid = False
+        if not is_valid or not url.isprintable() or " " in url:
+            raise ValueError("it must be one URL that begins with https:// or http://, without quotes or spaces")
+        self._url = parts._replace(
+            netloc=parts.netloc.rpartition("@")[2],
+            path=quote(parts.path, string.punctuation),
+            query=quote(parts.query, string.punctuation),
+        ).geturl()
+        self._timeout_s = timeout_s
+        self._headers = {"User-Agent": f"barnabas/{__version__}"}
+        if parts.username is not None:
+            self._headers["Authorization"] = basic(unquote(parts.username), unquote(parts.password or ""))
+        # The default opener follows a redirect without the body, and would report a lost message as delivered.
+        self._opener = urllib.request.OpenerDirector()
+        for handler in (urllib.request.ProxyHandler(), urllib.request.HTTPHandler(), urllib.request.HTTPSHandler()):
+            self._opener.add_handler(handler)
+
+    def post(self, notification: Notification) -> None:
+        """Raises DeliveryError."""
+        headers = {**self._headers, "Content-Type": "application/json"}
+        self._send(urllib.request.Request(self._url, notification.to_json().encode(), headers))
+
+    def ping(self) -> None:
+        """Raises DeliveryError."""
+        self._send(urllib.request.Request(self._url, headers=self._headers))
+
+    def _send(self, request: urllib.request.Request) -> None:
+        try:
+            with self._opener.open(request, timeout=self._timeout_s) as response:
+                status = response.status
+        except (OSError, HTTPException, ValueError) as error:
+            cause = error.reason if isinstance(error, URLError) else error
+            raise DeliveryError(getattr(cause, "strerror", None) or type(cause).__name__) from None
+        if status // 100 != 2:
+            advice = "; use the URL that it redirects to" if status // 100 == 3 else ""
+            raise DeliveryError(f"it responds with status {status}{advice}")

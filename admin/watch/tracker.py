@@ -1,0 +1,130 @@
+"""Decides when the watcher sends a message. A pure state machine.
+
+A problem is reported once checks have found it for `hold_s` in total, and has ended once it was absent for as long. So
+a restart sends nothing, and a crash loop sends one message. One fault causes several findings, which begin and end at
+different times. Therefore a message reports all current problems, and an ending waits for others that are under way.
+
+A check that sees less of the cluster than the one that found a problem does not end that problem.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+from admin.diagnosis.finding import Finding, FindingKey, Severity
+from admin.watch.checks import Check
+from admin.watch.notification import Event, Notification
+
+REMINDER_S: Final = 86_400.0
+HOLD_FACTORS: Final = {"group-rebalances": 5}
+"""A rolling deployment of many consumers takes longer than the restart of a node."""
+
+
+@dataclass(slots=True)
+class _Problem:
+    finding: Finding
+    gaps: frozenset[str] | None
+    """Those of the last check that found it."""
+    lasted_s: float = 0.0
+    absent_since_s: float | None = None
+    is_unchecked: bool = False
+    reported: Severity | None = None
+    """The highest severity that a message has named."""
+
+    @property
+    def is_found(self) -> bool:
+        return self.absent_since_s is None and not self.is_unchecked
+
+    @property
+    def is_news(self) -> bool:
+        return self.is_found and self.reported not in (self.finding.severity, Severity.CRITICAL)
+
+
+class ProblemTracker:
+    def __init__(self, hold_s: float) -> None:
+        self._hold_s = hold_s
+        self._problems: dict[FindingKey, _Problem] = {}
+        self._checked_s = 0.0
+        self._sent_s: float | None = None
+
+    @property
+    def is_healthy(self) -> bool:
+        """Whether the last check has found no problem, and has ruled out the reported ones."""
+        return all(each.absent_since_s is not None for each in self._problems.values())
+
+    def update(self, check: Check, now_s: float) -> Notification | None:
+        """Takes the result of a check, and returns the message that is due."""
+        self._record(check, now_s)
+        ended = self._remove_ended(now_s)
+        event = self._choose_event(ended, now_s)
+        if event is None:
+            return None
+        self._sent_s = now_s
+        problems = sorted(
+            self._problems.values(), key=lambda each: (not each.is_news, each.finding.severity is not Severity.CRITICAL)
+        )
+        if event in (Event.STARTED, Event.PROBLEM):
+            for each in problems:
+                if each.is_news:
+                    each.reported = each.finding.severity
+        return Notification(
+            event,
+            findings=[each.finding for each in problems if each.reported and not each.is_unchecked],
+            unchecked=[each.finding for each in problems if each.is_unchecked],
+            ended=[each.finding for each in ended],
+        )
+
+    def _record(self, check: Check, now_s: float) -> None:
+        found = {each.key: each for each in reversed(check.problems)}  # The most severe one of a key comes first.
+        for key, problem in self._problems.items():
+            problem.is_unchecked = key not in found and problem.reported is not None and _is_hidden(problem, check)
+            if key in found:
+                problem.finding = found[key]
+                problem.gaps = check.gaps
+                problem.lasted_s += now_s - self._checked_s
+            if key in found or problem.is_unchecked:
+                problem.absent_since_s = None
+            elif problem.absent_since_s is None:
+                problem.absent_since_s = now_s
+        for each in check.problems:
+            self._problems.setdefault(each.key, _Problem(each, check.gaps))
+        self._checked_s = now_s
+
+    def _remove_ended(self, now_s: float) -> list[_Problem]:
+        """Returns the ones that were reported."""
+        problems = self._problems
+        absences = {
+            key: now_s - each.absent_since_s for key, each in problems.items() if each.absent_since_s is not None
+        }
+        reported = [absent_s for key, absent_s in absences.items() if problems[key].reported]
+        is_settled = min(reported, default=0) >= self._hold_s and not any(each.is_news for each in problems.values())
+        may_end = is_settled or max(reported, default=0) >= 3 * self._hold_s
+        removed = [
+            problems.pop(key)
+            for key, absent_s in absences.items()
+            if absent_s >= self._hold_s and (may_end or not problems[key].reported)
+        ]
+        return [each for each in removed if each.reported]
+
+    def _choose_event(self, ended: list[_Problem], now_s: float) -> Event | None:
+        if self._sent_s is None:
+            return Event.STARTED
+        if any(each.is_news and self._has_lasted(each) for each in self._problems.values()):
+            return Event.PROBLEM
+        if not any(each.reported for each in self._problems.values()):
+            return Event.ALL_CLEAR if ended else None
+        if any(map(self._has_lasted, ended)):
+            return Event.IMPROVED
+        return Event.REMINDER if now_s - self._sent_s >= REMINDER_S else None
+
+    def _has_lasted(self, problem: _Problem) -> bool:
+        return problem.lasted_s >= self._hold_s * HOLD_FACTORS.get(problem.finding.kind, 1)
+
+
+def _is_hidden(problem: _Problem, check: Check) -> bool:
+    """Whether the check may have missed the problem. A gap without any problem is one that the user ignores."""
+    if check.gaps is None:
+        return problem.gaps is not None
+    has_new_gap = problem.gaps is not None and not check.gaps <= problem.gaps
+    return (has_new_gap and bool(check.problems)) or problem.finding.key in check.undecided

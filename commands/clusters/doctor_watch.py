@@ -1,0 +1,111 @@
+"""`barnabas doctor --watch`: checks at an interval, and passes the messages to the receivers."""
+
+from __future__ import annotations
+
+import argparse
+import os
+import signal
+import socket
+import sys
+import time
+import traceback
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import datetime
+from functools import partial
+from pathlib import Path
+from typing import NoReturn
+
+from admin.diagnosis.collector import SnapshotCollector
+from admin.watch.checks import Check, evaluate_snapshot, report_failure
+from admin.watch.notification import Notification
+from admin.watch.outbox import Outbox
+from admin.watch.receivers import HttpReceiver, run_command
+from admin.watch.tracker import ProblemTracker
+from client.errors import ClientError
+from commands.clusters.arguments import bootstrap_of, output_format, usage_error
+from commands.terminal.rows import OutputMode
+from common.escaping import escape, escape_lines
+from common.exits import OK
+from config.definition import ConfigError
+from config.text_file import decode_text
+
+
+def watch(options: argparse.Namespace, new_collector: Callable[[], SnapshotCollector]) -> NoReturn:
+    """`new_collector` reads the client's files for each check, so that renewed credentials need no restart."""
+    senders: dict[str, Callable[[Notification], None]] = {
+        f"--notify {number}": partial(run_command, command)
+        for number, command in enumerate(options.notify or _read_variable("notify"), 1)
+    }
+    senders |= {name: each.post for name, each in _read_urls(options, "webhook").items()}
+    outboxes = [(Outbox(name, _warn), send) for name, send in senders.items()]
+    pings = [(Outbox(name, _warn), each.ping) for name, each in _read_urls(options, "ping").items()]
+    new_collector()  # Unusable options end the command now. Later they are a problem like any other.
+    if not outboxes and not pings:
+        _warn("messages are only printed, because there is no --notify, --webhook or --ping")
+    signal.signal(signal.SIGTERM, lambda *_: os._exit(OK))  # The first process of a container has no default action.
+    cluster = bootstrap_of(options)
+    tracker = ProblemTracker(options.hold)
+    while True:
+        begun_s = time.monotonic()
+        if (due := tracker.update(_check(new_collector, options.ignore), begun_s)) is not None:
+            now = datetime.now().astimezone().isoformat(timespec="seconds")
+            notification = due._replace(host=socket.gethostname(), cluster=cluster, time=now)
+            for outbox, send in outboxes:
+                outbox.send(partial(send, notification))
+            is_json = output_format(options) is OutputMode.JSON
+            with suppress(*([OSError] if outboxes or pings else [])):  # The log may be on the disk that is full.
+                print(notification.to_json() if is_json else notification.to_text(), flush=True)
+        if tracker.is_healthy:
+            for outbox, ping in pings:
+                outbox.try_now(ping)
+        time.sleep(max(0.0, begun_s + options.interval - time.monotonic()))
+
+
+def _check(new_collector: Callable[[], SnapshotCollector], ignored: list[str]) -> Check:
+    try:
+        return evaluate_snapshot(new_collector().run(), ignored)
+    except ClientError as error:
+        return report_failure(str(error))
+    except Exception as error:  # A watcher that exits tells nobody.
+        _warn(traceback.format_exc())
+        return report_failure(repr(error))
+
+
+def _read_variable(option: str) -> list[str]:
+    value = os.environ.get(f"BARNABAS_WATCH_{option.upper()}", "").strip()
+    return [value] if value else []
+
+
+def _read_urls(options: argparse.Namespace, option: str) -> dict[str, HttpReceiver]:
+    """Returns the receivers by their names for the log."""
+    urls = list(getattr(options, option))
+    for file in getattr(options, f"{option}_file"):
+        if "://" in file:
+            usage_error(options, f"--{option}-file takes a file; a URL goes after --{option}")
+        try:
+            urls += _read_lines(file)
+        except (OSError, ConfigError) as error:
+            usage_error(options, f"--{option}-file {escape(file)}: {getattr(error, 'strerror', error)}")
+    receivers = {}
+    for number, url in enumerate(urls or _read_variable(option), 1):
+        name = f"--{option} {number}"
+        try:
+            receivers[name] = HttpReceiver(url.strip())
+        except ValueError as error:
+            usage_error(options, f"{name}: {error}")
+    return receivers
+
+
+def _read_lines(file: str) -> list[str]:
+    text, _ = decode_text(Path(file).read_bytes(), "file with URLs")
+    lines = [line for line in map(str.strip, text.splitlines()) if line and not line.startswith("#")]
+    if not lines:
+        raise ConfigError("it has no URL")
+    return lines
+
+
+def _warn(text: str) -> None:
+    with suppress(OSError):
+        sys.stderr.write(f"barnabas: {escape_lines(text)}\n")
+        sys.stderr.flush()

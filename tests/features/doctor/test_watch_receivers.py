@@ -1,0 +1,59 @@
+"""The options of `doctor --watch`, with every kind of receiver."""
+
+import socket
+
+import pytest
+
+from commands.clusters.main import main
+from tests.support.node import running_node
+from tests.support.waiting import wait_until
+from tests.support.watcher import SECRET, running_receiver, running_watcher
+
+
+def test_all_receivers_hear_of_a_dead_node_although_some_fail(tmp_path):
+    mail = tmp_path / "mail"
+    urls = tmp_path / "urls"
+    with running_node(tmp_path) as node, running_receiver() as receiver, socket.create_server(("127.0.0.1", 0)) as mute:
+        urls.write_text(f"# chat\r\nhttp://127.0.0.1:{mute.getsockname()[1]}/\r\n {receiver.url}\r\n", "utf-16")
+        receiver.failures = [503]
+        options = ("-b", node.bootstrap, "--interval=100ms", "--hold=500ms", "--webhook-file", urls, "--ignore=disk-*")
+        commands = ("--notify=exit 3", f"--notify=cat >> '{mail}'")
+        with running_watcher(tmp_path, *options, *commands, BARNABAS_WATCH_PING=receiver.url) as watcher:
+            wait_until(lambda: receiver.pings)
+            node.kill()
+            wait_until(lambda: len(receiver.messages) == 2)
+            pings = receiver.pings
+            failures = watcher.log_text().count("its exit code is 3")
+            wait_until(lambda: watcher.log_text().count("its exit code is 3") > failures)
+            assert receiver.pings == pings
+            node.start()
+            wait_until(lambda: receiver.messages[-1]["event"] == "all-clear" and receiver.pings > pings)
+            wait_until(lambda: "all clear" in mail.read_text())
+    assert [each["event"] for each in receiver.messages[:2]] == ["started", "problem"]
+    for text in (mail.read_text(), receiver.messages[1]["text"]):
+        assert f"critical [bootstrap-refused]: {node.bootstrap} cannot be used" in text
+        assert "start the broker" in text
+    assert "--webhook 2 has failed" in watcher.log_text()
+    assert SECRET not in watcher.log_text()
+
+
+@pytest.mark.parametrize(
+    ("options", "error"),
+    [
+        (f"--ping http://127.0.0.1:1/{SECRET}", "--ping needs --watch"),
+        (f"--watch --ping 127.0.0.1/{SECRET}", "begins with https://"),
+        (f"--watch --webhook http://127.0.0.1:{SECRET}", "begins with https://"),
+        (f"--watch --webhook-file http://127.0.0.1:1/{SECRET}", "takes a file"),
+        ("--watch --webhook-file /dev/null", "it has no URL"),
+        ("--watch --ping-file /no/such/file", "No such file"),
+        ("--watch --interval 0s", "must be between"),
+        ("--watch --notify=", "is empty"),
+        ("--ignore My.Group", "group:NAME"),
+    ],
+)
+def test_bad_options(options, error, capsys):
+    with pytest.raises(SystemExit, match="2"):
+        main(["doctor", "-b", "127.0.0.1:1", *options.split()])
+    printed = capsys.readouterr().err
+    assert error in printed
+    assert SECRET not in printed

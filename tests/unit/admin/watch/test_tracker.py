@@ -1,0 +1,67 @@
+"""When the watcher sends. A history has one word for each check, and one letter for each problem."""
+
+import pytest
+
+from admin.diagnosis.finding import Finding, Severity, is_ignored
+from admin.watch.checks import Check
+from admin.watch.tracker import REMINDER_S, ProblemTracker
+
+
+def problem(letter):
+    kind = "group-rebalances" if letter == "r" else "any"
+    return Finding(kind, Severity.CRITICAL if letter.isupper() else Severity.WARNING, "", "", letter.lower())
+
+
+def check_of(word):
+    """With x the cluster cannot be reached, and with n one node. With ? a node lacks the history to judge a."""
+    gaps = None if "x" in word else frozenset(["broker 1"] * ("n" in word))
+    undecided = frozenset([problem("a").key] * ("?" in word))
+    return Check([problem(each) for each in word if each.isalpha()], gaps, undecided)
+
+
+def messages(history, step_s=1):
+    tracker = ProblemTracker(2 * step_s)
+    sent = [tracker.update(check_of(word), index * step_s) for index, word in enumerate(history.split())]
+    assert sent[0].event == "started"
+    return " ".join(f"{each.event}@{index}" for index, each in enumerate(sent) if each and index)
+
+
+@pytest.mark.parametrize(
+    ("history", "expected"),
+    [
+        pytest.param("- a a - - - a a - - -", "", id="brief"),
+        pytest.param("- a a b b c c - - -", "", id="rolling restart"),
+        pytest.param("- r r r r r r r r - - -", "", id="rolling deployment"),
+        pytest.param("- a a a a a - - - -", "problem@3 all-clear@8", id="lasting"),
+        pytest.param("a a a - - -", "all-clear@5", id="there at the start"),
+        pytest.param("- a ab abc abc abc bc c - - -", "problem@3 all-clear@10", id="one fault with three findings"),
+        pytest.param("- a - a - a - a - a - - -", "problem@5 all-clear@12", id="crash loop"),
+        pytest.param("a ab ab ab a a a a", "problem@3 improved@6", id="a second problem"),
+        pytest.param("a a a A a A A", "problem@3", id="worse"),
+        pytest.param("a a a - b b b", "problem@6", id="no all-clear during a new problem"),
+        pytest.param("a a a" + " x" * 9, "problem@5", id="hidden by an outage"),
+        pytest.param("a a a" + " n" * 9 + " - - -", "problem@5 all-clear@14", id="hidden by a dead node"),
+        pytest.param("a a a ? ? ? ? ? a a", "", id="hidden by a restart"),
+    ],
+)
+def test_messages(history, expected):
+    assert messages(history) == expected
+
+
+def test_reminders_are_daily_and_only_of_problems():
+    assert messages("a " * 10 + "- " * 12, REMINDER_S / 4) == "reminder@4 reminder@8 all-clear@12"
+
+
+@pytest.mark.parametrize("word", ["x", "n", "?"])
+def test_a_hidden_problem_has_not_ended(word):
+    tracker = ProblemTracker(0)
+    tracker.update(check_of("a"), 0)
+    sent = tracker.update(check_of(word), REMINDER_S)
+    assert (sent.unchecked, sent.ended, tracker.is_healthy) == ([problem("a")], [], False)
+
+
+def test_ignoring():
+    finding = Finding("group-stuck", Severity.NOTE, "", "", group="etl[1]")
+    assert all(is_ignored(finding, [each]) for each in ("group-stuck", "group-*", "group:etl[1]", "group:etl*"))
+    assert not is_ignored(finding, ["group", "etl*", "group:etl", "group:group-stuck"])
+    assert not is_ignored(problem("a"), ["group:*"])
