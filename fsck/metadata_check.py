@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from broker.metadata.bootstrap import BOOTSTRAP_CHECKPOINT, decode_bootstrap
+from broker.metadata.committed_end import lacks_committed_records, read_committed_end
 from broker.metadata.raft_log import recovery_point
 from broker.metadata.registrations import is_reserved_directory
 from fsck.checks.directory import MetadataReport
@@ -75,6 +76,7 @@ class _MetadataCheck:
             self._findings.add(
                 FindingKind.DAMAGE, path, "it has the id of another topic, and no node starts with it", REMOVE
             )
+        self._check_committed_end(max(log.end_offset, self._known_up_to))
         self._check_quorum_state()
         self._check_bootstrap()
         return MetadataReport(log.size, self._topics, self._voters, self._sole_replicas(), self._broker_epochs.values())
@@ -160,6 +162,12 @@ class _MetadataCheck:
             self._findings.add(FindingKind.DAMAGE, path, "it has lost its end", FROM_OTHERS)
 
     # other files
+
+    def _check_committed_end(self, end_offset: int) -> None:
+        committed = read_committed_end(self._files, self._directory)
+        if lacks_committed_records(OffsetAndEpoch(end_offset, self._epoch), committed):
+            problem = f"the log is intact up to offset {end_offset}, but was committed up to {committed.offset}"
+            self._findings.add(FindingKind.DAMAGE, self._directory, problem, FROM_OTHERS, offset=end_offset)
 
     def _check_quorum_state(self) -> None:
         path = f"{self._directory}/{QUORUM_STATE}"

@@ -33,6 +33,7 @@ from fsck.repairs.checkpoints import read_offsets
 from fsck.repairs.directory import ClusterInfo
 from fsck.repairs.steps import LostRecords, Step, UnrepairedDamage
 from protocol.errors import DecodeError
+from protocol.extensions.files import COMMITTED_METADATA_END
 from protocol.ids import METADATA_TOPIC_ID, OffsetAndEpoch, TopicPartition, Uuid
 from protocol.internal_topics import INTERNAL_TOPICS, REMOTE_LOG_METADATA_TOPIC
 from protocol.metadata.configs import ConfigRecord, FeatureLevelRecord
@@ -223,7 +224,7 @@ class _Planner:
     def _needless(self) -> list[str] | None:
         """Returns the damaged files, and all older ones, if they can be removed without loss; otherwise None."""
         metadata = self._metadata
-        if metadata.is_beginning_lost or metadata.left_out:
+        if metadata.is_beginning_lost or metadata.left_out or metadata.lacks_committed_end:
             return None
         names = [file_name(each) for each in metadata.damaged_snapshots]
         lost_end = self._is_torn_end()
@@ -254,6 +255,7 @@ class _Planner:
             *(file_name(each) for each in metadata.snapshots),
             LEADER_EPOCH_CHECKPOINT,
             PARTITION_METADATA,
+            COMMITTED_METADATA_END,
         ]
         notes = []
         if metadata.is_beginning_lost:

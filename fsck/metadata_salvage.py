@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 from itertools import zip_longest
 from typing import Final
 
+from broker.metadata.committed_end import lacks_committed_records, read_committed_end
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import EMPTY_IMAGE, MetadataImage, MetadataProvenance
 from protocol.errors import DecodeError
@@ -60,6 +61,8 @@ class SalvagedMetadata:
         self.whole_snapshots = [each for each in self.snapshots if self._is_whole(each)]
         self.damaged_segments: list[int] = []
         """The segments with an unreadable range."""
+        self.lacks_committed_end = False
+        """Whether the last readable batch ends below the stored bound of the committed offset."""
         self._delta = MetadataDelta(EMPTY_IMAGE)
         self._count = 0
         self._transaction: list[Message] | None = None
@@ -100,8 +103,21 @@ class SalvagedMetadata:
         self.end_offset = max(start, first_offset)
         for base_offset, following in zip_longest(self.segments, self.segments[1:]):
             self._read_segment(base_offset, following, start)
+        self._check_committed_end()
         self._apply()
         self.voter_ids = self.voter_ids or frozenset(self.image.cluster.controllers)
+
+    def _check_committed_end(self) -> None:
+        committed = read_committed_end(self._files, self._directory)
+        has_damaged_end = bool(self.lost) and self.lost[-1][1] + 1 == self.end_offset
+        readable_end = self.lost[-1][0] if has_damaged_end else self.end_offset
+        if lacks_committed_records(OffsetAndEpoch(readable_end, self.epoch), committed):
+            self.lacks_committed_end = True
+            self.end_offset = max(self.end_offset, committed.offset)
+            self.epoch = committed.epoch
+            if has_damaged_end:
+                self.lost.pop()
+            self.lost.append((readable_end, self.end_offset - 1))
 
     # batches
 

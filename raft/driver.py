@@ -31,6 +31,7 @@ from protocol.records.batch import RecordBatch, iter_batches
 from protocol.schema import Message, UnsupportedVersionError
 from raft.addresses import AddressBook
 from raft.candidate import Candidate, Prospective
+from raft.committed_records import check_added_voters
 from raft.connections import INFINITY, Random
 from raft.events import (
     AbandonSnapshot,
@@ -206,6 +207,8 @@ class RaftDriver:
         outline = self._log.outline()
         election = await self._disk.run(self._quorum_state.read)
         membership = await self._disk.run(load_membership, self._log, outline, self.config.static_voters)
+        if outline.end_offset > 0 or self.config.lost_end is not None:
+            check_added_voters(self.config, membership, election)
         # Everything before the log start offset is committed, but only the quorum knows how much more is. So this is
         # not the high watermark yet: listeners would mistake the state at the log start for the current one.
         self._committed_offset = outline.start_offset
@@ -646,6 +649,7 @@ class RaftDriver:
     def _advance_high_watermark(self, offset: int) -> None:
         self._high_watermark = self._committed_offset = offset
         self._log.advance_high_watermark(offset)
+        self._store_committed_offset()
         while self._uncommitted and self._uncommitted[0][0] < offset:
             self.commits += 1
             latency_s = self._clock.monotonic() - self._uncommitted.popleft()[1]
@@ -669,7 +673,16 @@ class RaftDriver:
 
     def _on_synced(self, synced: LogSynced) -> int:
         self._step(synced)
+        self._store_committed_offset()
         return self._started.synced_offset
+
+    def _store_committed_offset(self) -> None:
+        """Leaves out the NoOpRecords of an idle quorum of one: losing them changes nothing, and a copy of its running
+        directory may well lack the last of them."""
+        quorum = self._started
+        if quorum.must_sync_before_fetch and not quorum.installing:
+            offset = min(self._committed_offset, quorum.synced_offset, self._syncer.awaited_offset)
+            self._log.store_committed_offset(offset)
 
     # ---- network
 

@@ -58,6 +58,8 @@ class QuorumConfig(msgspec.Struct, frozen=True):
     auto_join: bool = False
     lost_end: OffsetAndEpoch | None = None
     """Where the log ended before it lost records to damage, or UNKNOWN_END."""
+    stored_committed_offset: int = 0
+    """A lower bound of the committed offset, from an earlier run. It only forbids truncations."""
     may_create_cluster: bool = True  # if not, an empty log starts no election before `NewClusterAllowed`
 
     @property

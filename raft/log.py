@@ -255,6 +255,10 @@ class ReplicatedLog(Protocol):
 
     def advance_high_watermark(self, offset: int) -> None: ...
 
+    def store_committed_offset(self, offset: int) -> None:
+        """Notes for later runs that the records below the offset are committed and synced. This does not sync."""
+        ...
+
     def create_snapshot(self, snapshot_id: OffsetAndEpoch) -> RawSnapshotWriter: ...
 
     def add_snapshot(self, snapshot_id: OffsetAndEpoch) -> None:

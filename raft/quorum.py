@@ -30,7 +30,7 @@ from common.peer_errors import PeerErrorLog
 from protocol.errors import ErrorCode
 from protocol.extensions.voter_conditions import Conditions
 from protocol.schema import Message
-from raft import dispatch, elections, membership, replication, second_quorum
+from raft import committed_records, dispatch, elections, membership, replication, second_quorum
 from raft.candidate import Candidate, EpochElection, Nominee, Prospective
 from raft.connections import INFINITY, Random, RequestManager
 from raft.events import (
@@ -51,7 +51,6 @@ from raft.events import (
     Now,
     PersistElection,
     QuorumConfig,
-    QuorumInvariantError,
     RequestArrived,
     ResignRequested,
     ResponseArrived,
@@ -402,14 +401,12 @@ class Quorum:
         if isinstance(self.state, Leader) and self.state.on_local_sync(self.synced_offset):
             self.on_high_watermark(self.state)
 
+    def check_truncation(self, offset: int) -> None:
+        committed_offset = max(self.committed_offset, self.config.stored_committed_offset)
+        committed_records.check_truncation(self.config, self.leader_id, offset, committed_offset)
+
     def truncate_to(self, offset: int) -> None:
-        if offset < self.committed_offset:
-            raise QuorumInvariantError(
-                f"the leader's log diverges from ours at {offset}, below the high watermark: the quorum has lost "
-                "metadata "
-                "that this node has applied. Restart the node to adopt the leader's log. If it fails again, start it "
-                "with empty directories"
-            )
+        self.check_truncation(offset)
         self.outline.truncate_to(offset)
         self.membership.truncate_new(offset)
         self.synced_offset = min(self.synced_offset, offset)

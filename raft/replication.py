@@ -430,6 +430,7 @@ def _begin_snapshot(quorum: Quorum, follower: Follower, snapshot_id: OffsetAndEp
         if quorum.log_throttle.is_due(snapshot_id, quorum.now.ms):
             logger.info("the leader names snapshot %s, which this node already has", snapshot_id)
         return False
+    quorum.check_truncation(snapshot_id.offset)  # The snapshot replaces the whole log.
     follower.fetching_snapshot = FetchingSnapshot(snapshot_id)
     quorum.emit(BeginSnapshot(snapshot_id))
     return True

@@ -2,10 +2,13 @@
 
 | damage                                        | action                                                        |
 |-----------------------------------------------|---------------------------------------------------------------|
-| a torn write at the end                       | recovery cuts it off                                          |
+| a torn write in the unsynced end              | recovery cuts it off                                          |
+| a committed end is gone, with other voters    | the rest stays, and that end is stored and fetched again      |
 | only in files that the others make redundant  | those are set aside                                           |
 | anywhere else, with other voters              | the log is set aside and fetched again; its old end is stored |
 | anywhere else, on the only voter              | the node does not start                                       |
+
+No write below the stored bound of the committed offset (`committed_end.py`) can be torn.
 
 A voter that has lost records has still acknowledged them. Until it has them again, it votes as if its log had the old
 end, and does not stand for election. Apache Kafka cuts the log at the damage, and votes at once.
@@ -16,17 +19,19 @@ from __future__ import annotations
 import logging
 from contextlib import suppress
 from itertools import zip_longest
-from typing import Final
+from typing import Final, NamedTuple
 
+from broker.metadata.committed_end import lacks_committed_records, read_committed_end
 from protocol.errors import DecodeError
-from protocol.extensions.files import DAMAGED_METADATA_PREFIX, LOST_METADATA_END
+from protocol.extensions.files import COMMITTED_METADATA_END, DAMAGED_METADATA_PREFIX, LOST_METADATA_END
 from protocol.ids import OffsetAndEpoch
 from protocol.messages.control_records import SnapshotFooterRecord
+from protocol.metadata.log import NoOpRecord
 from protocol.records.batch import RecordBatch
 from raft import quorum_state
 from raft.events import METADATA_TOPIC_PARTITION, UNKNOWN_END
 from raft.log import BOOTSTRAP_SNAPSHOT_ID
-from raft.records import ControlRecord, control_records
+from raft.records import ControlRecord, control_records, data_records
 from raft.snapshots import SUFFIX, SnapshotError, file_name, parse_file_name, read_control_records
 from storage import segment
 from storage.checkpoints import LEADER_EPOCH_CHECKPOINT
@@ -75,6 +80,33 @@ def _read_lost_end(files: Files, log_dir: str) -> OffsetAndEpoch | None:
     return OffsetAndEpoch(offset, epoch)
 
 
+def _is_no_op(batch: RecordBatch) -> bool:
+    with suppress(DecodeError):
+        return not batch.is_control and all(isinstance(each, NoOpRecord) for each, _ in data_records(batch))
+    return False
+
+
+class _IntactBatches(NamedTuple):
+    """What the intact batches around the first damage show."""
+
+    epoch_before: int
+    later: list[RecordBatch]
+    """The first and the last batch after the damage."""
+    first_change: RecordBatch | None
+    """The first batch after the damage that has more than NoOpRecords."""
+    control_records: list[ControlRecord]
+
+    def may_be_unsynced(self, committed: OffsetAndEpoch, has_other_voters: bool) -> bool:
+        """Whether all batches after the damage can have been waiting for a sync at the same time."""
+        last = self.later[-1]
+        if has_other_voters:
+            return last.max_timestamp - self.later[0].max_timestamp <= UNSYNCED_MS_MAX
+        if committed.epoch == last.partition_leader_epoch:
+            return True  # The run that wrote them kept the bound, which is better evidence than time on a slow disk.
+        # The only voter syncs its NoOpRecords late.
+        return self.first_change is None or last.max_timestamp - self.first_change.max_timestamp <= UNSYNCED_MS_MAX
+
+
 class _MetadataFiles:
     def __init__(self, files: Files, log_dir: str) -> None:
         self._files = files
@@ -108,17 +140,24 @@ class _MetadataFiles:
         if (election := self._read_election()) is not None:
             # The checksum does not cover a batch's epoch, but a node stores each epoch before it appends in it.
             is_end_lost |= self._unconfirmed_epoch > election.epoch
-        if not (damaged or is_broken or lost or is_end_lost):
+        committed = read_committed_end(files, self._directory)
+        if not (damaged or is_broken or lost or is_end_lost or intact_end < committed.offset):
             return
-        later, records = self._read_rest(needed, intact_end, records or [])
-        voters = [each.voters for each in records if each.voters is not None]
+        batches = self._read_intact_batches(needed, intact_end)
+        later = batches.later
+        voters = [each.voters for each in (*(records or ()), *batches.control_records) if each.voters is not None]
         if voters:
             has_other_voters |= voters[-1].ids != [node_id]
         elif damaged:  # The voters were only in that snapshot.
             was_follower = election is not None and election.leader_id not in (None, node_id)
             has_other_voters |= names_other_controllers or was_follower
-        is_brief = not later or later[-1].max_timestamp - later[0].max_timestamp <= UNSYNCED_MS_MAX
-        is_torn = not later or (is_unwritten and not lost and (is_brief or not has_other_voters))
+        is_torn = not later or (is_unwritten and not lost and batches.may_be_unsynced(committed, has_other_voters))
+        lacks_committed = lacks_committed_records(OffsetAndEpoch(intact_end, batches.epoch_before), committed)
+        if lacks_committed and has_other_voters:
+            self._store_lost_end(committed)
+            self._set_aside([COMMITTED_METADATA_END])
+        if lacks_committed and (later or not has_other_voters):
+            is_torn = False
         is_redundant = all(0 < each.offset <= intact_end for each in damaged)
         if is_torn and is_redundant and not (is_end_lost and has_other_voters):
             self._set_aside([file_name(each) for each in damaged])
@@ -127,8 +166,8 @@ class _MetadataFiles:
             is_known = not is_end_lost and (later or any(each.offset > intact_end for each in damaged))
             self._store_lost_end(max(ends) if is_known else UNKNOWN_END)
             names = [segment.file_name(*each) for each in segment_files(self._names)]
-            self._set_aside([*names, LEADER_EPOCH_CHECKPOINT, *map(file_name, damaged)])
-        elif not damaged and intact_end >= start_offset:  # Opening the log judges the other cases.
+            self._set_aside([COMMITTED_METADATA_END, *names, LEADER_EPOCH_CHECKPOINT, *map(file_name, damaged)])
+        elif lacks_committed or (not damaged and intact_end >= start_offset):  # Opening the log judges the others.
             problem = f"the metadata log is damaged at offset {intact_end}, and no other controller has it"
             raise CorruptLogError(self._directory, f"{problem}. {repair_advice(self._directory)}")
 
@@ -156,19 +195,25 @@ class _MetadataFiles:
             return quorum_state.decode(self._files.read_bytes(f"{self._directory}/{quorum_state.FILE_NAME}"))
         return None
 
-    def _read_rest(
-        self, bases: list[int], offset: int, records: list[ControlRecord]
-    ) -> tuple[list[RecordBatch], list[ControlRecord]]:
-        """Returns the first and the last intact batch after the offset, and all control records."""
+    def _read_intact_batches(self, bases: list[int], damaged_offset: int) -> _IntactBatches:
+        epoch_before = 0
         later: list[RecordBatch] = []
+        first_change = None
+        records: list[ControlRecord] = []
         for base_offset in bases:
             file = self._files.open(self._path(base_offset))
             for batch in BatchChain(file, file.size(), base_offset, None).with_holes():
-                if isinstance(batch, RecordBatch):
-                    later[1:] = [batch] if batch.base_offset >= offset else []
-                    with suppress(DecodeError):
-                        records += control_records(batch) if batch.is_control else ()
-        return later, records
+                if not isinstance(batch, RecordBatch):
+                    continue
+                if batch.base_offset < damaged_offset:
+                    epoch_before = batch.partition_leader_epoch
+                else:
+                    later[1:] = [batch]
+                    if first_change is None and not _is_no_op(batch):
+                        first_change = batch
+                with suppress(DecodeError):
+                    records += control_records(batch) if batch.is_control else ()
+        return _IntactBatches(epoch_before, later, first_change, records)
 
     def _store_lost_end(self, end: OffsetAndEpoch) -> None:
         end = max(end, _read_lost_end(self._files, self._log_dir) or end, key=lambda each: (each.epoch, each.offset))
@@ -176,6 +221,7 @@ class _MetadataFiles:
 
     def _set_aside(self, names: list[str]) -> None:
         for name in filter(self._names.__contains__, names):
+            self._names.remove(name)
             if name.endswith((segment.LOG, SUFFIX)):
                 kept = f"{self._log_dir}/{DAMAGED_METADATA_PREFIX}{name}"
                 logger.warning("The metadata in %s is damaged; %s is moved to %s", self._directory, name, kept)

@@ -4,6 +4,7 @@
     __cluster_metadata-0/
       00000000000000000000.log .index .timeindex     segments, as of any partition
       leader-epoch-checkpoint  partition.metadata  quorum-state
+      .barnabas-committed                            a lower bound of the committed offset (`committed_end.py`)
       00000000000000000000-0000000000.checkpoint     written by formatting: voters and kraft.version
       00000000000000000127-0000000003.checkpoint     a snapshot of all records below 127; .part while it is written
 
@@ -28,6 +29,7 @@ from functools import partial
 from itertools import pairwise
 from typing import Final, NamedTuple
 
+from broker.metadata.committed_end import CommittedEndFile, read_committed_end
 from broker.metadata.log_damage import read_intact_snapshot
 from broker.metadata.snapshot_files import SnapshotFileReader, SnapshotFileWriter, find_snapshots
 from protocol.errors import StorageError
@@ -96,6 +98,8 @@ class KafkaMetadataLog:
         self._now_ms = now_ms
         self._job: FlushJob | None = None
         self._deleted_snapshots: list[tuple[int, str]] = []
+        self._committed_file = CommittedEndFile(log.files, log.directory)
+        self.stored_committed_offset = 0
 
     @classmethod
     def open(
@@ -126,7 +130,14 @@ class KafkaMetadataLog:
                 files.remove(f"{directory}/{file_name(snapshot_id)}")
         opened = cls(log, config, kept, now_ms)
         opened._start_at_snapshot_beyond_end()
+        opened._load_committed_offset()
         return opened
+
+    def _load_committed_offset(self) -> None:
+        """Ignores the stored bound if another program has replaced the record that it names."""
+        offset, epoch = read_committed_end(self._log.files, self.directory)
+        if offset <= self.end_offset and self.epoch_at(offset - 1) == epoch:
+            self.stored_committed_offset = offset
 
     def _start_at_snapshot_beyond_end(self) -> None:
         """Cuts the log if a snapshot was fetched and the process crashed before it did that."""
@@ -231,11 +242,20 @@ class KafkaMetadataLog:
     def advance_high_watermark(self, offset: int) -> None:
         self._log.advance_high_watermark(offset)
 
+    def store_committed_offset(self, offset: int) -> None:
+        if offset > self.stored_committed_offset and (epoch := self.epoch_at(offset - 1)) is not None:
+            assert offset <= self.end_offset, (offset, self._log)
+            self.stored_committed_offset = offset
+            self._committed_file.write(OffsetAndEpoch(offset, epoch))
+
     def close(self) -> None:
         self._log.close(self._now_ms())
+        self._committed_file.sync()
+        self._committed_file.close()
 
     def abandon(self) -> None:
         self._log.close_files()
+        self._committed_file.close()
 
     # ---- snapshots
 

@@ -163,7 +163,9 @@ class QuorumMember:
         stored_generation = await executor.run(read_generation, files, directory, metadata_log)
         self.generation = NodeGeneration(metadata_log, stored_generation, lambda: self.loader.image)
         self.peer_errors = PeerErrorLog(logger, clock.monotonic)
-        quorum_config = _quorum_config(config, cluster_id, directory_id, endpoints, lost_end)
+        quorum_config = _quorum_config(
+            config, cluster_id, directory_id, endpoints, lost_end, metadata_log.stored_committed_offset
+        )
         self.reachability = Reachability(
             self.peer_errors, lambda: self.raft.voters, lambda: self.cache.image, quorum_config.bootstrap_servers
         )
@@ -379,6 +381,7 @@ def _quorum_config(
     directory_id: Uuid,
     endpoints: Sequence[Endpoint],
     lost_end: OffsetAndEpoch | None,
+    stored_committed_offset: int,
 ) -> QuorumConfig:
     listener_name = config.controller_listener_names[0]
     static_voters = NO_VOTERS
@@ -406,6 +409,7 @@ def _quorum_config(
         retry_backoff_ms=config.controller_quorum_retry_backoff_ms,
         auto_join=config.controller_quorum_auto_join_enable,
         lost_end=lost_end,
+        stored_committed_offset=stored_committed_offset,
         may_create_cluster=not config.barnabas_backup_url,
     )
 

@@ -191,6 +191,9 @@ class MemoryLog:
     def sync_files(self) -> Callable[[], None]:
         return lambda: None
 
+    def store_committed_offset(self, offset: int) -> None:
+        assert offset <= max(self.high_watermark, self.start_offset), (offset, self.high_watermark)
+
     def advance_high_watermark(self, offset: int) -> None:
         assert self.high_watermark <= offset <= self.end_offset, (self.high_watermark, offset, self.end_offset)
         self.high_watermark = offset

@@ -69,6 +69,20 @@ class RepairCluster(PowerCluster):
     def folder(self, node, topic=TOPIC):
         return Folder(self.nodes[node].disk, f"/data/{topic}-0")
 
+    def save_disk(self, node):
+        disk = self.nodes[node].disk
+        return {path: disk.read_bytes(path) for path in disk.file_paths("/data")}
+
+    def restore_disk(self, node, saved):
+        """Puts a stopped machine back to a snapshot from `save_disk`."""
+        disk = self.nodes[node].disk
+        disk.remove_tree("/data")
+        for path, data in saved.items():
+            disk.make_dirs(path.rpartition("/")[0])
+            disk.write_bytes(path, data)
+        disk.write_back()
+        disk.power_cut()
+
     def safeguards(self, node):
         return {each.reason for each in self.nodes[node].node.broker.replicas.safeguards.listed()}
 

@@ -1,0 +1,82 @@
+"""The file in which a voter stores a lower bound of its committed offset, with the epoch of the record before it.
+
+Every record below the bound is committed, and synced on this disk. So damage there is no torn write (`log_damage.py`),
+and a leader that lacks such a record belongs to another history (`raft/committed_records.py`).
+
+The file is overwritten in place, and synced only when the log is closed. A power failure leaves an older bound, which
+is still true, or a wrong checksum, which means no bound. It is in the log's folder, so it goes when the log does.
+
+Apache Kafka and releases before 0.4.0 can truncate the log without updating the file. The records that they append
+afterwards have another epoch, and the bound is then ignored.
+"""
+
+from __future__ import annotations
+
+import logging
+from struct import Struct
+from typing import Final
+
+from protocol.extensions.files import COMMITTED_METADATA_END
+from protocol.ids import OffsetAndEpoch
+from protocol.records.crc import crc32c
+from storage.files import File, Files, ReadableFiles
+
+logger = logging.getLogger(__name__)
+
+NO_BOUND: Final = OffsetAndEpoch(0, 0)
+_BOUND: Final = Struct(">qi")
+_CRC_BYTES: Final = 4
+
+
+def read_committed_end(files: ReadableFiles, directory: str) -> OffsetAndEpoch:
+    """Returns NO_BOUND if the file is missing or damaged."""
+    try:
+        data = files.read_bytes(f"{directory}/{COMMITTED_METADATA_END}")
+    except OSError:
+        return NO_BOUND
+    if len(data) != _BOUND.size + _CRC_BYTES:
+        return NO_BOUND
+    end = OffsetAndEpoch(*_BOUND.unpack_from(data))
+    return end if data == _encode(end) else NO_BOUND
+
+
+def lacks_committed_records(intact_end: OffsetAndEpoch, committed_end: OffsetAndEpoch) -> bool:
+    """Whether a log that is intact up to `intact_end` has lost records below the stored bound."""
+    return intact_end.offset < committed_end.offset and intact_end.epoch <= committed_end.epoch
+
+
+def _encode(end: OffsetAndEpoch) -> bytes:
+    body = _BOUND.pack(*end)
+    return body + crc32c(body).to_bytes(_CRC_BYTES)
+
+
+class CommittedEndFile:
+    """Writes the bound. A failure leaves a lower one, and the log itself reports the disk's trouble."""
+
+    def __init__(self, files: Files, directory: str) -> None:
+        self._files = files
+        self._directory = directory
+        self._path = f"{directory}/{COMMITTED_METADATA_END}"
+        self._file: File | None = None
+
+    def write(self, end: OffsetAndEpoch) -> None:
+        try:
+            if self._file is None:
+                self._file = self._files.open(self._path, create=True)
+            self._file.pwritev([_encode(end)], 0)
+        except OSError as error:
+            logger.debug("%s cannot be written: %s", self._path, error)
+
+    def sync(self) -> None:
+        if self._file is None:
+            return
+        try:
+            self._file.sync()
+            self._files.sync_dir(self._directory)
+        except OSError as error:
+            logger.warning("%s cannot be synced: %s", self._path, error)
+
+    def close(self) -> None:
+        if self._file is not None:
+            self._file.close()
+            self._file = None

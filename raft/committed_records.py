@@ -1,0 +1,56 @@
+"""Stops a member before it gives up committed records for those of another history.
+
+Raft never truncates a committed record, provided that every majority includes a voter that has it. An operator can
+break that by adding empty voters to the configuration, or by putting old copies of several disks back. Only the
+operator knows which history is the right one, so the member stops with its log unchanged. Apache Kafka truncates.
+"""
+
+from __future__ import annotations
+
+from raft.events import METADATA_TOPIC_PARTITION, QuorumConfig, QuorumInvariantError
+from raft.quorum_state import FILE_NAME, ElectionState
+from raft.voters import Membership
+
+
+def check_truncation(config: QuorumConfig, leader_id: int | None, offset: int, committed_offset: int) -> None:
+    """Raises QuorumInvariantError if the leader would make the log end at an offset below committed records."""
+    if offset >= committed_offset:
+        return
+    folder = METADATA_TOPIC_PARTITION
+    keep_own = (
+        f"To keep this node's metadata, stop all other nodes, move {folder} out of their log directories, start this "
+        "node, and then the others one at a time"
+        if config.can_become_voter
+        else "To get the lost metadata back, start the controllers on their earlier directories, or restore a backup"
+    )
+    raise QuorumInvariantError(
+        f"controller {leader_id} leads the quorum, but lacks committed metadata that this node has (offsets {offset} "
+        f"to {committed_offset - 1}). This node stops with its logs unchanged. {keep_own}. To keep the leader's "
+        f"metadata instead, move {config.directory}/{folder} out of the log directory, and start this node again. "
+        'Topics that only the other side knows become stray logs: see "Two histories of metadata" in docs/repair.md'
+    )
+
+
+def check_added_voters(config: QuorumConfig, membership: Membership, election: ElectionState | None) -> None:
+    """Raises QuorumInvariantError if the voters that were added to controller.quorum.voters since the last run could
+    elect a leader by themselves. Call this only for a member that has metadata."""
+    if membership.kraft_version == 0:
+        former = [] if election is None else list(election.voter_ids)
+    else:
+        # This member ignores the key, but new nodes with the same file obey it. In a larger quorum, the key may merely
+        # be left over from before its voters were replaced.
+        former = membership.voters.ids if len(membership.voters) == 1 else []
+    configured = config.static_voters.ids
+    added = [each for each in configured if each not in former]
+    if not former or len(added) <= len(configured) // 2:
+        return
+    remedy = "Put the earlier value back" if membership.kraft_version == 0 else "Remove the key"
+    message = (
+        f"controller.quorum.voters adds the voters {added} to {former}. The added ones are a majority, so they could "
+        f"elect a leader without the metadata, and all topics would be lost. {remedy}, stop the new nodes, and move "
+        'their directories aside. Then follow "From one node to three" in docs/operate.md'
+    )
+    if not config.can_become_voter and membership.kraft_version == 0:
+        path = f"{config.directory}/{METADATA_TOPIC_PARTITION}/{FILE_NAME}"
+        message += f". If the controllers were added one at a time and have the topics, delete {path} instead"
+    raise QuorumInvariantError(message)
