@@ -44,7 +44,7 @@ from broker.node.disk_monitor import DiskMonitor
 from broker.node.lost_metadata import problem_with_unknown_topics
 from broker.node.migrated_identity import MigratedIdentity
 from broker.node.node_listeners import NodeListeners, server_limits
-from broker.node.node_logs import NodeLogs
+from broker.node.node_logs import NodeLogs, is_disk_failure
 from broker.node.node_security import NodeSecurity
 from broker.node.quorum_member import QuorumMember
 from broker.node.wait_reporter import A_LEADER, WaitReporter
@@ -451,7 +451,12 @@ class Node:
             epoch = self.quorum.loader.image.cluster.broker_epoch(self._config.node_id)
         self.directories.set_broker_epoch(epoch)
         await self.broker.repair_history.load()
-        await self._logs.load(self.broker.replica_publisher.log_config, threads)
+        await self.broker.run_state.prepare_load(self._logs.previous_broker_epoch)
+        try:
+            await self._logs.load(self.broker.replica_publisher.log_config, threads)
+        finally:
+            if self.directories.offline or self._logs.has_load_failure:
+                await self.broker.run_state.withdraw()
 
     # ---- state
 
@@ -547,16 +552,16 @@ class Node:
                 logs.give_up_recovery()
             await asyncio.gather(self._loading, return_exceptions=True)
         if not logs.is_loaded or self._fault is not None:
-            if logs.is_loaded:
-                await self.broker.run_state.remove(logs.directories.offline)
+            if self.is_wired and self.is_broker and (logs.directories.offline or is_disk_failure(self._fault)):
+                await self.broker.run_state.withdraw()
             logs.directories.release_locks()
             return
         await self.broker.replicas.finish_writes()
         if self._has_replicas:
             await self.broker.maintenance.checkpoint_high_watermarks()
-        await logs.close(self.broker.lifecycle.broker_epoch)
-        if self.broker.lifecycle.broker_epoch >= 0:
-            await self.broker.run_state.remove(logs.directories.directories.values())
+        is_flushed = await logs.close(self.broker.lifecycle.broker_epoch)
+        if not is_flushed or max(self.broker.lifecycle.broker_epoch, logs.previous_broker_epoch) >= 0:
+            await self.broker.run_state.withdraw()
 
     def _on_fault(self, fault: BaseException) -> None:
         if self._fault is not None:

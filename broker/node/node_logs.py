@@ -18,9 +18,11 @@ from broker.network.sockets import segment_files_max
 from broker.node.formatting import METADATA_DIRECTORY
 from config.descriptor_limit import raise_descriptor_limit
 from config.node_config import NodeConfig
+from protocol.errors import StorageError
 from protocol.ids import Uuid
 from storage.directory import CloseJob, DirectoryError, LoadJob, LogDirectories, LogSettings
 from storage.disk_space import DiskSpace
+from storage.failures import CorruptLogError, TransientStorageError
 from storage.log_config import LogConfig
 from storage.open_segments import OpenSegments
 from storage.reserving_files import with_reserves
@@ -54,6 +56,8 @@ class NodeLogs:
         self.previous_broker_epoch = NO_EPOCH
         """The broker epoch of the previous run, if it shut down cleanly."""
         self.is_loaded = False
+        self.has_load_failure = False
+        """Whether a disk has failed during the load, even if the load was then given up."""
 
     async def open(self, down: AsyncExitStack) -> None:
         """Locks the directories and reads their identity. `down` releases the locks that `close` does not cover."""
@@ -107,6 +111,7 @@ class NodeLogs:
                 for part in slices(of_directory, LOADED_AT_ONCE)
             )
         )
+        self.has_load_failure = any(is_disk_failure(job.failure) for job in jobs)
         if self._open_segments.is_given_up:
             return
         for job in jobs:
@@ -122,13 +127,20 @@ class NodeLogs:
         """Makes `load` return early, without the logs loaded."""
         self._open_segments.is_given_up = True
 
-    async def close(self, broker_epoch: int) -> None:
-        """Flushes and closes all logs, marks the directories as left cleanly in that epoch, and gives up the locks."""
+    async def close(self, broker_epoch: int) -> bool:
+        """Flushes and closes all logs, marks the directories as left cleanly in that epoch, and gives up the locks.
+        Returns whether every log was flushed."""
         executor, directories = self.environment.executor, self.directories
         jobs = directories.begin_close(self.environment.clock.wall_ms())
         await asyncio.gather(*(executor.run(_run_jobs, part) for part in slices(jobs, LOADED_AT_ONCE)))
         # Until this incarnation is registered, the controller knows the previous epoch.
         await executor.run(directories.end_close, jobs, max(broker_epoch, self.previous_broker_epoch))
+        return all(job.failure is None for job in jobs)
+
+
+def is_disk_failure(error: BaseException | None) -> bool:
+    """Whether the error may come from a failed write or sync, after which the page cache proves nothing."""
+    return isinstance(error, StorageError | OSError) and not isinstance(error, TransientStorageError | CorruptLogError)
 
 
 def _run_jobs(jobs: Sequence[LoadJob | CloseJob]) -> None:

@@ -1,15 +1,26 @@
 """The file with which the next start proves that an unclean stop lost no acknowledged record.
 
 There are two proofs: the page cache has survived, or the topic was synced before each acknowledgement. A missing or
-unreadable file proves nothing. The file is written only after the registration, so a start that fails before then
-cannot hide an earlier power failure from the controller.
+unreadable file proves nothing. A proof is for one broker epoch, and the controller ignores it for any other. So a start
+that fails before its registration cannot hide an earlier power failure.
+
+A start can be killed too, so it writes the file at each of these steps:
+
+| step                                     | the file then proves                                                |
+|------------------------------------------|---------------------------------------------------------------------|
+| before the mark of a clean stop is taken | what that mark did                                                  |
+| after a recovery                         | what this start has verified, without the logs that it found short  |
+| after the registration                   | that the page cache has all writes of the new epoch                 |
+
+The first two also name this process, in case it is killed after its registration but before it learns the new epoch.
+After a failure of any disk, the file is removed and not written again.
 """
 
 from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
@@ -19,6 +30,7 @@ from broker.environment.environment import Environment
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import MetadataImage
 from broker.metadata.publishers import LoaderManifest
+from broker.metadata.registrations import BrokerRegistration
 from broker.replication.directories.flusher import sync_replicas
 from broker.replication.replica_manager import ReplicaManager
 from protocol.errors import StorageError
@@ -42,51 +54,101 @@ class SyncedTopics(msgspec.Struct, frozen=True):
         return self.by_default != (topic in self.exceptions)
 
 
-class RunState(msgspec.Struct, frozen=True):
+class PendingRegistration(msgspec.Struct, frozen=True):
+    incarnation: Uuid
+    page_cache_id: str | None
+
+
+class RunState(msgspec.Struct, frozen=True, omit_defaults=True):
     broker_epoch: int
     page_cache_id: str | None
     synced: SyncedTopics
+    damaged: tuple[TopicPartition, ...] = ()
+    """The logs in which an earlier start found a loss. Its recovery may have removed the traces."""
+    pending: PendingRegistration | None = None
+
+
+_NO_PROOF: Final = RunState(-1, None, SyncedTopics())
+
+
+def _resolve_registration(state: RunState, registration: BrokerRegistration | None) -> RunState:
+    """Returns the state that the file's writer was about to store, if the controller has registered that process."""
+    if state.pending is None or registration is None or state.pending.incarnation != registration.incarnation_id:
+        return state
+    return RunState(registration.epoch, state.pending.page_cache_id, SyncedTopics())
 
 
 class RunStateFile:
     def __init__(
-        self, environment: Environment, node_id: int, replicas: ReplicaManager, is_synced: Callable[[str], bool]
+        self,
+        environment: Environment,
+        node_id: int,
+        incarnation: Uuid,
+        replicas: ReplicaManager,
+        is_synced: Callable[[str], bool],
     ) -> None:
         """`is_synced` takes the name of a topic, which need not exist."""
         self._files = environment.files
         self._executor = environment.executor.lane("run-state")
         self._node_id = node_id
+        self._incarnation = incarnation
         self._replicas = replicas
         self._directories = replicas.directories
         self._is_synced = is_synced
         self._broker_epoch: int | None = None
         self._written = SyncedTopics()
+        self._previous: dict[str, RunState] = {}
+        """The files as this start found them, by directory."""
+        self._is_withdrawn = False
         self._is_due = False
         self._task: asyncio.Task[None] | None = None
 
     # ---- the previous run
 
+    async def prepare_load(self, clean_epoch: int) -> None:
+        """Call this before the logs are loaded. `clean_epoch` is that of a clean stop, or else negative."""
+        if clean_epoch < 0:
+            await self._executor.run(self._read_previous)
+            return
+
+        def after_clean_stop(directory: LogDirectory) -> RunState:
+            pending = self._pending_registration(directory)
+            return RunState(clean_epoch, pending.page_cache_id, SyncedTopics(by_default=True), pending=pending)
+
+        await self._executor.run(self._write_states, after_clean_stop, False)
+
+    def _read_previous(self) -> None:
+        for directory in self._directories.online:
+            with suppress(OSError, msgspec.DecodeError):
+                data = self._files.read_bytes(directory.file(RUN_STATE))
+                self._previous[directory.path] = msgspec.json.decode(data, type=RunState)
+
     async def find_intact_logs(self, image: MetadataImage) -> IntactLogs | None:
-        """Call this once the logs are loaded."""
+        """Verifies the proof once the logs are recovered, and stores what remains of it for the next start."""
         # The file is rewritten only after a topic's setting has changed, so the setting must agree with it.
         synced = set(filter(self._is_synced, image.topics.by_name))
         try:
             return await self._executor.run(self._find_intact_logs, image, synced)
-        except (OSError, msgspec.DecodeError):
+        except OSError:
+            await self.withdraw()
             return None
 
     def _find_intact_logs(self, image: MetadataImage, synced: set[str]) -> IntactLogs | None:
         online = self._directories.online
-        states = [msgspec.json.decode(self._files.read_bytes(each.file(RUN_STATE)), type=RunState) for each in online]
+        registration = image.cluster.brokers.get(self._node_id)
+        states = [_resolve_registration(self._previous.get(each.path, _NO_PROOF), registration) for each in online]
         if self._directories.offline or len({each.broker_epoch for each in states}) != 1:
-            return None
+            states = [_NO_PROOF for _ in online]
         has_page_cache = all(
             state.page_cache_id is not None and state.page_cache_id == self._page_cache_id(directory)
             for state, directory in zip(states, online, strict=True)
         )
-        damaged = self._find_shortened_logs()
+        damaged = self._find_shortened_logs().union(*(each.damaged for each in states))
         if has_page_cache:
             damaged |= {name for name, log in self._directories.logs.items() if log.has_cut_whole_batches}
+        self._pass_on(dict(zip(online, states, strict=True)), damaged)
+        if states[0].broker_epoch < 0:
+            return None
         intact: dict[Uuid, set[int]] = {}
         for topic, index, partition in image.topics.partitions():
             name = TopicPartition(topic.name, index)
@@ -97,6 +159,20 @@ class RunStateFile:
             ):
                 intact.setdefault(topic.id, set()).add(index)
         return IntactLogs(states[0].broker_epoch, {key: frozenset(each) for key, each in intact.items()})
+
+    def _pass_on(self, states: dict[LogDirectory, RunState], damaged: set[TopicPartition]) -> None:
+        """Keeps the page cache ids as they were found, so that one that failed the check fails the next one too."""
+
+        def after_recovery(directory: LogDirectory) -> RunState:
+            pending = self._pending_registration(directory)
+            return msgspec.structs.replace(states[directory], damaged=tuple(sorted(damaged)), pending=pending)
+
+        outlasts_power_failure = any(each.synced != SyncedTopics() for each in states.values())
+        if not self._write_states(after_recovery, outlasts_power_failure) and damaged:
+            self._remove()
+
+    def _pending_registration(self, directory: LogDirectory) -> PendingRegistration:
+        return PendingRegistration(self._incarnation, self._page_cache_id(directory))
 
     def _find_shortened_logs(self) -> set[TopicPartition]:
         """Returns the logs that end before a checkpoint. That overrules either proof."""
@@ -131,7 +207,7 @@ class RunStateFile:
             self._task = asyncio.get_running_loop().create_task(self._update(self._broker_epoch))
 
     async def _update(self, broker_epoch: int) -> None:
-        while self._is_due:
+        while self._is_due and not self._is_withdrawn:
             self._is_due = False
             by_default = self._is_synced("")
             exceptions = frozenset(each for each in self._replicas.topics if self._is_synced(each) != by_default)
@@ -150,11 +226,20 @@ class RunStateFile:
         self._task = None
 
     def _write(self, broker_epoch: int, synced: SyncedTopics, is_durable: bool) -> bool:
-        write = self._files.write_atomically if is_durable else self._files.write_bytes
+        return self._write_states(lambda each: RunState(broker_epoch, self._page_cache_id(each), synced), is_durable)
+
+    def _write_states(self, state_of: Callable[[LogDirectory], RunState], is_durable: bool) -> bool:
+        if self._is_withdrawn:
+            return False
         try:
             for directory in self._directories.online:
-                state = RunState(broker_epoch, self._page_cache_id(directory), synced)
-                write(directory.file(RUN_STATE), msgspec.json.encode(state, order="deterministic"))
+                path = directory.file(RUN_STATE)
+                data = msgspec.json.encode(state_of(directory), order="deterministic")
+                if is_durable:
+                    self._files.write_atomically(path, data)
+                else:
+                    self._files.write_bytes(f"{path}.tmp", data)  # A kill must not leave an empty file.
+                    self._files.rename(f"{path}.tmp", path)
         except (OSError, StorageError) as error:
             logger.debug("%s cannot be written: %s", RUN_STATE, error)  # The logs report the disk's trouble.
             return False
@@ -165,11 +250,13 @@ class RunStateFile:
         if self._task is not None:
             self._task.cancel()
 
-    def remove(self, directories: Iterable[LogDirectory]) -> asyncio.Future[None]:
+    def withdraw(self) -> asyncio.Future[None]:
         """Withdraws the proof, after a clean shutdown or because a failed disk may have dropped cached writes."""
-        return self._executor.run(self._remove, [each.file(RUN_STATE) for each in directories])
+        self._is_withdrawn = True
+        return self._executor.run(self._remove)
 
-    def _remove(self, paths: list[str]) -> None:
-        for path in paths:
+    def _remove(self) -> None:
+        """A proof needs the files of all directories, so it ends even if the failed disk refuses the removal."""
+        for directory in (*self._directories.online, *self._directories.offline):
             with suppress(OSError):
-                self._files.remove(path)
+                self._files.remove(directory.file(RUN_STATE))
