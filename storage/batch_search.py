@@ -23,7 +23,7 @@ _BATCH_PREFIX: Final = Struct(">qiiBIhi")
 """The header fields that a search needs: base offset, length, leader epoch, magic, CRC, attributes, last offset
 delta."""
 _SEARCH_BYTES: Final = 8192
-_SCAN_BYTES: Final = 1 << 20
+SCAN_BYTES: Final = 1 << 20
 
 
 class BatchLocation(NamedTuple):
@@ -93,7 +93,7 @@ def batches_of(file: File, position: int, end: int, name: str) -> Iterator[Recor
 
     A batch's `position` is its place in the file.
     """
-    chunk_bytes = _SCAN_BYTES
+    chunk_bytes = 2 * _SEARCH_BYTES  # Many callers need only the first few batches.
     while position < end:
         data = memoryview(file.pread(min(chunk_bytes, end - position), position))
         start = 0
@@ -106,7 +106,7 @@ def batches_of(file: File, position: int, end: int, name: str) -> Iterator[Recor
             raise _corrupt(name, position + start, str(e)) from None
         position += start
         if start:
-            chunk_bytes = _SCAN_BYTES
+            chunk_bytes = min(4 * chunk_bytes, SCAN_BYTES)
         elif len(data) < chunk_bytes:
             raise _corrupt(name, position, "it ends within a batch")
         else:

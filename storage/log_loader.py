@@ -15,8 +15,7 @@ import logging
 from contextlib import suppress
 from functools import partial
 from itertools import pairwise
-from struct import Struct
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from protocol.errors import ApiError
 from protocol.extensions.files import RUN_STATE
@@ -25,7 +24,7 @@ from storage.damage.batch_chain import TORN_BATCH
 from storage.damage.load_damage import DamageSearch
 from storage.damage.lost_segments import mark_lost
 from storage.damage.unconfirmed_tail import UnconfirmedTail
-from storage.damage.unreadable import TolerantReader, read_range, read_whole_file
+from storage.damage.unreadable import TolerantReader, read_range
 from storage.failures import DISK_FULL
 from storage.files import Files
 from storage.leader_epochs import UNDEFINED_EPOCH, LeaderEpochs
@@ -33,7 +32,7 @@ from storage.leftovers import segment_files, tidy
 from storage.log_config import LogConfig
 from storage.log_setup import RandRange, draw_jitter_ms, topic_id_path
 from storage.manifest import LogManifest
-from storage.offset_index import ENTRY_BYTES, CorruptIndexError
+from storage.offset_index import ENTRY_BYTES, CorruptIndexError, OffsetIndex
 from storage.open_segments import OpenSegments
 from storage.producer_state import ProducerState
 from storage.recovery import CHUNK_BYTES, SegmentScan, replay_batch, replay_segments
@@ -46,8 +45,6 @@ from storage.segment import (
     TRANSACTION_INDEX,
     Segment,
 )
-
-_INDEX_TAIL: Final = Struct(">ii")
 
 logger = logging.getLogger(__name__)
 
@@ -144,6 +141,8 @@ class LogLoader:
         # The snapshot at the first local segment has the producers and open transactions of the remote part.
         has_remote_part = self._leader_epochs.begin_before(local_start_offset)
         self._load_producers(segments, log_start_offset if has_remote_part else local_start_offset, log_end_offset)
+        if segments[-1].indexes_changed:
+            segments[-1].spill_indexes()
         # A node may load thousands of logs that are never used.
         segments[-1].close_file()
         replay_offset = min((each for each in self._replay_offsets if each is not None), default=None)
@@ -313,10 +312,11 @@ class LogLoader:
 
     def _indexed_position(self, segment: Segment) -> int:
         """Returns where the batch of the index's last entry begins if that entry makes sense, else 0."""
-        data = read_whole_file(self._files, segment.path(INDEX))
-        if not data or len(data) % ENTRY_BYTES:
+        file = self._files.open(segment.path(INDEX))
+        size = file.size()
+        if not size or size % ENTRY_BYTES:
             return 0
-        relative_offset, position = _INDEX_TAIL.unpack_from(data, len(data) - ENTRY_BYTES)
+        relative_offset, position = OffsetIndex.ENTRY.unpack(read_range(file, ENTRY_BYTES, size - ENTRY_BYTES))
         if not 0 < position < segment.size:
             return 0
         header = read_range(segment.file(), 8, position)

@@ -6,10 +6,8 @@ An entry says that the batch which starts at `position` ends with base offset + 
 at or below an offset; the reader continues over the batches from there, so that any subset of entries is a correct
 index, and an empty one is merely slow.
 
-The entries lie in two integer arrays. They only ever grow: truncation makes a new index, so a reader on another thread
-that took hold of one keeps a consistent picture. The file is written when the segment is rolled or closed and loaded
-when first needed; that of an active segment is empty while the log is open, since recovery after a crash rebuilds it
-anyway. Kafka's counterpart: OffsetIndex, which maps a file of segment.index.bytes into memory instead.
+This class holds entries in two integer arrays; paged_index.py keeps most of a segment's in the file instead. The arrays
+only grow, the offsets last, so a reader on another thread always finds whole entries. Kafka's counterpart: OffsetIndex.
 """
 
 from __future__ import annotations
@@ -17,7 +15,9 @@ from __future__ import annotations
 import operator
 import sys
 from array import array
-from bisect import bisect_right
+from bisect import bisect_left, bisect_right
+from collections.abc import Sequence
+from struct import Struct
 from typing import Final
 
 ENTRY_BYTES: Final = 8
@@ -30,6 +30,8 @@ class CorruptIndexError(Exception):
 
 class OffsetIndex:
     __slots__ = ("base_offset", "positions", "relative_offsets")
+
+    ENTRY: Final = Struct(">ii")
 
     def __init__(self, base_offset: int) -> None:
         self.base_offset = base_offset
@@ -74,8 +76,16 @@ class OffsetIndex:
     def append(self, offset: int, position: int) -> None:
         relative_offset = offset - self.base_offset
         assert not self.relative_offsets or relative_offset > self.relative_offsets[-1]
-        self.relative_offsets.append(relative_offset)
         self.positions.append(position)
+        self.relative_offsets.append(relative_offset)
+
+    def extend(self, relative_offsets: bytes, positions: bytes) -> None:
+        """Appends entries from arrays in the machine's byte order."""
+        self.positions.frombytes(positions)
+        self.relative_offsets.frombytes(relative_offsets)
+
+    def column(self, number: int) -> Sequence[int]:
+        return self.positions if number else self.relative_offsets
 
     def lookup(self, offset: int) -> int:
         """Returns where to start reading for `offset`: the position of the last entry at or below it, else 0."""
@@ -90,14 +100,26 @@ class OffsetIndex:
     def upper_bound_offset(self, position: int) -> int | None:
         """Returns the offset of the first entry at or after `position`; None if there is none."""
         slot = bisect_right(self.positions, position - 1)
-        return self.base_offset + self.relative_offsets[slot] if slot < len(self.positions) else None
+        return self.base_offset + self.relative_offsets[slot] if slot < len(self) else None
+
+    def upper_bound_position(self, offset: int) -> int | None:
+        """Returns the position of the first entry at or after `offset`; None if there is none."""
+        slot = bisect_left(self.relative_offsets, offset - self.base_offset)
+        return self.positions[slot] if slot < len(self) else None
+
+    def position_before(self, position: int) -> int:
+        """Returns the position of the last entry before `position`, else 0."""
+        slot = bisect_left(self.positions, position)
+        return self.positions[slot - 1] if slot else 0
 
     def truncated_to(self, offset: int) -> OffsetIndex:
         """Returns an index of the entries below `offset`."""
-        keep = bisect_right(self.relative_offsets, offset - self.base_offset - 1)
+        return self.part(0, bisect_left(self.relative_offsets, offset - self.base_offset))
+
+    def part(self, start: int, stop: int) -> OffsetIndex:
         index = OffsetIndex(self.base_offset)
-        index.relative_offsets = self.relative_offsets[:keep]
-        index.positions = self.positions[:keep]
+        index.relative_offsets = self.relative_offsets[start:stop]
+        index.positions = self.positions[start:stop]
         return index
 
     @property
@@ -106,4 +128,4 @@ class OffsetIndex:
         return self.base_offset + self.relative_offsets[-1] if self.relative_offsets else self.base_offset
 
     def __len__(self) -> int:
-        return len(self.positions)
+        return len(self.relative_offsets)

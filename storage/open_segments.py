@@ -1,7 +1,8 @@
-"""Limits the file descriptors and index memory that a node's segments hold.
+"""Limits the file descriptors that a node's segments hold.
 
 Descriptors are scarce when one process serves thousands of logs, and clients need some too. Sealed segments open their
-files on a read, and the least recently used ones are closed. Active segments keep theirs while there are enough for
+files on a read, and the least recently used ones are closed; an open offset index counts like one of them. Opening
+again costs a few small reads, however large the segment is. Active segments keep their files while there are enough for
 all. Otherwise the earliest opened are closed, and reopened at the next append.
 
 All logs of a node share one `OpenSegments`, which several threads use without a lock: every step is one dictionary
@@ -16,30 +17,25 @@ from collections import OrderedDict
 from collections.abc import Callable
 from typing import Final, Protocol
 
-SEALED_MAX: Final = 512
+SEALED_MAX: Final = 1024
 MADE_ROOM: Final = 8
 
 
 class Releasable(Protocol):
-    @property
-    def index_bytes(self) -> int: ...
-
     def release(self) -> None: ...
 
+
+class Reopenable(Releasable, Protocol):
     def close_file(self) -> None: ...
 
 
 class OpenSegments:
-    def __init__(
-        self, *, segments_max: int = SEALED_MAX, active_max: int = sys.maxsize, index_bytes_max: int = 64 << 20
-    ) -> None:
+    def __init__(self, *, segments_max: int = SEALED_MAX, active_max: int = sys.maxsize) -> None:
         self._segments: OrderedDict[Releasable, None] = OrderedDict()
-        self._active: OrderedDict[Releasable, None] = OrderedDict()
+        self._active: OrderedDict[Reopenable, None] = OrderedDict()
         """Active segments with an open file, in the order in which they opened it."""
         self._active_max = active_max
         self._segments_max = segments_max
-        self._index_bytes_max = index_bytes_max
-        self._uses = 0
         self._on_scarce: Callable[[int], None] | None = None
         self.is_given_up = False
         """Whether the node is stopping during startup. Log recovery can then be aborted, because the next start repeats
@@ -60,7 +56,7 @@ class OpenSegments:
         its data for example, keeps one too many then."""
         return len(self._active) >= self._active_max or len(self._segments) >= self._segments_max < SEALED_MAX
 
-    def opened_active(self, segment: Releasable) -> None:
+    def opened_active(self, segment: Reopenable) -> None:
         """Records that the active segment of a log has opened its file."""
         self._active[segment] = None
         if len(self._active) > self._active_max:
@@ -91,18 +87,13 @@ class OpenSegments:
             self._segments.move_to_end(segment)
         except KeyError:
             return
-        self._uses += 1
         if len(self._segments) > self._segments_max:
             self._release_oldest()
-        elif self._uses % 64 == 0:
-            # A segment loads its indexes after it was added here, so their sum is looked at occasionally.
-            while len(self._segments) > 1 and self._index_bytes() > self._index_bytes_max:
-                self._release_oldest()
 
     def forget(self, segment: Releasable) -> None:
         """Leaves the segment alone from now on, because it is deleted or has become active."""
         self._segments.pop(segment, None)
-        self._active.pop(segment, None)
+        self._active.pop(segment, None)  # type: ignore[call-overload]
 
     def _release_oldest(self) -> None:
         try:
@@ -110,9 +101,6 @@ class OpenSegments:
         except KeyError:
             return
         segment.release()
-
-    def _index_bytes(self) -> int:
-        return sum(segment.index_bytes for segment in list(self._segments))
 
     def __len__(self) -> int:
         return len(self._segments)

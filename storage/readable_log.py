@@ -40,6 +40,7 @@ from storage.transaction_index import AbortedTransaction
 
 NO_TIMESTAMP: Final = -1
 _BASE_OFFSET: Final = attrgetter("base_offset")
+_ABORTED: Final = attrgetter("aborted")
 
 
 class RemoteOffsetError(ApiError):
@@ -206,7 +207,12 @@ class ReadableLog:
         position = positions.get(start_offset)
         if position is None:
             self.last_read_offset = start_offset
-            position = 0 if start_offset == segment.base_offset else segment.offset_index.lookup(start_offset)
+            try:
+                position = (
+                    0 if start_offset == segment.base_offset else segment.offset_index.lookup(start_offset, False)
+                )
+            except OSError:
+                return None
         while position < end:
             size = end - position if end - position < max_bytes else max_bytes  # min() takes longer.
             try:
@@ -233,6 +239,8 @@ class ReadableLog:
         it may be read."""
         segment = segments[number]
         place = segment.find(start_offset, wait=wait)
+        if wait and segment.take_index_damage():
+            self.suspect(segment.base_offset)
         if place is None:
             return None
         if place.last_offset > segment.base_offset + RELATIVE_OFFSET_MAX and not segment.hole_at(place.base_offset):
@@ -306,12 +314,18 @@ class ReadableLog:
         markers."""
         return _collect_aborted(self.segments, start_offset, upper_bound_offset)
 
-    def aborted_in(self, log_slice: LogSlice, start_offset: int) -> list[AbortedTransaction]:
+    def aborted_in(self, log_slice: LogSlice, start_offset: int, *, wait: bool = True) -> list[AbortedTransaction]:
         """Returns the aborted transactions with records in the slice, from `start_offset` on. They are looked up in the
         segments that the slice was found in: where compaction has replaced those since, the new ones know nothing of
-        the aborted records that the slice still has."""
+        the aborted records that the slice still has. `wait` is as for `read`."""
         segments, number = log_slice.segments, log_slice.number
-        bound = segments[number].offset_index.upper_bound_offset(log_slice.position + log_slice.size)
+        if not any(map(_ABORTED, segments[number:])):
+            return []
+        try:
+            bound = segments[number].offset_index.upper_bound_offset(log_slice.position + log_slice.size, wait)
+        except OSError as e:
+            self._check_replaced(segments, e)
+            bound = None
         if bound is None:
             bound = segments[number + 1].base_offset if number + 1 < len(segments) else self.log_end_offset
         return _collect_aborted(segments, start_offset, bound)
@@ -323,9 +337,13 @@ class ReadableLog:
         while True:
             segments = self.segments
             try:
-                return first_at_or_after(segments, timestamp, self.log_start_offset, max_decompressed_bytes)
+                found = first_at_or_after(segments, timestamp, self.log_start_offset, max_decompressed_bytes)
             except OSError as e:
                 self._check_replaced(segments, e)
+                continue
+            if found is not None and segments[floor_of(segments, found.offset)].take_index_damage():
+                self.suspect(found.offset)
+            return found
 
     def offset_of_max_timestamp(
         self, *, max_decompressed_bytes: int = DEFAULT_MAX_DECOMPRESSED_BYTES

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from protocol.native import native
 from protocol.records.batch import CONTROL_FLAG, HEADER_BYTES
 from protocol.records.control import decode_usual_marker
@@ -10,6 +12,9 @@ from protocol.wire import Buffer
 from storage.log import Log
 from storage.producer_entry import TRANSACTION_VERSION_UNKNOWN, VERIFIED_BY_LEADER, CommitMarker, TransactionBoundary
 
+_SINGLE_WRITES_MAX: Final = 16
+"""More batches are cheaper as one run, with one write."""
+
 
 def append_replicated(log: Log, records: Buffer, leader_epoch: int) -> int | None:
     """Appends batches until one needs `Log.append_as_follower`, and returns their bytes. Returns None without any
@@ -17,6 +22,8 @@ def append_replicated(log: Log, records: Buffer, leader_epoch: int) -> int | Non
     batches = native.read_replicated(records, log.log_end_offset, leader_epoch, crc32c)
     if batches is None:
         return None
+    if len(batches) > _SINGLE_WRITES_MAX:
+        return 0
     for batch in batches:
         start, size, _, producer_id, producer_epoch, _, _, flags = batch
         boundary: TransactionBoundary | None = None

@@ -6,7 +6,6 @@ of the others as out of order. That is fatal to librdkafka, and the Java produce
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import Final
@@ -49,10 +48,10 @@ def load_earlier_batches(entry: ProducerStateEntry, retry: RecordBatch, segments
 def _read_backwards(segments: Sequence[Segment], end_offset: int) -> Iterator[RecordBatch]:
     searched = 0
     for segment in segments[floor_of(segments, end_offset) :: -1]:
-        place, positions = segment.find(end_offset), segment.offset_index.positions
+        place = segment.find(end_offset)
         end = segment.size if place is None else place.position
-        for slot in range(bisect_left(positions, end), -1, -1):
-            start = positions[slot - 1] if slot else 0
+        while end:
+            start = segment.offset_index.position_before(end)
             searched += end - start
             if searched > SEARCHED_BYTES_MAX:
                 return

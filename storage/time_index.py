@@ -13,6 +13,8 @@ import operator
 import sys
 from array import array
 from bisect import bisect_left, bisect_right
+from collections.abc import Sequence
+from struct import Struct
 from typing import Final
 
 from storage.offset_index import CorruptIndexError
@@ -21,12 +23,14 @@ ENTRY_BYTES: Final = 12
 NO_TIMESTAMP: Final = -1
 
 # Where the halves of a 64-bit number lie in memory. Whole arrays are converted at once, because a rolled segment may
-# have 100,000 entries and the event loop waits.
+# have 100,000 entries.
 _HIGH, _LOW = (1, 0) if sys.byteorder == "little" else (0, 1)
 
 
 class TimeIndex:
     __slots__ = ("base_offset", "relative_offsets", "timestamps")
+
+    ENTRY: Final = Struct(">qi")
 
     def __init__(self, base_offset: int) -> None:
         self.base_offset = base_offset
@@ -72,8 +76,16 @@ class TimeIndex:
     def maybe_append(self, timestamp: int, offset: int) -> None:
         """Adds an entry if its timestamp is larger than that of the last one."""
         if timestamp > (self.timestamps[-1] if self.timestamps else NO_TIMESTAMP):
-            self.timestamps.append(timestamp)
             self.relative_offsets.append(offset - self.base_offset)
+            self.timestamps.append(timestamp)
+
+    def extend(self, timestamps: bytes, relative_offsets: bytes) -> None:
+        """Appends entries from arrays in the machine's byte order."""
+        self.relative_offsets.frombytes(relative_offsets)
+        self.timestamps.frombytes(timestamps)
+
+    def column(self, number: int) -> Sequence[int]:
+        return self.relative_offsets if number else self.timestamps
 
     def lookup(self, timestamp: int) -> int:
         """Returns an offset up to which no record is later than `timestamp`; the base offset if nothing is known. It is
@@ -83,10 +95,12 @@ class TimeIndex:
 
     def truncated_to(self, offset: int) -> TimeIndex:
         """Returns an index of the entries whose offset is below `offset`."""
-        keep = bisect_left(self.relative_offsets, offset - self.base_offset)
+        return self.part(0, bisect_left(self.relative_offsets, offset - self.base_offset))
+
+    def part(self, start: int, stop: int) -> TimeIndex:
         index = TimeIndex(self.base_offset)
-        index.timestamps = self.timestamps[:keep]
-        index.relative_offsets = self.relative_offsets[:keep]
+        index.timestamps = self.timestamps[start:stop]
+        index.relative_offsets = self.relative_offsets[start:stop]
         return index
 
     @property

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from typing import NamedTuple
@@ -137,16 +136,15 @@ def _end_of(segment: Segment, offset: int) -> int:
         batch = segment.find(offset)
         if batch is None or batch.base_offset == offset:
             return size if batch is None else batch.position
-    index = segment.offset_index
-    slot = bisect_left(index.relative_offsets, offset - index.base_offset)
-    return min(index.positions[slot], size) if slot < len(index) else size
+    position = segment.offset_index.upper_bound_position(offset)
+    return size if position is None else min(position, size)
 
 
 def _split_of(segment: Segment, position: int, end: int) -> BatchLocation | None:
     """Returns the batch with which the next piece begins."""
     at = position + RANGE_BYTES_MAX
     while at < end and (offset := segment.offset_index.upper_bound_offset(at)) is not None:
-        at = segment.offset_index.lookup(offset)
+        at = max(at, segment.offset_index.lookup(offset))
         with suppress(ApiError):
             batch = segment.find(offset)
             if batch is not None and position < batch.position < end and batch.last_offset == offset:

@@ -138,12 +138,13 @@ def _read_nowait(log: Log, offset: int, max_bytes: int) -> tuple[Buffer, Sequenc
     try:
         found = log.read(offset, max_bytes, max_offset=log.log_end_offset, wait=False)
         data = found.read_nowait()
+        aborted = log.aborted_in(found, offset, wait=False)
     except BlockingIOError:
         return None
     if data is None:
         return None
     log.check_batches(found, data)
-    return data, log.aborted_in(found, offset)
+    return data, aborted
 
 
 def _read(log: Log, offset: int, max_bytes: int) -> tuple[Buffer, Sequence[AbortedTransaction]]:

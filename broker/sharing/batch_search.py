@@ -70,7 +70,7 @@ def find_batches(log: Log, search: BatchQuery, end_offset: int, wait: bool) -> F
         raise
     except OSError as error:
         raise storage_error(log.log_dir, error, f"reading {log.topic_partition}") from error
-    aborted = _aborted_batches(log, found, batches) if search.is_read_committed else []
+    aborted = _aborted_batches(log, found, batches, wait) if search.is_read_committed else []
     return FoundBatches(search.first_offset, found.file, batches, aborted)
 
 
@@ -120,11 +120,11 @@ def _read_headers(
     return batches
 
 
-def _aborted_batches(log: Log, found: LogSlice, batches: list[LogBatch]) -> list[LogBatch]:
+def _aborted_batches(log: Log, found: LogSlice, batches: list[LogBatch], wait: bool) -> list[LogBatch]:
     if all(batch.producer_id == NO_PRODUCER_ID for batch in batches):
         return []
     found.size = batches[-1].position + batches[-1].size - found.position
-    return _batches_in(log.aborted_in(found, batches[0].base_offset), batches)
+    return _batches_in(log.aborted_in(found, batches[0].base_offset, wait=wait), batches)
 
 
 def _batches_in(transactions: Iterable[AbortedTransaction], batches: list[LogBatch]) -> list[LogBatch]:

@@ -1,6 +1,6 @@
 """Collects the data that is copied with a closed segment. It blocks, and works on any thread.
 
-The indexes are encoded from memory, because their files are written only by the next flush. The producer snapshot at
+The indexes come from the segment, because their files are completed only by the next flush. The producer snapshot at
 the segment's end may be missing or torn, for example after a crash. Apache Kafka then stops copying the partition for
 good; here it is rebuilt from an earlier snapshot and the batches.
 """
@@ -53,9 +53,10 @@ def collect_files(
     producers = _producers_at_end(log, segments, known)
     epochs = lineage.epochs_between(min(lineage.epochs[0][1], segment.base_offset), end_offset)
     largest_timestamp = segment.checked_largest_timestamp()  # It may rebuild the indexes.
+    offset_index, time_index = segment.read_indexes()
     indexes = SegmentIndexes(
-        offset=segment.offset_index.encode(),
-        timestamp=segment.time_index.encode(),
+        offset=offset_index.encode(),
+        timestamp=time_index.encode(),
         producer_snapshot=encode_snapshot(producers),
         leader_epochs=encode_leader_epochs([EpochEntry(*each) for each in epochs]),
         transaction=transaction_index.encode(segment.aborted) or None,

@@ -40,6 +40,7 @@ static int truncate_bytes(PyObject **bytes, Py_ssize_t size)
 #include "batch.c"
 #include "walk.c"
 #include "verify.c"
+#include "run.c"
 #include "compaction.c"
 #include "topic_id.c"
 #include "latest.c"
@@ -66,6 +67,7 @@ static PyMethodDef methods[] = {
 #endif
 #endif
     {"verify_batches", verify_batches, METH_VARARGS, verify_batches_doc},
+    {"scan_run", scan_run, METH_VARARGS, scan_run_doc},
     {"mark_reachable", mark_reachable, METH_VARARGS, mark_reachable_doc},
     {"freeze_young", freeze_young, METH_VARARGS, freeze_young_doc},
     {"new_key_map", new_key_map, METH_VARARGS, new_key_map_doc},
@@ -93,7 +95,7 @@ static PyMethodDef methods[] = {
 };
 
 /* __init__.py checks this number. Increase it when a function is changed or added. */
-enum { EDITION = 11 };
+enum { EDITION = 12 };
 
 static int set_edition(PyObject *module)
 {

@@ -59,7 +59,7 @@ def widen_gaps(segment: Segment, doubts: Sequence[Defect]) -> list[Defect]:
 def _has_wrong_index_ends(segment: Segment, size: int, end_offset: int, max_timestamp: int) -> bool:
     """The arguments describe the verified part of the active segment, which may have grown since. Its indexes may have
     been loaded from damaged files."""
-    offsets, times = segment.offset_index, segment.time_index
+    offsets, times = segment.offset_index.tail, segment.time_index.tail
     later_positions = offsets.positions[len(offsets.truncated_to(end_offset)) :]
     later_timestamps = times.timestamps[len(times.truncated_to(end_offset)) :]
     return (
@@ -162,7 +162,10 @@ class LogVerifier:
     def _read_indexes(self, segment: Segment, end_offset: int) -> tuple[OffsetIndex, TimeIndex] | None:
         """Returns None if a file is missing or cannot be right."""
         if segment.is_active or segment.awaits_seal or not segment.size:
-            return segment.offset_index.truncated_to(end_offset), segment.time_index.truncated_to(end_offset)
+            with suppress(CorruptIndexError):
+                offsets, times = segment.read_indexes()
+                return offsets.truncated_to(end_offset), times.truncated_to(end_offset)
+            return None
         files, base_offset, path = self._log.files, segment.base_offset, segment.path(TRANSACTION_INDEX)
         with suppress(FileNotFoundError, CorruptIndexError):
             if (read_whole_file(files, path) if files.exists(path) else b"") == transaction_index.encode(

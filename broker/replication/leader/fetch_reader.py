@@ -333,7 +333,7 @@ def _read(
         elif size:
             records = _records_of(found, log)
             if params.is_read_committed:
-                aborted = _as_response(log.aborted_in(found, requested.fetch_offset))
+                aborted = _as_response(log.aborted_in(found, requested.fetch_offset, wait=wait))
         elif params.is_read_committed:
             aborted = []
     if follower is not None and divergence is None and is_first_read:

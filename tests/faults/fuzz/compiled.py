@@ -37,12 +37,15 @@ from protocol.messages.fetch import FetchRequest
 from protocol.messages.header import RequestHeader
 from protocol.messages.offset_commit import OffsetCommitRequest
 from protocol.messages.produce import ProduceRequest
+from protocol.records.batch import iter_batches
 from protocol.records.builder import build_batch
 from protocol.records.compression import decompress, lz4_block_decompressor
+from protocol.records.crc import crc32c
 from protocol.records.record import Record, decode_records_pure, encode_record
 from protocol.records.walk import INT64_MAX, INT64_MIN, walk_pure
 from protocol.schema import decode_prefix, encode, encoder_of
 from protocol.tables import build_table
+from storage.batch_run import BatchRun
 from tests.support.messages import message_versions, random_message, structs_in
 from tests.support.wire import frame
 
@@ -186,6 +189,36 @@ def read_batches(native: Any, data: array[int]) -> None:
     native.latest_records({}, {}, data, 0, array("q"), array("q"), any_crc)
 
 
+def scan_runs(native: Any, data: array[int]) -> None:
+    """Recovery, followers and the scrubber compute checksums in C, so the input first gets the right ones."""
+    ends, position = [], 0
+    while 61 <= (size := int.from_bytes(data[position + 8 : position + 12], "big") + 12) <= len(data) - position:
+        batch = memoryview(data)[position : position + size]
+        batch[CRC] = crc32c(batch[CRC.stop :]).to_bytes(4, "big")
+        position += size
+        ends.append(position)
+    offset, epoch = (int.from_bytes(field, "big", signed=True) for field in (data[:8], data[12:16]))
+    for allows_gaps in (False, True):
+        run = BatchRun(*native.scan_run(data, (offset, offset, 1, epoch, allows_gaps), (0, 0, -1, offset, -1)))
+        assert run.size in (0, *ends)
+        general = list(iter_batches(bytes(data[: run.size])))
+        assert all(each.is_valid_crc() and each.partition_leader_epoch == epoch for each in general)
+        assert list(array("i", run.offset_entries[0])) == [each.last_offset - offset for each in general]
+        assert run.records_count == sum(each.records_count for each in general)
+        assert run.max_timestamp == max([-1, *(each.max_timestamp for each in general)])
+        listed = {each.base_offset for each in run.producer_batches(memoryview(data))}
+        assert listed >= set({each.producer_id: each.base_offset for each in general if each.has_producer_id}.values())
+    indexes = array("i"), array("i"), array("q"), array("i"), array("q", [7, 0, 0, 0])
+    position, *_ = native.verify_batches(data, (0, offset, -1, 0, 0, 1), (0, INT64_MAX, epoch, True), *indexes)
+    assert position in (0, *ends)
+
+
+def consecutive_batches() -> list[bytes]:
+    plain, idempotent, transactional, _ = batches()
+    kinds = [plain] * 3, [idempotent] * 9, [transactional] * 8 + [idempotent, plain]
+    return [b"".join((9 * number).to_bytes(8, "big") + each[8:] for number, each in enumerate(some)) for some in kinds]
+
+
 def read_records(native: Any, data: array[int]) -> None:
     count, records = data[0] if data else 0, data[1:]
     found = native.decode(records, count)
@@ -276,6 +309,7 @@ TARGETS: Final[Sequence[tuple[Run, Callable[[], list[bytes]]]]] = (
     (read_message, messages),
     (read_commit, commits),
     (read_batches, lambda: [*batches(), b"".join(batches()), INT64_MAX.to_bytes(8, "big") + batches()[1][8:]]),
+    (scan_runs, consecutive_batches),
     (read_records, lambda: [bytes([each[60]]) + each[61:] for each in batches()]),
 )
 

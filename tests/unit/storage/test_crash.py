@@ -17,6 +17,7 @@ from storage.log import Log
 from storage.log_config import LogConfig
 from storage.producer_snapshot import decode_snapshot
 from tests.support.memory_files import MemoryFiles, SimulatedCrashError
+from tests.support.small_index_pages import with_small_index_pages  # noqa: F401
 from tests.unit.storage.logs import DIRECTORY, FAR, NOW, TP, append, append_marker, batch, open_log, stored
 
 pytestmark = pytest.mark.extended

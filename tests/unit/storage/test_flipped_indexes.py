@@ -8,6 +8,7 @@ from protocol.errors import ApiError
 from protocol.records.walk import NATIVE
 from storage.time_lookup import first_at_or_after
 from tests.support.flipped_indexes import BATCH_BYTES, END, PER_SEGMENT, START_MS, open_with_each_bit_flipped
+from tests.support.small_index_pages import with_small_index_pages  # noqa: F401
 
 
 def search(log, offset):

@@ -15,6 +15,7 @@ from protocol.errors import ApiError
 from protocol.records.batch import iter_batches
 from storage.log import remove_files
 from storage.log_config import LogConfig
+from tests.support.small_index_pages import with_small_index_pages  # noqa: F401
 from tests.unit.storage.log_machine import MachineOfOneLog
 from tests.unit.storage.logs import FAR, NOW, append, batch, stored
 

@@ -112,10 +112,10 @@ def test_a_flush_seals_rolled_segments() -> None:
     assert len(segment.offset_index) > 0, "they are nowhere else yet"
     job.run()
     log.flush_done(job, NOW)
-    expected = segment.offset_index.encode(), segment.time_index.encode()
+    expected = tuple(each.encode() for each in segment.read_indexes())
     assert all(expected) and index_files(files, segment) == expected
     segment.release()
-    assert segment.index_bytes == 0
+    assert segment._offset_index is None and segment._time_index is None
 
 
 @pytest.mark.parametrize("is_killed", [False, True])

@@ -32,7 +32,7 @@ def check(log: Log) -> None:
     assert [segment.base_offset for segment in log.segments] == [0, 2**31, 2**32, 2**33 + 5, BEHIND]
     assert [first for first, _ in offsets(log)] == [*FAR_APART, BEHIND]
     for segment in log.segments:
-        assert all(offset >= 0 for offset in segment.offset_index.relative_offsets)
+        assert all(offset >= 0 for offset in segment.offset_index.read_all().relative_offsets)
     for offset in (*FAR_APART, BEHIND):
         found = log.read(offset, 1, max_offset=log.log_end_offset)
         assert int.from_bytes(found.read()[:8], "big") == offset

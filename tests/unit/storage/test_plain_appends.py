@@ -67,7 +67,7 @@ def test_the_fast_path_equals_the_general_path(steps: list[Step]) -> None:
                 patch.setattr(Log, "append_next", lambda *_: -1)
             log = open_log(files, CONFIG)
             outcomes = [attempt(step, log) for step in steps]
-            entries = [(list(each.offset_index.positions), list(each.time_index.timestamps)) for each in log.segments]
+            entries = [index.encode() for each in log.segments for index in each.read_indexes()]
             producers = {key: repr(each) for key, each in log.producer_state.producers.items()}
             state = (log.log_end_offset, log.producer_state.map_end_offset, log.leader_epochs.latest)
             ends.append((outcomes, names(files), log_bytes(files, log), entries, producers, state))

@@ -18,6 +18,7 @@ from storage.files import DiskFiles
 from storage.log import Log, remove_files
 from storage.log_config import LogConfig
 from storage.open_segments import OpenSegments
+from tests.support.small_index_pages import with_small_index_pages  # noqa: F401
 from tests.unit.storage.logs import FAR, NOW, append, batch
 from tests.unit.storage.test_segment_replacement import compact_now
 

@@ -59,7 +59,7 @@ def described(log: Log) -> object:
         log.aborted_transactions(0, FAR),
         log.offset_of_max_timestamp(),
         [(each.base_offset, each.size) for each in log.segments],
-        [(list(each.offset_index.relative_offsets), list(each.offset_index.positions)) for each in log.segments],
+        [each.offset_index.read_all().encode() for each in log.segments],
         [each.max_timestamp_and_offset() for each in log.segments],
     )
 

@@ -5,6 +5,7 @@ import pytest
 from protocol.errors import ApiError, ErrorCode
 from storage import retried_batches
 from storage.log_config import LogConfig
+from tests.support.small_index_pages import with_small_index_pages  # noqa: F401
 from tests.unit.storage.logs import NOW, append, append_marker, batch, flip, new_log, open_log
 
 

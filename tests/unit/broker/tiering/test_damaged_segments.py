@@ -41,7 +41,7 @@ def test_a_damaged_segment_is_copied_only_after_its_repair(position, size):
 @on_cluster()
 async def test_a_remote_segment_with_a_wrong_index_is_scanned(cluster):
     segment = await write_uncopied_segment(cluster)
-    segment.offset_index.positions[0] += 1
+    segment.offset_index.tail.positions[0] += 1
     await cluster.until(lambda: cluster.log.local_start_offset == 3)
     assert await cluster.read(1) == values(1, 4)
 

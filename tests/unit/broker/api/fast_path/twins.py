@@ -206,8 +206,8 @@ class Twin:
             log, segment = replica.log, replica.log.active
             yield replica.topic_partition, log.log_end_offset, log.high_watermark, log.log_start_offset
             yield [each.base_offset for each in log.segments], segment.size, segment.max_timestamp_and_offset()
-            yield list(segment.offset_index.positions), list(segment.offset_index.relative_offsets)
-            yield list(segment.time_index.timestamps), segment.bytes_since_index_entry, segment.first_timestamp
+            yield [each.encode() for each in segment.read_indexes()]
+            yield segment.bytes_since_index_entry, segment.first_timestamp
             for producer_id, entry in log.producer_state.producers.items():
                 yield (
                     producer_id,

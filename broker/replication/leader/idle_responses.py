@@ -1,0 +1,76 @@
+"""The idle partitions of a consumer without a fetch session, such as librdkafka, Sarama or KafkaJS.
+
+Such a consumer names all its partitions in every request, mostly as in the last one. So its connection keeps the
+response for each partition that had nothing to read. As in a session (`session_state.py`), the partition is registered
+at its replica, which wakes it on any change. A woken partition joins the fetch that is waiting, before the replica
+notifies its waiting fetches, so no wake-up is missed.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from broker.replication.leader.delayed import DelayedFetch
+from broker.replication.replica import Replica
+
+if TYPE_CHECKING:
+    from protocol.native._native import Asked, Fetched
+
+
+class IdleResponses:
+    def __init__(self, is_committed: bool) -> None:
+        self.is_committed = is_committed
+        self.responses: dict[Asked, Fetched] = {}
+        self.topics: Counter[str] = Counter()
+        """The number of idle partitions by topic. Every request is authorized for these topics too."""
+        self.waiting: DelayedFetch | None = None
+        self.reads = 0
+        self._registered: dict[Asked, IdleResponse] = {}
+
+    def add(self, asked: Asked, replica: Replica, fetched: Fetched) -> None:
+        idle = self._registered[asked] = IdleResponse(self, asked, replica, self.reads)
+        self.responses[asked] = fetched
+        self.topics[replica.topic_partition.topic] += 1
+        replica.idle_consumers[idle] = None
+
+    def remove(self, asked: Asked) -> None:
+        idle = self._registered.pop(asked)
+        idle.note_fetches()
+        del self.responses[asked], idle.replica.idle_consumers[idle]
+        topic = idle.replica.topic_partition.topic
+        self.topics[topic] -= 1
+        if not self.topics[topic]:
+            del self.topics[topic]
+
+    def keep_only(self, asked: Iterable[Asked]) -> None:
+        for each in self.responses.keys() - asked:
+            self.remove(each)
+
+    def close(self) -> None:
+        self.waiting = None
+        self.keep_only(())
+
+
+class IdleResponse(msgspec.Struct, eq=False):
+    """Links one idle partition with its replica. Implements `IdleReader`."""
+
+    owner: IdleResponses
+    asked: Asked
+    replica: Replica
+    counted_reads: int
+
+    def wake(self, has_records: bool = False) -> None:
+        self.owner.remove(self.asked)
+        if (fetch := self.owner.waiting) is not None:
+            fetch.watch(self.replica, self.asked)
+
+    # The response has all three offsets of the log, so any change may outdate it.
+    wake_if_outdated = on_high_watermark = wake
+
+    def note_fetches(self) -> None:
+        self.replica.stats.total_fetch_requests += self.owner.reads - self.counted_reads
+        self.counted_reads = self.owner.reads

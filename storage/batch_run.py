@@ -1,0 +1,109 @@
+"""The fast path for many small batches: checks and indexes a run of them in C, for recovery and for followers.
+
+A run consists of intact batches of the current format and of one leader epoch, whose offsets ascend. It ends before any
+other batch, which the caller's general path then judges.
+
+The C code has none of the producer rules. It only leaves out the batches that cannot affect the producer state: of a
+producer's consecutive data batches, the first may begin a transaction and the last five are remembered.
+"""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from protocol.native import native as _native
+from protocol.records.batch import LOG_OVERHEAD_BYTES, RecordBatch
+from protocol.records.record import NO_TIMESTAMP
+from storage.batch_search import SCAN_BYTES, batches_of
+from storage.files import File
+from storage.offset_index import OffsetIndex
+from storage.time_index import TimeIndex
+
+
+class RunStart(NamedTuple):
+    segment_base_offset: int
+    next_offset: int
+    position: int
+    leader_epoch: int
+    allows_gaps: bool
+
+
+class IndexState(NamedTuple):
+    """The state of the segment that decides its next index entries."""
+
+    interval_bytes: int
+    last_indexed_position: int
+    max_timestamp: int
+    offset_of_max_timestamp: int
+    last_indexed_timestamp: int
+
+
+_NO_INDEXES: Final = IndexState(2**31, 0, NO_TIMESTAMP, 0, NO_TIMESTAMP)
+
+
+class BatchRun(NamedTuple):
+    size: int
+    records_count: int
+    last_base_offset: int
+    next_offset: int
+    max_timestamp: int
+    last_indexed_position: int
+    """This and the next two describe the segment once it has the run."""
+    segment_max_timestamp: int
+    offset_of_max_timestamp: int
+    offset_entries: tuple[bytes, bytes]
+    time_entries: tuple[bytes, bytes]
+    producer_positions: bytes
+
+    @property
+    def last_offset(self) -> int:
+        return self.next_offset - 1
+
+    def add_entries(self, offsets: OffsetIndex, times: TimeIndex) -> None:
+        offsets.extend(*self.offset_entries)
+        times.extend(*self.time_entries)
+
+    def producer_batches(self, data: memoryview) -> list[RecordBatch]:
+        """Returns the batches that affect the producer state. `data` is what was scanned."""
+        return [RecordBatch(data[at : _end_of_batch(data, at)], at) for at in array("i", self.producer_positions)]
+
+    def has_all_whole_batches(self, data: memoryview) -> bool:
+        """A fetch response may end within a batch."""
+        return len(data) - self.size < LOG_OVERHEAD_BYTES or _end_of_batch(data, self.size) > len(data)
+
+
+def _end_of_batch(data: memoryview, position: int) -> int:
+    length = int.from_bytes(data[position + 8 : position + LOG_OVERHEAD_BYTES], signed=True)
+    return position + LOG_OVERHEAD_BYTES + length
+
+
+def scan_run(data: memoryview, start: RunStart, indexes: IndexState) -> BatchRun | None:
+    """Returns the run at the start of the data; None if it is empty, or without the C extension."""
+    if _native is None:
+        return None
+    run = BatchRun(*_native.scan_run(data, start, indexes))
+    return run if run.size else None
+
+
+def read_producer_batches(file: File, base_offset: int, position: int, end: int, name: str) -> Iterator[RecordBatch]:
+    """Like `batches_of`, but yields only batches that can affect the producer state."""
+    while position < end:
+        data = memoryview(file.pread(min(SCAN_BYTES, end - position), position))
+        chunk_end = position + len(data)
+        while run := scan_run(data, RunStart(base_offset, base_offset, 0, _first_epoch(data), True), _NO_INDEXES):
+            yield from run.producer_batches(data)
+            position += run.size
+            data = data[run.size :]
+        # Usually only the batch that crosses the end of the chunk is left.
+        for batch in batches_of(file, position, end, name):
+            if batch.has_producer_id:
+                yield batch
+            position += batch.size
+            if position >= chunk_end:
+                break
+
+
+def _first_epoch(data: memoryview) -> int:
+    return int.from_bytes(data[LOG_OVERHEAD_BYTES : LOG_OVERHEAD_BYTES + 4], signed=True)

@@ -1,0 +1,308 @@
+"""A segment's offset index and time index, searched in their files so that memory does not grow with the segment.
+
+    entry numbers   0 ................. tail start ......... written ......... len(index)
+    in the file     [========================================)
+    in memory                           [======================================)
+
+Only the last entries, the tail, are in memory. Appends and readers near the end of the log need nothing else. Any other
+search finds one page of the file by binary search, and remembers it for the next. The owner of an active segment moves
+entries from the tail to the file as they accumulate (`spill`). Like an append, that only writes to the page cache, and
+nothing relies on it after a crash, because recovery rebuilds the indexes of every segment with unsynced batches.
+
+The files have no checksum. A search skips a page that is unreadable or out of order, which is correct because any
+subset of the entries is an index too, and sets `is_damaged` so that the log asks for a repair.
+
+Searches may run on any thread. A truncation makes a new index. Kafka's counterpart: AbstractIndex, which maps the file
+into memory; here a page fault would block the event loop.
+"""
+
+from __future__ import annotations
+
+import weakref
+from bisect import bisect_right
+from contextlib import suppress
+from typing import ClassVar, Final, Generic, NamedTuple, Protocol, Self, TypeVar
+
+from storage.failures import UNREADABLE
+from storage.files import File, Files
+from storage.offset_index import CorruptIndexError, OffsetIndex
+from storage.open_segments import OpenSegments
+from storage.time_index import TimeIndex
+
+TAIL_ENTRIES: Final = 128
+"""By default these cover at least the last 512 KiB of a segment."""
+PAGE_ENTRIES: Final = 256
+SPILL_ENTRIES: Final = 1024
+"""These fill whole pages of the page cache in both files. To write a part of a page, the kernel would read it first."""
+_OVERLAP: Final = 2
+"""A page is read with this many entries of its neighbours. Lookups may need two entries at or below their key."""
+
+Entries = TypeVar("Entries", OffsetIndex, TimeIndex)
+
+
+class IndexedSegment(Protocol):
+    files: Files
+    open_segments: OpenSegments
+    base_offset: int
+    size: int
+
+    def path(self, suffix: str) -> str: ...
+
+    def open_file(self, suffix: str) -> File: ...
+
+
+class _Part(NamedTuple, Generic[Entries]):
+    """Consecutive entries, and the number of the first one."""
+
+    start: int
+    entries: Entries
+
+
+class PagedIndex(Generic[Entries]):
+    __slots__ = ("_page", "_removed_file", "_segment_reference", "_tail_part", "_written", "is_damaged", "tail")
+
+    SUFFIX: ClassVar[str]
+    _OFFSET_COLUMN: ClassVar[int]
+
+    def __init__(self, segment: IndexedSegment, entries: Entries) -> None:
+        """`entries` are all that the index has. The file counts as out of date."""
+        self._segment_reference = weakref.ref(segment)  # A cycle would keep the segment's files open.
+        self.tail: Entries = entries
+        """The owner appends here."""
+        self._tail_part: _Part[Entries] = _Part(0, entries)
+        self._written = 0
+        self._page: _Part[Entries] | None = None
+        self._removed_file: File | None = None
+        self.is_damaged = False
+
+    @property
+    def _segment(self) -> IndexedSegment:
+        segment = self._segment_reference()
+        assert segment is not None, "the caller must hold the segment"
+        return segment
+
+    def __len__(self) -> int:
+        start, entries = self._tail_part
+        return start + len(entries)
+
+    def _set_tail(self, start: int, entries: Entries) -> None:
+        assert not start or start + _OVERLAP <= self._written <= start + len(entries), (start, self._written)
+        self._tail_part = _Part(start, entries)
+        self.tail = entries
+
+    # reading
+
+    def _decode(self, data: bytes) -> Entries:
+        raise NotImplementedError
+
+    def load_tail(self) -> Self:
+        """Replaces the entries with those of the file. Raises CorruptIndexError if its end cannot be right."""
+        file, entry_bytes = self._open(), self.tail.ENTRY.size
+        size = file.size()
+        if size % entry_bytes:
+            raise CorruptIndexError(f"{size} bytes are not a whole number of entries")
+        self._written = size // entry_bytes
+        start = max(self._written - TAIL_ENTRIES, 0)
+        self._set_tail(start, self._decode(self._read(file, start, self._written, True)))
+        return self
+
+    def read_all(self) -> Entries:
+        """Returns a copy of all entries, for work that reads the whole segment anyway. Raises CorruptIndexError."""
+        start, entries = self._tail_part
+        entries = entries.part(0, len(entries))
+        if not start:
+            return entries
+        try:
+            return self._decode(self._read(self._open(), 0, start, True) + entries.encode())
+        except FileNotFoundError as e:
+            raise CorruptIndexError("the file is gone") from e
+
+    def _open(self) -> File:
+        if self._removed_file is None:
+            with suppress(FileNotFoundError):  # The owner may be in `remove_file` just now.
+                return self._segment.open_file(self.SUFFIX)
+        return self._removed_file or self._segment.open_file(self.SUFFIX)
+
+    def _open_for_search(self, wait: bool) -> File:
+        return self._open()
+
+    def _read(self, file: File, start: int, stop: int, wait: bool) -> bytes:
+        entry_bytes = self.tail.ENTRY.size
+        size = (stop - start) * entry_bytes
+        try:
+            data = (file.pread if wait else file.pread_nowait)(size, start * entry_bytes)
+        except OSError as e:
+            if e.errno not in UNREADABLE:
+                raise
+            raise CorruptIndexError("the file has an unreadable sector") from e
+        if data is None:
+            raise BlockingIOError
+        if len(data) < size:
+            raise CorruptIndexError("the file is shorter than it was")
+        return bytes(data)
+
+    def _find_part(self, column: int, key: int, wait: bool) -> _Part[Entries]:
+        """Returns entries in which a search for the key has the same result as in all of them. Without `wait`, this
+        raises BlockingIOError instead of waiting for the disk."""
+        part = self._tail_part
+        if not part.start or part.entries.column(column)[_OVERLAP - 1] <= key:
+            return part
+        page = self._page
+        if page is not None:
+            keys = page.entries.column(column)
+            if (not page.start or keys[_OVERLAP - 1] <= key) and key < keys[-1]:
+                return page
+        try:
+            return self._search_file(self._open_for_search(wait), column, key, wait)
+        except (CorruptIndexError, FileNotFoundError):
+            self._note_damage(wait)
+        return _Part(0, self.tail.part(0, 0))
+
+    def _search_file(self, file: File, column: int, key: int, wait: bool) -> _Part[Entries]:
+        written, unpack = self._written, self.tail.ENTRY.unpack
+        firsts = range(0, written, PAGE_ENTRIES)
+        count = bisect_right(firsts, key, 1, key=lambda first: unpack(self._read(file, first, first + 1, wait))[column])
+        for first in reversed(firsts[:count]):
+            start = max(first - _OVERLAP, 0)
+            data = self._read(file, start, min(first + PAGE_ENTRIES + _OVERLAP, written), wait)
+            with suppress(CorruptIndexError):
+                page = _Part(start, self._decode(data))
+                if not start or page.entries.column(column)[_OVERLAP - 1] <= key:
+                    self._page = page
+                    return page
+            self._note_damage(wait)
+        raise CorruptIndexError("no page is in order")
+
+    def _note_damage(self, wait: bool) -> None:
+        if not wait:
+            raise BlockingIOError  # The search from an earlier entry would take too long for the event loop.
+        self.is_damaged = True
+
+    # writing
+
+    def truncated_to(self, offset: int) -> Self:
+        """Returns an index of the entries below `offset`."""
+        start, entries = self._find_part(self._OFFSET_COLUMN, offset - 1 - self.tail.base_offset, True)
+        index = type(self)(self._segment, entries.truncated_to(offset))
+        index._written = min(self._written, start + len(index.tail))
+        index._removed_file = self._removed_file
+        index._set_tail(start, index.tail)
+        return index
+
+    def spill(self) -> None:
+        """Moves entries to the file, if enough have accumulated. After an error they stay in memory."""
+        start, entries = self._tail_part
+        first = self._written if start else 0
+        stop = len(self) - len(self) % SPILL_ENTRIES
+        if stop > first:
+            with suppress(OSError):  # `write` reports a lasting cause.
+                self._write_end(first, entries.part(first - start, stop - start))
+                self._drop_written(stop)
+
+    def write(self, *, sync: bool) -> None:
+        """Brings the file up to date. This may run on an executor, and the owner then calls `written`."""
+        start, entries = self._tail_part
+        if start and self._removed_file is None:
+            file = self._write_end(start, entries)
+            if sync:
+                file.sync()
+            return
+        try:
+            earlier = self._read(self._open(), 0, start, True) if start else b""
+        except CorruptIndexError:
+            earlier = bytes(start * entries.ENTRY.size)  # Searches take zeros for damage, and ask for a repair.
+        self._segment.files.write_bytes(self._segment.path(self.SUFFIX), earlier + entries.encode(), sync=sync)
+        self._removed_file = None
+
+    def written(self) -> None:
+        self._drop_written(len(self))
+
+    def _write_end(self, first: int, entries: Entries) -> File:
+        """If somebody has deleted the file, the new one begins with zeros, which searches take for damage."""
+        file = self._removed_file or self._segment.files.open(self._segment.path(self.SUFFIX), create=True)
+        position = first * entries.ENTRY.size
+        end = position + file.pwritev([entries.encode()], position)
+        if file.size() > end:
+            file.truncate(end)
+        return file
+
+    def _drop_written(self, written: int) -> None:
+        self._written = written
+        start, entries = self._tail_part
+        dropped = written - TAIL_ENTRIES - start
+        if dropped > 0:
+            self._set_tail(start + dropped, entries.part(dropped, len(entries)))
+
+    def remove_file(self) -> None:
+        """Removes the file's name. Its entries stay available through a descriptor, until `write` makes a new one."""
+        if self._tail_part.start:
+            self._removed_file = self._open()
+        self._segment.files.remove(self._segment.path(self.SUFFIX))
+
+
+class PagedOffsetIndex(PagedIndex[OffsetIndex]):
+    """The lookups are those of `OffsetIndex`. Fetches do them on the event loop, so the file stays open."""
+
+    __slots__ = ("_file", "_open_segments")
+
+    SUFFIX = ".index"
+    _OFFSET_COLUMN = 0
+    _POSITION_COLUMN = 1
+
+    def __init__(self, segment: IndexedSegment, entries: OffsetIndex) -> None:
+        super().__init__(segment, entries)
+        self._file: File | None = None
+        self._open_segments = segment.open_segments
+
+    def _decode(self, data: bytes) -> OffsetIndex:
+        return OffsetIndex.decode(self.tail.base_offset, data, self._segment.size)
+
+    def _open_for_search(self, wait: bool) -> File:
+        file = self._file
+        if file is None:
+            if not wait:
+                raise BlockingIOError
+            file = self._file = self._open()
+        self._open_segments.use(self)
+        return file
+
+    def release(self) -> None:
+        """Closes the file. The next search opens it again."""
+        self._open_segments.forget(self)
+        self._file = None
+
+    def lookup(self, offset: int, wait: bool = True) -> int:
+        return self._find_part(self._OFFSET_COLUMN, offset - self.tail.base_offset, wait).entries.lookup(offset)
+
+    def lookup_earlier(self, offset: int, wait: bool = True) -> int:
+        return self._find_part(self._OFFSET_COLUMN, offset - self.tail.base_offset, wait).entries.lookup_earlier(offset)
+
+    def upper_bound_position(self, offset: int) -> int | None:
+        part = self._find_part(self._OFFSET_COLUMN, offset - 1 - self.tail.base_offset, True)
+        return part.entries.upper_bound_position(offset)
+
+    def upper_bound_offset(self, position: int, wait: bool = True) -> int | None:
+        return self._find_part(self._POSITION_COLUMN, position - 1, wait).entries.upper_bound_offset(position)
+
+    def position_before(self, position: int) -> int:
+        return self._find_part(self._POSITION_COLUMN, position - 1, True).entries.position_before(position)
+
+
+class PagedTimeIndex(PagedIndex[TimeIndex]):
+    """Lookups by time run on executors, so each opens the file."""
+
+    __slots__ = ()
+
+    SUFFIX = ".timeindex"
+    _TIMESTAMP_COLUMN = 0
+    _OFFSET_COLUMN = 1
+
+    def _decode(self, data: bytes) -> TimeIndex:
+        return TimeIndex.decode(self.tail.base_offset, data)
+
+    def lookup(self, timestamp: int) -> int:
+        return self._find_part(self._TIMESTAMP_COLUMN, timestamp, True).entries.lookup(timestamp)
+
+    @property
+    def last_entry(self) -> tuple[int, int]:
+        return self.tail.last_entry
