@@ -10,11 +10,11 @@ from collections.abc import Collection
 
 from client.client import Client
 from client.errors import RefusedError, UnsupportedApiError
-from client.fetched import NO_EPOCH
 from client.offsets import CLIENT, UNKNOWN
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition, Uuid, by_topic
 from protocol.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse
+from protocol.records.fetched import NO_EPOCH
 
 
 class LeaderEpochs:

@@ -13,12 +13,12 @@ from typing import NamedTuple, Self
 
 from client.client import Client
 from client.errors import ClientError, UnreachableError, check
-from client.fetched import Fetched, batches_of, next_offset
 from client.offsets import EARLIEST, LATEST, offsets_at
 from client.reader import FetchConfig, Reader
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition
 from protocol.records.batch import RecordBatch
+from protocol.records.fetched import Fetched, batches_of, next_offset
 from protocol.records.record import Record
 
 

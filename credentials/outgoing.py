@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 if TYPE_CHECKING:
     import ssl
 
+    from credentials.expiry import Expiry
     from credentials.sasl_login import Login
     from credentials.stores import Properties, ReadFile, Stores
 
@@ -65,7 +66,20 @@ class Outgoing:
             from credentials.sasl_login import login_of_client  # Only SASL needs it.
 
             self._login = login_of_client(properties or {}, read)
+        if stores is None and protocol in OVER_TLS:
+            from credentials.stores import read_stores  # Only TLS needs it.
+
+            stores = read_stores(properties or {}, read, now_ms)
+        self._initial_stores = stores
         self._context = self.prepared(properties or {}, stores)
+
+    def find_expiries(self) -> tuple[Expiry, ...]:
+        """Returns when the certificates expire with which it was created."""
+        if self._initial_stores is None:
+            return ()
+        from credentials.expiry import find_expiries
+
+        return find_expiries(self._initial_stores)
 
     def prepared(self, properties: Properties, stores: Stores | None = None) -> ssl.SSLContext | None:
         """Returns the argument for `adopt`. May read files, on any thread. Raises CredentialsError."""

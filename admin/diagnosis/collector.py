@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from typing import Final
 
 import msgspec
@@ -49,16 +50,18 @@ from client.offsets import MAX_TIMESTAMP, offsets_from, unusable_logs
 from client.partial_reader import PartialReader
 from client.settings import Settings
 from client.tiered_storage import tiered_partitions_of
+from client.time_lag import ask_time_lags
 from client.topics import describe_topics, find_hidden_topics
 from common.quantities import pluralize
 from protocol.errors import ErrorCode
 from protocol.extensions.controllers_status import CONTROLLERS_KEY
+from protocol.extensions.forecast_status import FORECAST_STATUS_KEY, CertificateExpiry, ForecastStatus
 from protocol.extensions.gateway_status import GATEWAY_ERROR_KEY
 from protocol.extensions.log_recovery import RECOVERY_STATUS_KEY, RecoveryStatus
 from protocol.extensions.safeguards import SAFEGUARDS_KEY, Safeguard
 from protocol.extensions.scrub_status import SCRUB_STATUS_KEY, ScrubStatus
 from protocol.extensions.tiering_status import STORE_ERROR_KEY
-from protocol.extensions.voter_conditions import is_certificate_expired, is_metadata_disk_full
+from protocol.extensions.voter_conditions import is_certificate_expired, is_certificate_expiring, is_metadata_disk_full
 from protocol.ids import TopicPartition
 from protocol.internal_topics import COORDINATOR_TOPICS, INTERNAL_TOPICS, REMOTE_LOG_METADATA_TOPIC
 from protocol.messages.describe_quorum import DescribeQuorumResponse
@@ -107,10 +110,11 @@ class SnapshotCollector:
         self.snapshot = Snapshot(taken_ms=now_ms(), security_protocol=settings.security.protocol)
         self.node_pages: list[NodePage] = []
 
-    STEPS: Final = 17
+    STEPS: Final = 18
 
     def run(self) -> Snapshot:
         snapshot = self.snapshot
+        snapshot.own_certificates = [CertificateExpiry("", *each) for each in self._settings.security.find_expiries()]
         tried = probe_all(self._bootstrap, self._settings)
         snapshot.bootstrap = list(tried.values())
         answering = [address for address, each in tried.items() if each.outcome is Outcome.ANSWERS]
@@ -134,6 +138,7 @@ class SnapshotCollector:
                 ("clocks", self._ask_clocks),
                 ("transactions", lambda client: collect_open_transactions(client, snapshot)),
                 ("groups", lambda client: collect_unstable_groups(client, snapshot)),
+                ("progress of groups", self._ask_lags),
                 ("dead letter topics", self._check_dead_letter_topics),
             )
             for done, (name, ask) in enumerate(parts):
@@ -203,6 +208,8 @@ class SnapshotCollector:
                 broker.recovery = msgspec.json.decode(recovery or "{}", type=RecoveryStatus)
             except msgspec.DecodeError as error:
                 self.snapshot.unknown[f"safeguards of broker {broker.id}"] = str(error)
+            for forecast in ask_status(client, broker.id, FORECAST_STATUS_KEY, ForecastStatus):
+                broker.forecast = forecast
             for controllers in ask_status(client, broker.id, CONTROLLERS_KEY, list[int]):
                 self.snapshot.controllers = controllers
 
@@ -322,6 +329,10 @@ class SnapshotCollector:
             if ahead_ms > 0:
                 self.snapshot.clocks.append(Clock(of=f"broker {broker.id}", ahead_ms=ahead_ms, is_least=True))
 
+    def _ask_lags(self, client: Client) -> None:
+        for broker in reachable(self.snapshot):
+            self.snapshot.lags += client.retry(partial(ask_time_lags, client, broker.id))
+
     def _check_dead_letter_topics(self, client: Client) -> None:
         if not self.snapshot.has_share_groups:
             return
@@ -424,6 +435,7 @@ def _voters(replicas: Iterable[DescribeQuorumResponse.ReplicaState]) -> list[Vot
             caught_up_ms=each.last_caught_up_timestamp,
             is_disk_full=is_metadata_disk_full(each),
             is_certificate_expired=is_certificate_expired(each),
+            is_certificate_expiring=is_certificate_expiring(each),
         )
         for each in replicas
     ]

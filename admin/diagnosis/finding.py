@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 from common.listing import some_of
 
 NAMED_MAX: Final = 3
+NOT_CHECKED: Final = "not-looked-at"
 GROUP_PREFIX: Final = "group:"
 
 FindingKey = tuple[str, str, str | None]

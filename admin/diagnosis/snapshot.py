@@ -12,6 +12,8 @@ from typing import Final
 import msgspec
 
 from protocol.extensions.apply_status import ApplyStatus
+from protocol.extensions.forecast_status import CertificateExpiry, ForecastStatus
+from protocol.extensions.group_lag import GroupLag
 from protocol.extensions.log_recovery import RecoveryStatus
 from protocol.extensions.safeguards import Safeguard
 from protocol.extensions.scrub_status import ScrubStatus
@@ -111,6 +113,7 @@ class Broker(Struct):
     safeguards: list[Safeguard] = []
     recovery: RecoveryStatus = RecoveryStatus()
     scrub: ScrubStatus | None = None
+    forecast: ForecastStatus = ForecastStatus()
     cluster_file: ApplyStatus | None = None
 
 
@@ -144,6 +147,7 @@ class Voter(Struct):
     """Whether the disk of its metadata log is full. Only Barnabas reports this."""
     is_certificate_expired: bool = False
     """Whether the certificate of its controller listener has expired. Only Barnabas reports this."""
+    is_certificate_expiring: bool = False
 
 
 class Quorum(Struct):
@@ -222,6 +226,9 @@ class Snapshot(Struct):
     uncleanable: list[Uncleanable] = []
     transactions: list[OpenTransaction] = []
     groups: list[Group] = []
+    lags: list[GroupLag] = []
+    own_certificates: list[CertificateExpiry] = []
+    """Those of the client that has collected the snapshot."""
     has_share_groups: bool = False
     dead_letter_problems: dict[str, str] = {}
     """The reason why a share group loses dead letters, by its id."""

@@ -6,11 +6,11 @@ from collections.abc import Collection
 from typing import Final, NamedTuple
 
 from admin.diagnosis.collector import reachable
-from admin.diagnosis.finding import Finding, FindingKey, Severity, is_ignored
-from admin.diagnosis.findings import NOT_CHECKED, findings
+from admin.diagnosis.finding import NOT_CHECKED, Finding, FindingKey, Severity, is_ignored
+from admin.diagnosis.findings import disk_forecast, findings, lag
 from admin.diagnosis.snapshot import Snapshot
 
-WATCHED_NOTES: Final = frozenset({NOT_CHECKED})
+WATCHED_NOTES: Final = frozenset({NOT_CHECKED, lag.STUCK, lag.NEAR_RETENTION, disk_forecast.FILLING})
 """These kinds are problems for the watcher. Plain `doctor` has them as notes, because scripts rely on its exit code."""
 
 
@@ -32,7 +32,8 @@ def evaluate_snapshot(snapshot: Snapshot, ignored: Collection[str]) -> Check:
     reached = {each.id for each in reachable(snapshot)}
     missing = (f"broker {each.id}" for each in snapshot.brokers if each.id not in reached)
     gaps = frozenset((*snapshot.unknown, *missing, *(["quorum"] if snapshot.no_quorum else [])))
-    return Check(problems, gaps if reached else None)
+    undecided = frozenset((*lag.find_undecided(snapshot), *disk_forecast.find_undecided(snapshot)))
+    return Check(problems, gaps if reached else None, undecided)
 
 
 def report_failure(cause: str) -> Check:

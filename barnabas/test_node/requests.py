@@ -15,7 +15,6 @@ from broker.environment.environment import Environment
 from broker.metadata.image import ResourceType
 from broker.network.peer import Peer, PeerSettings
 from broker.node.node import Node
-from client.fetched import Fetched, is_abort, next_offset
 from client.reader import waiting_text
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import TopicPartition
@@ -25,6 +24,7 @@ from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsR
 from protocol.messages.produce import ProduceRequest
 from protocol.records.batch import RecordBatch, iter_batches
 from protocol.records.builder import build_batch
+from protocol.records.fetched import Fetched, is_abort, next_offset
 from protocol.records.record import Record as StoredRecord
 from protocol.schema import Message
 

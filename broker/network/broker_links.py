@@ -128,6 +128,11 @@ def for_tiered_storage(
     return BrokerLinks(f"broker-{config.node_id}-tiered-storage", config, clock, random, on_attempt, security)
 
 
+def for_lag(config: NodeConfig, clock: Clock, random: Random, security: Outgoing) -> BrokerLinks:
+    """Connections on which a group coordinator samples the partitions that its groups read."""
+    return BrokerLinks(f"broker-{config.node_id}-lag", config, clock, random, None, security)
+
+
 def for_stop_check(config: NodeConfig, clock: Clock, random: Random, security: Outgoing) -> BrokerLinks:
     """Connections on which `/can-stop` asks the brokers for their disks."""
     return BrokerLinks(f"node-{config.node_id}-can-stop", config, clock, random, None, security)

@@ -11,6 +11,7 @@ from typing import Final
 
 from broker.environment.environment import Clock, Executor
 from broker.environment.periodic import PeriodicJobs
+from broker.node.disk_forecast import STEP_S, DiskForecast
 from common.log_throttle import LogThrottle
 from storage.disk_space import DiskSpace
 
@@ -32,6 +33,7 @@ class DiskMonitor:
         self._jobs = PeriodicJobs()
         self._throttle = LogThrottle(LOG_INTERVAL_S)
         self._logged_as_full: set[str] = set()
+        self._forecasts = {space.path: DiskForecast() for space in spaces}
 
     async def start(self) -> None:
         enabled = [space for space in self._spaces if space.is_enabled]
@@ -40,9 +42,20 @@ class DiskMonitor:
         for space in enabled:
             # Each has its own job, so that a disk that hangs delays no other.
             self._jobs.start(f"disk space of {space.path}", CHECK_INTERVAL_S, partial(self._check, space))
+        for space in self._spaces:
+            self._jobs.start(f"disk forecast of {space.path}", STEP_S, partial(self._sample, space))
 
     async def stop(self) -> None:
         await self._jobs.stop()
+
+    def predict_full_in_s(self) -> dict[str, float | None]:
+        """Covers the directories that have enough history. None means never."""
+        return {path: each.predict_full_in_s() for path, each in self._forecasts.items() if each.has_history}
+
+    async def _sample(self, space: DiskSpace) -> None:
+        with suppress(OSError):
+            _, free_bytes = await self._executor.lane(f"{space.path}:space").run(space.measure)
+            self._forecasts[space.path].add(self._clock.monotonic(), free_bytes)
 
     async def _check(self, space: DiskSpace) -> None:
         with suppress(OSError):  # The logs report a disk that has failed.

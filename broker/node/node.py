@@ -53,6 +53,7 @@ from config.authorizer import allows_without_acl, has_authorizer, super_users
 from config.listeners import SECURITY_PROTOCOLS, Endpoint
 from config.node_config import NodeConfig
 from protocol.errors import DecodeError, StorageError
+from protocol.extensions.forecast_status import ForecastStatus
 from protocol.extensions.log_recovery import LOG_RECOVERY_FEATURE
 from protocol.features import VersionRange, supported_features
 from protocol.ids import Uuid
@@ -154,11 +155,11 @@ class Node:
         self._down.push_async_callback(self._close_logs)
         await self._logs.open(self._down)
         log_dirs = self._config.log_dirs if self._config.is_broker else ()
-        disk_monitor = DiskMonitor(
+        self._disk_monitor = DiskMonitor(
             self._logs.spaces.values(), self._environment.clock, self._environment.executor, log_dirs
         )
-        self._down.push_async_callback(disk_monitor.stop)
-        await disk_monitor.start()
+        self._down.push_async_callback(self._disk_monitor.stop)
+        await self._disk_monitor.start()
         self._down.callback(self.listeners.close)
         self.security = self._given_security or NodeSecurity(
             self._config, self._environment, lambda: self.quorum.cache.image
@@ -179,7 +180,7 @@ class Node:
             self.security.to_controllers,
             new_authorizer(self._config),
             self._logs.spaces[self._config.metadata_log_dir],
-            self.security.is_controller_certificate_expired,
+            self.security.voter_conditions,
         )
         self._down.push_async_callback(self._stop_controller_server)
         self._down.push_async_callback(self.quorum.close)
@@ -419,10 +420,14 @@ class Node:
             self.security.to_brokers,
             self.cluster_file,
         )
+        self.broker.services.forecast = self.forecast
         self.broker.follow_configuration()
         self.dynamic_config.add_listener(self.security.reconfigure)
         self.dynamic_config.add_listener(self.listeners.reconfigure)
         self.broker.stop_with(self._down, lambda: self._fault is None)
+
+    def forecast(self) -> ForecastStatus:
+        return ForecastStatus(self.security.find_expiries(), self._disk_monitor.predict_full_in_s())
 
     def _install_publishers(self) -> None:
         config, quorum = self._config, self.quorum

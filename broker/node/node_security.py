@@ -32,6 +32,9 @@ from config.single_node import is_single_node
 from credentials import outgoing
 from credentials.errors import CredentialsError
 from credentials.outgoing import OVER_SASL, PLAINTEXT, Outgoing
+from protocol.extensions.forecast_status import EXPIRES_SOON_MS, CertificateExpiry
+from protocol.extensions.tags import Tag
+from protocol.extensions.voter_conditions import Conditions
 
 if TYPE_CHECKING:
     from broker.security.sasl_config import SaslListenerConfig
@@ -44,7 +47,7 @@ logger = logging.getLogger("broker.node.node")
 CHECK_INTERVAL_S: Final = 5.0
 """How often key and certificate files are checked for changes."""
 DAY_S: Final = 24 * 60 * 60.0
-WARNED_BEFORE: Final = timedelta(days=30)
+WARNED_BEFORE: Final = timedelta(milliseconds=EXPIRES_SOON_MS)
 CONTROLLER_MECHANISM: Final = "sasl.mechanism.controller.protocol"
 BROKER_MECHANISM: Final = "sasl.mechanism.inter.broker.protocol"
 FILE_KEYS: Final = ("ssl.keystore.location", "ssl.truststore.location")
@@ -65,10 +68,20 @@ class _SecuredListener:
         """The TLS state with which it reaches them."""
         self.expires_ms = math.inf
         """When the certificate of that state expires."""
+        self.first_expiry_ms = math.inf
+        """When it or its CA expires."""
 
     def adopt_controller_state(self, state: TlsState | None) -> None:
         self.controller_state = state
         self.expires_ms = math.inf if state is None else state.certificate.expires.timestamp() * 1000
+        self.first_expiry_ms = min((each.expires_ms for each in self.find_expiries(state)), default=math.inf)
+
+    def find_expiries(self, state: TlsState | None) -> list[CertificateExpiry]:
+        if state is None:
+            return []
+        from credentials.expiry import find_expiries  # only needed with TLS
+
+        return [CertificateExpiry(self.name, *each) for each in find_expiries(state.stores)]
 
     def renew(self, properties: dict[str, str], *, only_check: bool = False) -> None:
         """Reloads the stores. On CredentialsError the old ones stay in use."""
@@ -155,8 +168,22 @@ class NodeSecurity:
         secured.adopt_controller_state(state)
         self._controller_listener = secured
 
-    def is_controller_certificate_expired(self) -> bool:
-        return self._controller_listener is not None and self._controller_listener.expires_ms < self._now_ms()
+    def voter_conditions(self) -> Conditions:
+        """Returns the troubles of the certificate with which this node reaches the controllers."""
+        listener = self._controller_listener
+        if listener is None or listener.first_expiry_ms >= self._now_ms() + EXPIRES_SOON_MS:
+            return ()
+        return (Tag.CERTIFICATE_EXPIRED if listener.expires_ms < self._now_ms() else Tag.CERTIFICATE_EXPIRING,)
+
+    def find_expiries(self) -> list[CertificateExpiry]:
+        """Covers the certificates in use, which may differ from those in the files."""
+        return [
+            each
+            for secured in self._secured.values()
+            for each in secured.find_expiries(
+                secured.incoming.tls_state if secured.incoming else secured.controller_state
+            )
+        ]
 
     def _state_as_server(self, properties: dict[str, str]) -> TlsState | None:
         """Returns None if the stores are only those of a client, such as a trust store without a key."""

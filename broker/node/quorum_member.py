@@ -119,11 +119,11 @@ class QuorumMember:
         security: Outgoing,
         authorizer: Authorizer | None,
         space: DiskSpace,
-        is_certificate_expired: Callable[[], bool],
+        certificate_conditions: Callable[[], Conditions],
     ) -> None:
         """`security` is for connections to controllers. `space` is that of the metadata log's directory."""
         self._space = space
-        self._is_certificate_expired = is_certificate_expired
+        self._certificate_conditions = certificate_conditions
         self._security = security
         self.authorizer = authorizer
         self._config = config
@@ -253,7 +253,7 @@ class QuorumMember:
 
     def _conditions(self) -> Conditions:
         full = (Tag.DISK_FULL,) if self._space.is_full else ()
-        return (*full, Tag.CERTIFICATE_EXPIRED) if self._is_certificate_expired() else full
+        return full + self._certificate_conditions()
 
     @property
     def traffic(self) -> Traffic:

@@ -12,10 +12,10 @@ from collections.abc import Callable, Mapping
 from typing import Final, Generic, TypeVar
 
 from client.errors import ClientError, RefusedError
-from client.fetched import NO_EPOCH, Fetched, batches_of, next_offset, next_position
 from client.reader import Reader
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition
+from protocol.records.fetched import NO_EPOCH, Fetched, batches_of, next_offset, next_position
 from protocol.records.record import Record
 
 T = TypeVar("T")

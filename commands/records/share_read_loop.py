@@ -15,7 +15,6 @@ from client.any_group import find_group, positions_of, set_positions
 from client.client import Client
 from client.configs import DEFAULT, GROUP, Resource, describe_configs
 from client.errors import ClientError, RefusedError
-from client.fetched import Fetched, batches_of
 from client.groups import SHARE
 from client.offsets import EARLIEST, EARLIEST_LOCAL, LATEST, offsets_at
 from client.reader import waiting_text
@@ -25,6 +24,7 @@ from commands.records.printer import Print
 from commands.records.read_loop import ReadLoop
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition
+from protocol.records.fetched import Fetched, batches_of
 
 RECORDS_MAX: Final = 500
 """The maximum number acquired at once, like Java's max.poll.records."""

@@ -14,7 +14,6 @@ from typing import Any, Final, NamedTuple, TypeVar
 from admin.columns import FetchedRecords, Records
 from client.client import Client
 from client.errors import ClientError, RefusedError
-from client.fetched import Fetched, batches_of
 from client.offsets import EARLIEST, LATEST
 from client.reader import FetchConfig, Reader
 from client.settings import Settings
@@ -22,6 +21,7 @@ from commands.connecting.librdkafka import library, warn
 from common.escaping import escape
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition
+from protocol.records.fetched import Fetched, batches_of
 
 T = TypeVar("T")
 

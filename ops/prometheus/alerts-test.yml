@@ -316,3 +316,59 @@ tests:
         eval_time: 10m
         exp_samples:
           - {labels: '{consumergroup="slow"}', value: 1}
+
+  - name: trouble is announced ahead
+    interval: 1m
+    input_series:
+      - {series: 'barnabas_certificate_expiry_timestamp_seconds{job="barnabas", instance="n1", listener="SSL", certificate="ca"}', values: "2593200x40"}
+      - {series: 'barnabas_log_directory_full_in_seconds{job="barnabas", instance="n1", logDirectory="/data"}', values: "NaN Inf 300000x18 200000x20"}
+      - {series: 'barnabas_group_progress{job="barnabas", instance="n1", consumergroup="g", progress="stuck"}', values: "_x20 1x20"}
+      - {series: 'barnabas_group_retention_used_ratio{job="barnabas", instance="n1", consumergroup="g"}', values: "0.79x20 0.8x20"}
+    alert_rule_test:
+      - {eval_time: 19m, alertname: CertificateExpiresSoon}
+      - eval_time: 36m
+        alertname: CertificateExpiresSoon
+        exp_alerts:
+          - exp_labels: {severity: warning, job: barnabas, instance: n1, certificate: ca}
+            exp_annotations:
+              summary: "A certificate of n1 expires within 30 days"
+              description: "Connections fail once its ca certificate has expired; `barnabas doctor` says when."
+      - {eval_time: 19m, alertname: DiskFillingUp}
+      - eval_time: 36m
+        alertname: DiskFillingUp
+        exp_alerts:
+          - exp_labels: {severity: warning, job: barnabas, instance: n1, logDirectory: /data}
+            exp_annotations:
+              summary: "A disk of n1 will be full within three days"
+              description: "The free space of /data has been shrinking for a day."
+      - {eval_time: 19m, alertname: ConsumerGroupStuck}
+      - eval_time: 36m
+        alertname: ConsumerGroupStuck
+        exp_alerts:
+          - exp_labels: {severity: warning, job: barnabas, consumergroup: g}
+            exp_annotations:
+              summary: "A consumer group is stuck"
+              description: "Group g has members and unread records, and its offset does not move."
+      - {eval_time: 19m, alertname: UnreadRecordsNearRetention}
+      - eval_time: 36m
+        alertname: UnreadRecordsNearRetention
+        exp_alerts:
+          - exp_labels: {severity: warning, job: barnabas, consumergroup: g}
+            exp_annotations:
+              summary: "A consumer group may lose records"
+              description: "Retention will soon delete records that group g has not read."
+
+  - name: a rolling restart of two minutes per node fires nothing
+    interval: 30s
+    input_series:
+      - {series: 'up{job="barnabas", instance="n1"}', values: "1x1 0x3 1x25"}
+      - {series: 'up{job="barnabas", instance="n2"}', values: "1x6 0x3 1x20"}
+      - {series: 'up{job="barnabas", instance="n3"}', values: "1x11 0x3 1x15"}
+      - {series: 'kafka_server_replicamanager_underreplicatedpartitions{job="barnabas", instance="n1"}', values: "0 0 stale _x3 20x10 0x15"}
+      - {series: 'kafka_server_replicamanager_underreplicatedpartitions{job="barnabas", instance="n2"}', values: "0 0 20x4 stale _x3 20x5 0x15"}
+      - {series: 'kafka_server_replicamanager_underminisrpartitioncount{job="barnabas", instance="n1"}', values: "0x6 1 0x23"}
+      - {series: 'kafka_controller_kafkacontroller_activecontrollercount{job="barnabas", instance="n1"}', values: "1 1 stale _x3 0 0 1x23"}
+      - {series: 'kafka_controller_kafkacontroller_activecontrollercount{job="barnabas", instance="n2"}', values: "0 0 0 1x3 stale _x3 0x20"}
+      - {series: 'kafka_controller_kafkacontroller_offlinepartitionscount{job="barnabas", instance="n1"}', values: "0x6 1 0x23"}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertstate="firing"}[15m])', eval_time: 15m, exp_samples: []}

@@ -22,28 +22,29 @@ groups:
           description: "Its state is {{ $value }} (1 starting, 2 recovering, 6 and 7 stopping) for five minutes."
       - alert: UnderReplicatedPartitions
         expr: sum without (instance, pod) (kafka_server_replicamanager_underreplicatedpartitions) > 0
-        for: 10s
+        # Some replica is out of sync during all of a rolling restart.
+        for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Partitions have replicas out of sync"
           description: "{{ $value }} partitions have replicas out of sync. `barnabas doctor` says which, and why."
       - alert: AbnormalControllerState
         expr: sum without (instance, pod) (kafka_controller_kafkacontroller_activecontrollercount) != 1
-        for: 10s
+        for: 2m
         labels: {severity: warning}
         annotations:
           summary: "There is not exactly one active controller"
           description: "There are {{ $value }} active controllers."
       - alert: OfflinePartitions
         expr: max without (instance, pod) (kafka_controller_kafkacontroller_offlinepartitionscount) > 0
-        for: 10s
+        for: 2m
         labels: {severity: warning}
         annotations:
           summary: "Partitions have no leader"
           description: "{{ $value }} partitions have no leader: they can be neither written nor read."
       - alert: UnderMinIsrPartitionCount
         expr: sum without (instance, pod) (kafka_server_replicamanager_underminisrpartitioncount) > 0
-        for: 10s
+        for: 2m
         labels: {severity: warning}
         annotations:
           summary: "Partitions have too few in-sync replicas to be written to"
@@ -151,6 +152,34 @@ groups:
         annotations:
           summary: "The cluster differs from its file"
           description: "The state of the file is {{ $labels.state }}; `barnabas doctor` names the reason."
+      - alert: CertificateExpiresSoon
+        expr: min without (listener) (barnabas_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate of {{ $labels.instance }} expires within 30 days"
+          description: "Connections fail once its {{ $labels.certificate }} certificate has expired; `barnabas doctor` says when."
+      - alert: DiskFillingUp
+        expr: barnabas_log_directory_full_in_seconds < 3 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A disk of {{ $labels.instance }} will be full within three days"
+          description: "The free space of {{ $labels.logDirectory }} has been shrinking for a day."
+      - alert: ConsumerGroupStuck
+        expr: max without (instance, pod, progress) (barnabas_group_progress{progress="stuck"}) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "A consumer group is stuck"
+          description: "Group {{ $labels.consumergroup }} has members and unread records, and its offset does not move."
+      - alert: UnreadRecordsNearRetention
+        expr: max without (instance, pod) (barnabas_group_retention_used_ratio) >= 0.8
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "A consumer group may lose records"
+          description: "Retention will soon delete records that group {{ $labels.consumergroup }} has not read."
       - alert: MetricsDropped
         expr: max without (instance, pod) (barnabas_metrics_dropped_samples) > 0
         for: 5m

@@ -24,6 +24,8 @@ class Tag(IntEnum):
     LAST_COMMIT = 10_007
     KNOWN_VOTERS = 10_008
     DELETED_TOPICS = 10_009
+    GROUP_LAG = 10_020
+    CERTIFICATE_EXPIRING = 10_021
 
 
 def set_tag(message: Message, tag: Tag, value: bytes = b"") -> None:

@@ -14,7 +14,7 @@ from protocol.schema import Message
 
 Conditions: TypeAlias = tuple[Tag, ...]
 
-_CONDITIONS: Final = (Tag.DISK_FULL, Tag.CERTIFICATE_EXPIRED)
+_CONDITIONS: Final = (Tag.DISK_FULL, Tag.CERTIFICATE_EXPIRED, Tag.CERTIFICATE_EXPIRING)
 
 
 def set_conditions(message: Message, conditions: Conditions) -> None:
@@ -32,3 +32,7 @@ def is_metadata_disk_full(message: Message) -> bool:
 
 def is_certificate_expired(message: Message) -> bool:
     return Tag.CERTIFICATE_EXPIRED in read_conditions(message)
+
+
+def is_certificate_expiring(message: Message) -> bool:
+    return Tag.CERTIFICATE_EXPIRING in read_conditions(message)

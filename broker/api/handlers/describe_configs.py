@@ -27,6 +27,7 @@ from protocol.acls import ResourceType as AclResourceType
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.apply_status import APPLY_STATUS_KEY
 from protocol.extensions.controllers_status import CONTROLLERS_KEY
+from protocol.extensions.forecast_status import FORECAST_STATUS_KEY
 from protocol.extensions.gateway_status import GATEWAY_ERROR_KEY
 from protocol.extensions.log_recovery import RECOVERY_STATUS_KEY, RecoveryStatus
 from protocol.extensions.safeguards import SAFEGUARDS_KEY
@@ -195,6 +196,8 @@ def _status(resource: Resource, context: AnyContext) -> list[Config]:
                 context.require(Operation.ALTER, AclResourceType.CLUSTER)
                 context.node.scrubber.start(int(rate[1]))
             entries = {**entries, key: msgspec.json.encode(context.node.scrubber.status()).decode()}
+    if FORECAST_STATUS_KEY in (resource.configuration_keys or ()) and isinstance(context.node, NodeServices):
+        entries = {**entries, FORECAST_STATUS_KEY: msgspec.json.encode(context.node.forecast()).decode()}
     if CONTROLLERS_KEY in (resource.configuration_keys or ()):
         entries = {**entries, CONTROLLERS_KEY: str(sorted(context.node.metadata.image.cluster.controllers))}
     return [

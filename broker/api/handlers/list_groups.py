@@ -1,17 +1,47 @@
 """ListGroups (API key 16), versions 0-5: the groups that this broker coordinates (KIP-518, KIP-848).
 
-Without Describe on the cluster, a client sees only the groups that it may describe.
+Without Describe on the cluster, a client sees only the groups that it may describe. A tagged field asks for their
+lag in time, which needs the ACLs of OffsetFetch.
 """
 
 from __future__ import annotations
 
-from broker.api.handlers.context import RequestContext
-from broker.coordinator.runtime.results import ResultOrFuture, map_result
+from functools import cache
+
+from broker.api.handlers.context import HandlerResult, RequestContext
+from broker.coordinator.runtime.results import ResultOrFuture, map_result, resolve
+from broker.environment.time_slicing import TimeSlicer
 from protocol.acls import Operation, ResourceType
+from protocol.errors import ApiError, DecodeError, ErrorCode
+from protocol.extensions.group_lag import LagQuery
+from protocol.extensions.tags import Tag, decode_tag, encode_tag
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 
 
-def handle(request: ListGroupsRequest, context: RequestContext) -> ResultOrFuture[ListGroupsResponse]:
+def handle(request: ListGroupsRequest, context: RequestContext) -> HandlerResult:
+    try:
+        query = decode_tag(request, Tag.GROUP_LAG, LagQuery)
+    except DecodeError as error:
+        raise ApiError(ErrorCode.INVALID_REQUEST, str(error)) from None
+    return _list(request, context) if query is None else _report_lag(request, query, context)
+
+
+async def _report_lag(request: ListGroupsRequest, query: LagQuery, context: RequestContext) -> ListGroupsResponse:
+    @cache
+    def may_describe(resource: ResourceType, name: str) -> bool:
+        return context.authorize(Operation.DESCRIBE, resource, name, log=False)
+
+    def is_visible(group: str, topic: str) -> bool:
+        return may_describe(ResourceType.GROUP, group) and may_describe(ResourceType.TOPIC, topic)
+
+    # The list has an error if groups are missing because they are being loaded.
+    response = await resolve(_list(request, context)) if query.group is None else ListGroupsResponse()
+    lags = context.node.lag.report(TimeSlicer(context.node.clock).pause, query.group, is_visible)
+    encode_tag(response, Tag.GROUP_LAG, [each async for each in lags])
+    return response
+
+
+def _list(request: ListGroupsRequest, context: RequestContext) -> ResultOrFuture[ListGroupsResponse]:
     result = context.node.groups.list_groups(request)
     if context.authorize(Operation.DESCRIBE, ResourceType.CLUSTER, log=False):
         return result

@@ -40,14 +40,17 @@ class EndOffsets:
         self._node_id = node_id
         self._replicas = replicas
         self._image = image
-        self._connections = BrokerConnections(endpoint_of, connect)
+        self.connections = BrokerConnections(endpoint_of, connect)
         self._tasks: set[asyncio.Task[dict[TopicPartition, int]]] = set()
 
-    async def of(self, partitions: Iterable[TopicPartition], timestamp: int = LATEST) -> dict[TopicPartition, int]:
+    async def of(
+        self, partitions: Iterable[TopicPartition], timestamp: int = LATEST, *, is_read_committed: bool = False
+    ) -> dict[TopicPartition, int]:
         """A partition is missing from the result if its leader does not answer."""
         by_leader = group_by(partitions, self._leader_of)
-        found = self._here(by_leader.pop(self._node_id, ()), timestamp)
-        for some in await asyncio.gather(*(self._ask(leader, each, timestamp) for leader, each in by_leader.items())):
+        found = self._here(by_leader.pop(self._node_id, ()), timestamp, is_read_committed)
+        requests = (self._ask(leader, each, timestamp, is_read_committed) for leader, each in by_leader.items())
+        for some in await asyncio.gather(*requests):
             found |= some
         return found
 
@@ -75,17 +78,22 @@ class EndOffsets:
             else topic.partitions[partition.partition].leader
         )
 
-    def _here(self, partitions: Iterable[TopicPartition], timestamp: int) -> dict[TopicPartition, int]:
+    def _here(
+        self, partitions: Iterable[TopicPartition], timestamp: int, is_read_committed: bool
+    ) -> dict[TopicPartition, int]:
         found = {}
         for partition in partitions:
             try:
                 log = self._replicas.replica(*partition).log
             except ApiError:
                 continue
-            found[partition] = log.high_watermark if timestamp == LATEST else log.log_start_offset
+            end = log.last_stable_offset if is_read_committed else log.high_watermark
+            found[partition] = end if timestamp == LATEST else log.log_start_offset
         return found
 
-    async def _ask(self, leader: int, partitions: list[TopicPartition], timestamp: int) -> dict[TopicPartition, int]:
+    async def _ask(
+        self, leader: int, partitions: list[TopicPartition], timestamp: int, is_read_committed: bool
+    ) -> dict[TopicPartition, int]:
         # a single node never needs it
         from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 
@@ -100,8 +108,8 @@ class EndOffsets:
             for name, indexes in by_topic(partitions).items()
         ]
         try:
-            request = ListOffsetsRequest(replica_id=CONSUMER_ID, topics=topics)
-            response = await self._connections.to(leader).send(request, timeout_s=TIMEOUT_S)
+            request = ListOffsetsRequest(replica_id=CONSUMER_ID, isolation_level=int(is_read_committed), topics=topics)
+            response = await self.connections.to(leader).send(request, timeout_s=TIMEOUT_S)
         except (ApiError, OSError, UnsupportedVersionError):
             return {}
         assert isinstance(response, ListOffsetsResponse)
@@ -115,4 +123,4 @@ class EndOffsets:
     def close(self) -> None:
         for task in self._tasks:
             task.cancel()
-        self._connections.close()
+        self.connections.close()

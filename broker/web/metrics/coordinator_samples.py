@@ -5,6 +5,7 @@ They are read in time slices from copied lists, because the coordinators may cha
 
 from __future__ import annotations
 
+import math
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any, Final
@@ -66,6 +67,7 @@ async def group_samples(
     _shard_samples(_COORDINATOR, coordinator, samples)
     _counter_samples(coordinator.counters, samples, earlier)
     _share_coordinator_samples(node.broker.share_coordinator, samples, earlier)
+    await _time_lag_samples(node, samples, slices)
     ends = await _ends_elsewhere(node, slices, shards, end_offsets)
     await share_samples(node, samples, slices, ends, start_offsets)
     columns = samples.columns(["kafka_consumergroup_current_offset"]), samples.columns(["kafka_consumergroup_lag"])
@@ -77,6 +79,17 @@ async def group_samples(
                 for name, value in zip(_GROUP_SUMS, sums, strict=True):
                     if value is not None:
                         samples.add(name, value, group_id, topic)
+
+
+async def _time_lag_samples(node: Node, samples: Samples, slices: Slices) -> None:
+    async for each in node.broker.lag.report(slices.pause):
+        lag = each.total
+        samples.add(
+            "barnabas_group_lag_seconds", math.nan if lag.waited is None else int(lag.waited.seconds), each.group
+        )
+        samples.add("barnabas_group_offset_unmoved_seconds", int(lag.moved.seconds), each.group)
+        samples.add("barnabas_group_progress", 1, each.group, lag.progress.value)
+        samples.add("barnabas_group_retention_used_ratio", round(lag.retention_used, 3), each.group)
 
 
 def _shard_samples(prefix: str, coordinator: Coordinator[Any], samples: Samples) -> None:

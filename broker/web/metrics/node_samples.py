@@ -125,6 +125,7 @@ class NodeSamples:
         for path, (size_bytes, available_bytes) in spaces.items():
             samples.add("barnabas_log_directory_size_bytes", size_bytes, path)
             samples.add("barnabas_log_directory_available_bytes", available_bytes, path)
+        forecast_samples(node, samples)
         await connection_samples(node, samples, slices, earlier, self._http)
         await request_samples(node, samples, slices, earlier)
         authorizer_samples(node, samples, earlier)
@@ -190,6 +191,16 @@ class NodeSamples:
             f"{prefix}last_applied_record_lag_ms", max(0, self._clock.wall_ms() - provenance.append_timestamp_ms)
         )
         samples.add(f"{prefix}metadata_apply_error_count", node.has_fault)
+
+
+def forecast_samples(node: Node, samples: Samples) -> None:
+    forecast = node.forecast()
+    for path in dict.fromkeys([*node.directories.directories, *forecast.full_in_s]):
+        left_s = forecast.full_in_s.get(path, math.nan)
+        samples.add("barnabas_log_directory_full_in_seconds", math.inf if left_s is None else left_s, path)
+    for each in forecast.certificates:
+        owner = "ca" if each.is_authority else "node"
+        samples.add("barnabas_certificate_expiry_timestamp_seconds", each.expires_ms // 1000, each.listener, owner)
 
 
 def cleaner_samples(cleaner: LogCleaner, directories: Iterable[str], samples: Samples, now_ms: int) -> None:

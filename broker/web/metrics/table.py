@@ -260,6 +260,8 @@ barnabas_log_directory_size_bytes | gauge | logDirectory | Barnabas
     The size of the file system of the log directory.
 barnabas_log_directory_available_bytes | gauge | logDirectory | Barnabas
     Free space for this process on the file system of the log directory.
+barnabas_log_directory_full_in_seconds | gauge | logDirectory | Barnabas
+    The time until a straight line through the last day's free space reaches zero; +Inf if it does not fall, and NaN in a node's first day.
 kafka_log_logflushstats_logflushrateandtimems | gauge | quantile | LogFlushStats LogFlushRateAndTimeMs
     Milliseconds that flushing a log took, over the last five minutes.
 kafka_log_logflushstats_logflushrateandtimems_count | untyped | | LogFlushStats LogFlushRateAndTimeMs
@@ -546,6 +548,8 @@ process_open_fds | gauge | | customary
     Open files and sockets.
 process_max_fds | gauge | | customary
     The limit of open files and sockets.
+barnabas_certificate_expiry_timestamp_seconds | gauge | listener, certificate | Barnabas
+    When a TLS listener's own certificate (node), or the first of its CAs (ca), expires.
 barnabas_build_info | gauge | version, kafka_version, python_version | Barnabas
     1, with the versions of Barnabas, of the Apache Kafka that it follows, and of Python.
 barnabas_event_loop_lag_seconds | histogram | | Barnabas
@@ -614,6 +618,14 @@ kafka_consumergroup_current_offset | gauge | consumergroup, topic, partition | k
     The group's committed offset.
 kafka_consumergroup_lag | gauge | consumergroup, topic, partition | kafka_exporter
     Records between the committed offset and the high watermark, wherever the partition is led.
+barnabas_group_lag_seconds | gauge | consumergroup | Barnabas
+    How long the group's oldest unread record has waited; a lower bound after its coordinator has changed, and NaN without a sample.
+barnabas_group_offset_unmoved_seconds | gauge | consumergroup | Barnabas
+    The time since the committed offset last moved in the partitions that decide the group's progress.
+barnabas_group_progress | gauge | consumergroup, progress | Barnabas
+    1, with the group's progress: keeping up, catching up, falling behind, stuck, no members or unknown.
+barnabas_group_retention_used_ratio | gauge | consumergroup | Barnabas
+    The share of their retention that the unread records of an active group have used.
 kafka_server_sharepartitionmetrics_inflightmessagecount | gauge | group, topic, partition | SharePartitionMetrics InFlightMessageCount
     Offsets from a share group's start offset to the end of the last batch handed out, while the group has members at this leader.
 barnabas_share_group_lag | gauge | group, topic, partition | Barnabas

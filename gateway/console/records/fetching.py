@@ -8,13 +8,13 @@ from typing import Final
 
 from client.client import Client
 from client.errors import RefusedError, UnreachableError, check
-from client.fetched import Fetched
 from client.offsets import EARLIEST, leaders, offsets_at
 from client.range_reader import RangeReader, damage_error
 from client.reader import NAMES_TOPICS, FetchConfig, waiting_text
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.fetch import FetchRequest, FetchResponse
+from protocol.records.fetched import Fetched
 
 FETCH_CONFIG: Final = FetchConfig(max_wait_ms=0, max_bytes=8 << 20, partition_bytes=1 << 20)
 """The console reads only records that exist, so a broker need not wait for more."""

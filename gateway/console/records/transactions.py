@@ -10,9 +10,9 @@ from collections.abc import Iterable
 from typing import Final
 
 from client.client import Client
-from client.fetched import Fetched, batches_of, next_offset
 from gateway.console.records.fetching import SingleFetcher, reporting_damage
 from protocol.records.batch import RecordBatch, iter_batches
+from protocol.records.fetched import Fetched, batches_of, next_offset
 
 FETCH_BYTES: Final = 256 << 10
 ABORTED: Final = "aborted"

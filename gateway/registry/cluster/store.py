@@ -14,7 +14,6 @@ from contextlib import contextmanager
 from typing import Final, NamedTuple
 
 from client.errors import ClientError, RefusedError, UnreachableError
-from client.fetched import Fetched, batches_of, next_offset
 from client.offsets import EARLIEST
 from common.backoff import Backoff
 from gateway.registry.cluster.topic import SchemasTopic
@@ -22,6 +21,7 @@ from gateway.registry.state.state import State
 from protocol.errors import DecodeError, ErrorCode
 from protocol.ids import Uuid
 from protocol.internal_topics import SCHEMAS_PRODUCER_ID
+from protocol.records.fetched import Fetched, batches_of, next_offset
 from protocol.records.record import Record, increment_sequence
 
 PAUSE_S: Final = 0.05

@@ -15,7 +15,6 @@ from typing import Final, TypeVar
 from client.client import Client
 from client.configs import TOPIC, Resource, alter_configs, describe_configs
 from client.errors import ClientError, RefusedError, UnreachableError, check
-from client.fetched import Fetched
 from client.offsets import LATEST, offsets_from
 from client.topics import NewTopic, create_replicated_topic
 from gateway.registry.options import Options
@@ -27,6 +26,7 @@ from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.messages.produce import ProduceRequest, ProduceResponse
 from protocol.records.builder import build_batch
+from protocol.records.fetched import Fetched
 from protocol.records.record import Record
 
 T = TypeVar("T")

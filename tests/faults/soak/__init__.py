@@ -2,6 +2,7 @@
 
 Three secured nodes with a cluster file, registries, tiered storage and a backup on MinIO go through ordinary events,
 under about 100 records per second. The run fails on a wrong record, and on an alarm that outlasts its cause.
+`doctor --watch` must report the long faults, and nothing that has no injected cause.
 
     python -m tests.faults.soak                     all of PLAN, which begins with an upgrade
     python -m tests.faults.soak kill:2 60 check     these events and pauses

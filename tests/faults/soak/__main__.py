@@ -12,10 +12,10 @@ from tests.faults.soak.events import Events
 from tests.faults.soak.installation import CURRENT, Installation, install_release
 from tests.faults.soak.ledger import Ledger
 from tests.faults.soak.monitor import monitoring
-from tests.faults.soak.verdict import false_alarms, log_alarms, trends
+from tests.faults.soak.verdict import false_alarms, log_alarms, missing_messages, trends, watcher_alarms
 from tests.support.long_runs import say
 
-LAST_RELEASE = "e9c24e5c"
+LAST_RELEASE = "3c8db702"
 # The pause after each fault is longer than verdict.GRACE_S, by enough for each monitor to take a sample.
 PLAN = """
     120 upgrade 75 check kill 75 freeze:1 75 renew_certificates renew_password 30 more_partitions 45 store_away 75
@@ -57,12 +57,13 @@ def judge(directory: Path) -> list[str]:
     ledger = Ledger(directory)
     problems = [row["text"] for row in ledger.rows("problems")]
     ends = ledger.rows("end")
-    alarms = ledger.rows("alarms")
+    alarms = [*ledger.rows("alarms"), *watcher_alarms(ledger.rows("messages"))]
     for log in directory.glob("node*/node.log"):
         alarms += log_alarms(log.parent.name, log.read_text(errors="replace"))
     problems += false_alarms((each for each in alarms if not ends or each["at"] < ends[0]["at"]), ledger.rows("events"))
     if not ends:
         return [*problems, "the run has not reached its end"]
+    problems += missing_messages(ledger.rows("messages"), ledger.rows("events"))
     if ends[0]["is_steady"]:
         for trend in trends(ledger.rows("resources")):
             say(str(trend))

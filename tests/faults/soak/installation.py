@@ -46,6 +46,7 @@ SHORTENED = {
     "rsm.config.fetch.chunk.cache.retention.ms": "30000",
     "barnabas.backup.interval.ms": "2000",
     "barnabas.backup.window.ms": "180000",
+    "barnabas.lag.stuck.ms": "120000",
     "offsets.topic.num.partitions": "6",
     "transaction.state.log.num.partitions": "6",
     "share.coordinator.state.topic.num.partitions": "4",

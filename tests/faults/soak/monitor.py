@@ -17,6 +17,7 @@ from tests.faults.soak.installation import Installation
 from tests.support.launcher import ROOT
 from tests.support.metrics_page import scrape
 from tests.support.prometheus import running_prometheus
+from tests.support.watcher import running_receiver, running_watcher
 
 SAMPLE_S = 15
 ACTIVE_SAFEGUARD = re.compile(r"^(barnabas_safeguards_active\S*) (?!0(?:\.0)?$)", re.M)
@@ -38,10 +39,16 @@ def monitoring(site: Installation, slowdown: float) -> Iterator[None]:
             except Exception as error:
                 site.ledger.add("alarms", source="monitor", kind=type(error).__name__, text=repr(error))
 
-    with running_prometheus(json.dumps(configuration), site.directory) as prometheus:
+    options = ("--command-config", site.directory / "admin.properties", "--interval=10s", "--hold=30s")
+    with (
+        running_prometheus(json.dumps(configuration), site.directory) as prometheus,
+        running_receiver(lambda message: site.ledger.add("messages", **message)) as receiver,
+        running_watcher(site.directory, *options, "--webhook", receiver.url) as watcher,
+    ):
         jobs = [
             (_sample_nodes, SAMPLE_S),
             (partial(_sample_alerts, prometheus), SAMPLE_S),
+            (lambda site: _sample_process(site, "watcher", psutil.Process(watcher.pid)), SAMPLE_S),
             (_ask_doctor, 20 * slowdown),
         ]
         threads = [threading.Thread(target=repeat, args=job) for job in jobs]

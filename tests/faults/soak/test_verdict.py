@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.faults.soak.verdict import GRACE_S, false_alarms, log_alarms, trends
+from tests.faults.soak.verdict import GRACE_S, false_alarms, log_alarms, missing_messages, trends, watcher_alarms
 
 EVENTS = [
     {"name": "kill", "begun": 100, "at": 130, "is_fault": True},
@@ -39,3 +39,13 @@ def test_the_alarms_in_a_log():
 def test_a_leak_differs_from_a_cache_that_fills():
     samples = [{"at": at, "name": "node1", "memory_mb": min(at, 50), "descriptors": at} for at in range(120)]
     assert [each.resource for each in trends(samples) if each.is_growing] == ["descriptors"]
+
+
+def test_the_watcher_must_report_a_long_fault_and_nothing_else():
+    problem = {"at": 110, "findings": [{"kind": "broker-fenced", "text": ""}], "unchecked": []}
+    all_clear = {"at": 200, "findings": [], "unchecked": []}
+    maintenance = [{**EVENTS[0], "name": "maintenance"}]
+    for events, count in ((maintenance, 0), ([], 1), ([{**EVENTS[0], "name": "rolling_restart"}], 1)):
+        assert len(false_alarms(watcher_alarms([problem, all_clear]), events)) == count
+    for messages, count in (([problem, all_clear], 0), ([problem], 1), ([all_clear], 1)):
+        assert len(list(missing_messages(messages, maintenance))) == count

@@ -15,7 +15,10 @@ GRACE_S = 45
 """How long an alarm may last after its fault is over: clients reconnect and catch up, and Prometheus scrapes again."""
 TOLERANCES = {"memory_mb": 2, "descriptors": 8, "threads": 2, "series": 40}
 """By how much the median of the last quarter of a steady run may exceed those of the earlier quarters."""
-NEVER_JUSTIFIED = {"traceback", "denied", "RequestExceptions"}
+NEVER_JUSTIFIED = {"traceback", "denied", "RequestExceptions", "check-failed"}
+NOTIFYING_SOURCES = {"watcher", "alert"}
+"""These reach a person, so a rolling restart does not justify them."""
+MUST_BE_REPORTED = {"maintenance": "broker-fenced", "store_away": "backup-failing"}
 LOG_ENTRY = re.compile(r"^(\d{4}-\S+ \S{8})(\.\d+) (\w+) +(.*(?:\n(?!\d{4}-).*)*)", re.M)
 
 
@@ -33,6 +36,22 @@ def log_alarms(name: str, log: str) -> Iterator[Row]:
         yield {"at": at, "source": "log", "kind": kind, "text": f"{name}: {text.strip()}"}
 
 
+def watcher_alarms(messages: Iterable[Row]) -> Iterator[Row]:
+    for message in messages:
+        for each in message["findings"]:
+            yield {"at": message["at"], "source": "watcher", "kind": each["kind"], "text": each["text"]}
+
+
+def missing_messages(messages: Sequence[Row], events: Sequence[Row]) -> Iterator[str]:
+    """A watcher that says nothing must not pass."""
+    for event in events:
+        kind = MUST_BE_REPORTED.get(event["name"])
+        if kind and not any(each["kind"] == kind and _justifies(event, each) for each in watcher_alarms(messages)):
+            yield f"the watcher has not reported {kind} during {event['name']}"
+    if not messages or messages[-1]["findings"] or messages[-1]["unchecked"]:
+        yield "the watcher's last message is not an all-clear"
+
+
 def false_alarms(alarms: Iterable[Row], events: Sequence[Row]) -> list[str]:
     """Returns one line for each kind. The time before an upgrade has ended belongs to another release."""
     upgraded = max((event["at"] for event in events if event["name"] == "upgrade"), default=0)
@@ -48,6 +67,8 @@ def false_alarms(alarms: Iterable[Row], events: Sequence[Row]) -> list[str]:
 
 
 def _justifies(event: Row, alarm: Row) -> bool:
+    if event["name"] == "rolling_restart" and alarm["source"] in NOTIFYING_SOURCES:
+        return False
     overlaps = event["begun"] <= alarm["at"] and alarm.get("begun", alarm["at"]) <= event["at"] + GRACE_S
     return bool(event["is_fault"] and overlaps and alarm["kind"] not in NEVER_JUSTIFIED)
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from client.fetched import Fetched, batches_of, next_offset
 from protocol.errors import DecodeError
 from protocol.ids import TopicPartition
 from protocol.records.builder import build_batch, build_end_transaction_marker
 from protocol.records.control import EndTransactionMarker
+from protocol.records.fetched import Fetched, batches_of, next_offset
 from protocol.records.record import Record
 
 HERE = TopicPartition("t", 0)

@@ -13,7 +13,6 @@ import pytest
 from client.addresses import Address
 from client.client import Client
 from client.errors import ThrottledError, UnreachableError
-from client.fetched import Fetched, batches_of
 from client.offsets import EARLIEST, LATEST
 from client.range_reader import Missing, RangeReader
 from client.reader import FetchConfig, Reader
@@ -27,6 +26,7 @@ from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsRespon
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse
 from protocol.records.builder import build_batch
+from protocol.records.fetched import Fetched, batches_of
 from protocol.records.record import Record
 from protocol.schema import Message
 from tests.unit.client.scripted_broker import ScriptedBroker

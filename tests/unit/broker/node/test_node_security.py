@@ -27,6 +27,7 @@ from config.properties import load_node_config
 from credentials import outgoing
 from credentials.errors import CredentialsError
 from credentials.trial import check_handshake
+from protocol.extensions.tags import Tag
 from storage.files import DiskFiles
 from tests.support.certificates import Authority, pem_file
 from tests.support.waiting import until
@@ -251,7 +252,7 @@ async def test_an_expired_certificate_of_the_controller_listener_is_known_until_
     end = datetime.datetime.now(datetime.UTC) + datetime.timedelta(days=days)
     stores = {**AUTHORITY.identity(not_after=end), **AUTHORITY.trust}
     async with secured(stores, *CONTROLLERS_OVER_TLS) as (security, layers):
-        assert security.is_controller_certificate_expired() is (days < 0)
+        assert (Tag.CERTIFICATE_EXPIRED in security.voter_conditions()) is (days < 0)
         new = {f"listener.name.controller.{key}": text for key, text in AUTHORITY.identity().items()}
         security.reconfigure(layers.with_dynamic({}, new))
-        await until(lambda: not security.is_controller_certificate_expired())
+        await until(lambda: Tag.CERTIFICATE_EXPIRED not in security.voter_conditions())

@@ -8,7 +8,6 @@ from hypothesis import strategies as st
 
 from client import range_reader
 from client.errors import ClientError
-from client.fetched import Fetched
 from client.offsets import LATEST
 from gateway.console.records import live, reading
 from gateway.console.records.cursor import Cursor, Direction, Span, parse_cursor
@@ -17,6 +16,7 @@ from gateway.console.records.searching import search_of
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition
 from protocol.records.builder import build_batch
+from protocol.records.fetched import Fetched
 from protocol.records.record import Record
 
 END = 61

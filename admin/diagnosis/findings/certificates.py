@@ -1,0 +1,86 @@
+"""Checks for certificates that expire soon: those of listeners, of CAs, and the caller's own."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from typing import Final
+
+from admin.diagnosis.finding import Finding, Severity, some
+from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.snapshot import Snapshot
+from client.addresses import Address
+from common.quantities import duration_text
+from protocol.extensions.forecast_status import EXPIRES_SOON_MS
+
+_SAME_STORE: Final = "listener.name.LISTENER.ssl.keystore.location=SAME_PATH"
+_RENEW_CA: Final = "add a new CA to the trust stores of all nodes and clients, and then let it issue new certificates"
+_RENEW_CONTROLLER: Final = "write a new certificate over the key store of its controller listener; it needs no restart"
+
+
+def find(snapshot: Snapshot) -> Iterator[Finding]:
+    yield from _of_addresses(snapshot)
+    yield from _of_other_listeners(snapshot)
+    yield from _of_authorities(snapshot)
+    yield from _of_controllers(snapshot)
+    for each in snapshot.own_certificates:
+        if not each.is_authority:
+            remedy = "put a new certificate where ssl.keystore.location in the file of --command-config points"
+            yield from _check(snapshot, each.expires_ms, "this client", remedy)
+
+
+def _check(snapshot: Snapshot, expires_ms: int, owner: str, remedy: str, subject: str = "") -> Iterator[Finding]:
+    left_ms = expires_ms - snapshot.taken_ms
+    if left_ms < EXPIRES_SOON_MS:
+        when = f"expires in {duration_text(left_ms / 1000)}" if left_ms > 0 else "has expired"
+        yield Finding(
+            "certificate-expires" if left_ms > 0 else "certificate-expired",
+            Severity.WARNING if left_ms > 0 else Severity.CRITICAL,
+            f"the certificate of {owner} {when}",
+            remedy,
+            subject or owner,
+        )
+
+
+def _of_addresses(snapshot: Snapshot) -> Iterator[Finding]:
+    probes = [*snapshot.bootstrap, *(each.probe for each in snapshot.brokers if each.probe is not None)]
+    for address, expires_ms in {Address(each.host, each.port): each.certificate_ends_ms for each in probes}.items():
+        if expires_ms is not None:
+            remedy = (
+                "put a new certificate where ssl.keystore.location of that broker points; then "
+                f"{suggest_command(snapshot, 'config', 'set', 'broker', 'ID', _SAME_STORE)}"
+            )
+            yield from _check(snapshot, expires_ms, str(address), remedy)
+
+
+def _of_other_listeners(snapshot: Snapshot) -> Iterator[Finding]:
+    for broker in snapshot.brokers:
+        probed_ms = None if broker.probe is None else broker.probe.certificate_ends_ms
+        listeners = defaultdict(list)
+        for each in broker.forecast.certificates:
+            if not each.is_authority and each.expires_ms != probed_ms:
+                listeners[each.expires_ms].append(each.listener)
+        for expires_ms, names in listeners.items():
+            remedy = "write a new certificate over the key store of that listener; it needs no restart"
+            yield from _check(snapshot, expires_ms, f"listener {some(names)} of broker {broker.id}", remedy)
+
+
+def _of_authorities(snapshot: Snapshot) -> Iterator[Finding]:
+    stores = {f"broker {each.id}": each.forecast.certificates for each in snapshot.brokers}
+    users = defaultdict(list)
+    for user, certificates in (stores | {"this client": snapshot.own_certificates}).items():
+        for expires_ms in {each.expires_ms for each in certificates if each.is_authority}:
+            users[expires_ms].append(user)
+    for expires_ms, names in sorted(users.items()):
+        yield from _check(snapshot, expires_ms, f"the CA of {some(names)}", _RENEW_CA, f"CA {expires_ms}")
+
+
+def _of_controllers(snapshot: Snapshot) -> Iterator[Finding]:
+    brokers = {each.id for each in snapshot.brokers}
+    for voter in snapshot.quorum.voters if snapshot.quorum else ():
+        if voter.is_certificate_expired:
+            text = f"the certificate of controller {voter.id} has expired, so it cannot take part in the next election"
+            yield Finding("certificate-expired", Severity.CRITICAL, text, _RENEW_CONTROLLER, str(voter.id))
+        elif voter.is_certificate_expiring and voter.id not in brokers:
+            text = f"the certificate of controller {voter.id}, or that of its CA, expires within 30 days"
+            yield Finding("certificate-expires", Severity.WARNING, text, _RENEW_CONTROLLER, str(voter.id))

@@ -1,0 +1,41 @@
+"""Checks for disks that will soon be full."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from admin.diagnosis.finding import Finding, FindingKey, Severity
+from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.snapshot import Broker, Snapshot
+from common.quantities import duration_text
+
+FILLING: Final = "disk-filling"
+SOON_S: Final = 3 * 86_400
+
+
+def find(snapshot: Snapshot) -> Iterator[Finding]:
+    for broker in snapshot.brokers:
+        for path, left_s in broker.forecast.full_in_s.items():
+            if left_s is not None and left_s < SOON_S:
+                yield Finding(
+                    FILLING,
+                    Severity.NOTE,
+                    f"the disk of {path} on broker {broker.id} will be full in {duration_text(round(left_s))}, if it "
+                    "keeps filling as in the last day",
+                    "enlarge the disk, or keep less of a large topic: "
+                    f"{suggest_command(snapshot, 'config', 'set', 'topic', 'TOPIC', 'retention.ms=86400000')}",
+                    _subject(broker, path),
+                )
+
+
+def find_undecided(snapshot: Snapshot) -> Iterator[FindingKey]:
+    """Yields the problems that a broker cannot rule out, because it has restarted within the last day."""
+    for broker in snapshot.brokers:
+        for each in broker.log_dirs:
+            if each.path not in broker.forecast.full_in_s:
+                yield FILLING, _subject(broker, each.path), None
+
+
+def _subject(broker: Broker, path: str) -> str:
+    return f"{broker.id}:{path}"

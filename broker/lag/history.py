@@ -1,0 +1,76 @@
+"""When the end of a partition passed which offset, in bounded memory. Pure."""
+
+from __future__ import annotations
+
+from array import array
+from bisect import bisect_right
+from typing import Final
+
+from protocol.extensions.group_lag import Age
+
+SAMPLES_MAX: Final = 256
+SAMPLES_KEPT: Final = 224
+NO_WAIT: Final = Age(0.0)
+
+
+class EndOffsetHistory:
+    """Has the time at which each end offset was first seen. Dropping a sample can only shorten a reported wait."""
+
+    __slots__ = ("_ends", "_known_from", "_times", "failures", "start")
+
+    def __init__(self) -> None:
+        self._ends = array("q")
+        self._times = array("d")
+        self._known_from = 0
+        """The records before this offset may be older than the first sample says."""
+        self.start = 0
+        """The log start offset."""
+        self.failures = 0
+        """The number of failed samples since the last good one."""
+
+    def __len__(self) -> int:
+        return len(self._ends)
+
+    @property
+    def end(self) -> int | None:
+        """The last stable offset; None without a current sample."""
+        return self._ends[-1] if self._ends and not self.failures else None
+
+    def add(self, end: int, now_s: float) -> None:
+        self.failures = 0
+        self._known_from = min(self._known_from, end) if self._ends else end
+        seen_s = now_s
+        while self._ends and self._ends[-1] >= end:  # Nothing was appended, or the log was truncated.
+            self._ends.pop()
+            seen_s = self._times.pop()
+        self._ends.append(end)
+        self._times.append(seen_s)
+        if len(self._ends) > SAMPLES_MAX:
+            self._downsample(now_s)
+
+    def measure_wait(self, offset: int, now_s: float) -> Age:
+        """Returns how long the record at the offset has been readable."""
+        index = bisect_right(self._ends, offset)
+        return NO_WAIT if index == len(self._ends) else Age(now_s - self._times[index], offset < self._known_from)
+
+    def forget_before(self, offset: int) -> None:
+        """Drops the samples of records that all groups have read."""
+        if (count := bisect_right(self._ends, offset) - 1) > 0:
+            del self._ends[:count], self._times[:count]
+            self._known_from = self._ends[0]
+
+    def _downsample(self, now_s: float) -> None:
+        """Drops the samples whose neighbours are closest for their age, so the error stays a small share of a wait."""
+        times = self._times
+
+        def error(index: int) -> float:
+            return (times[index + 1] - times[index - 1]) / (now_s - times[index - 1] + 1)
+
+        dropped: set[int] = set()
+        for index in sorted(range(2, len(times) - 1), key=error):
+            if index - 1 not in dropped and index + 1 not in dropped:
+                dropped.add(index)
+                if len(times) - len(dropped) == SAMPLES_KEPT:
+                    break
+        for index in sorted(dropped, reverse=True):
+            del self._ends[index], times[index]

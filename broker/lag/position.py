@@ -1,0 +1,143 @@
+"""The progress of one group in one partition, and the summary of a group. Pure."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+import msgspec
+
+from broker.lag.history import EndOffsetHistory
+from protocol.extensions.group_lag import Age, GroupLag, Progress, TimeLag
+
+# These times count sampling intervals.
+KEEPING_UP_INTERVALS: Final = 4.5
+"""Records may always wait for so long."""
+SEARCH_AFTER_INTERVALS: Final = 2.5
+TREND_INTERVALS: Final = 2.5
+FEW_OFFSETS: Final = 100
+"""A lag up to this may well consist of transaction markers and aborted records."""
+FAILURES_TOLERATED: Final = 3
+_RANKS: Final = {each: rank for rank, each in enumerate(Progress)}
+
+
+class Thresholds(NamedTuple):
+    interval_s: float
+    stuck_s: float
+
+
+class Position(msgspec.Struct, eq=False, gc=False):
+    history: EndOffsetHistory
+    committed: int
+    moved_s: float
+    """When `committed` was first seen."""
+    has_moved: bool = False
+    has_members: bool = False
+    """Whether members subscribe to the topic."""
+    stalled_s: float = 0.0
+    """How long a record has waited since the last move, while there were members and a leader."""
+    last_stall_s: float = 0.0
+    """The same before the last move, which shows how rarely the group commits."""
+    wait_after_move: Age | None = None
+    trend_s: float = -math.inf
+    trend_lag: int | None = None
+    """The lag in records at `trend_s`."""
+    trend: Progress = Progress.UNKNOWN
+    skipped_to: int = 0
+    """Nothing is readable from the committed offset to this one."""
+    is_readable: bool = False
+    """Whether the last search has found a record."""
+    searched_s: float = -math.inf
+    failed_searches: int = 0
+
+    @property
+    def next_offset(self) -> int:
+        """The first unread offset that may have a record."""
+        return max(self.committed, self.skipped_to, self.history.start)
+
+    @property
+    def is_unmeasured(self) -> bool:
+        return self.has_members and max(self.history.failures, self.failed_searches) > FAILURES_TOLERATED
+
+    def sample(self, committed: int, now_s: float, thresholds: Thresholds) -> None:
+        """Is called once per interval, after the history has its sample."""
+        end = self.history.end
+        if committed != self.committed:
+            self.move(committed, now_s)
+        elif end is not None:
+            self.skipped_to = min(self.skipped_to, end)
+            waited_s = self.history.measure_wait(self.next_offset, now_s).seconds
+            stalled_s = self.stalled_s + thresholds.interval_s * self.has_members
+            self.stalled_s = min(stalled_s, waited_s, now_s - self.moved_s)
+            return
+        # The lag is compared just after commits, because it always grows between them.
+        if end is not None and now_s - self.trend_s > TREND_INTERVALS * thresholds.interval_s:
+            lag = end - committed
+            if self.trend_lag is not None:
+                self.trend = Progress.CATCHING_UP if lag < self.trend_lag else Progress.FALLING_BEHIND
+            self.trend_s = now_s
+            self.trend_lag = lag
+
+    def move(self, committed: int, now_s: float) -> None:
+        self.committed = committed
+        self.moved_s = now_s
+        self.has_moved = True
+        self.last_stall_s = self.stalled_s
+        self.stalled_s = 0.0
+        self.skipped_to = 0
+        self.is_readable = False
+        self.failed_searches = 0
+        self.wait_after_move = self.history.measure_wait(self.next_offset, now_s)
+
+    def needs_search(self, now_s: float, thresholds: Thresholds) -> bool:
+        """Whether to look for a readable record. That costs a read, so it is done only where it matters."""
+        end = self.history.end
+        if end is None or self.next_offset >= end:
+            return False
+        if self.is_readable:  # Compaction or retention may remove the record.
+            return self.has_members and now_s - self.searched_s > thresholds.stuck_s / 2
+        waited_s = min(self.history.measure_wait(self.next_offset, now_s).seconds, now_s - self.moved_s)
+        is_doubtful = (
+            end - self.next_offset <= FEW_OFFSETS and waited_s > SEARCH_AFTER_INTERVALS * thresholds.interval_s
+        )
+        return is_doubtful or self.stalled_s > thresholds.stuck_s / 2
+
+    def record_search(self, result: tuple[int, bool] | None, now_s: float) -> None:
+        """Takes the offset that a search has reached and whether a record is there, or None if it has failed."""
+        self.searched_s = now_s
+        self.failed_searches = 0 if result else self.failed_searches + 1
+        if result:
+            self.skipped_to, self.is_readable = result
+
+    def judge(self, waited: Age | None, thresholds: Thresholds) -> Progress:
+        if not self.has_members:
+            return Progress.NO_MEMBERS
+        if waited is None:
+            return Progress.UNKNOWN
+        stalled_s = min(self.stalled_s, waited.seconds)
+        if stalled_s >= thresholds.stuck_s:
+            return Progress.STUCK if self.is_readable else Progress.UNKNOWN
+        tolerated_s = KEEPING_UP_INTERVALS * thresholds.interval_s
+        if stalled_s > max(tolerated_s, 2 * self.last_stall_s):
+            return Progress.FALLING_BEHIND
+        # A group that commits rarely keeps up if its last commit came close to the end.
+        awaits_commit = waited.seconds <= stalled_s + 2 * tolerated_s
+        for each in (waited, self.wait_after_move if awaits_commit else None):
+            if each is not None and each.seconds <= tolerated_s and not each.is_lower_bound:
+                return Progress.KEEPING_UP
+        return self.trend
+
+
+def summarize(group: str, partitions: Mapping[str, TimeLag]) -> GroupLag:
+    """Offsets in topics that the members no longer read do not count."""
+    read = {name: each for name, each in partitions.items() if each.progress is not Progress.NO_MEMBERS} or partitions
+    progress = max((each.progress for each in read.values()), key=_RANKS.__getitem__)
+    alike = [name for name, each in read.items() if each.progress is progress]
+    slowest = min(alike, key=lambda name: read[name].moved.seconds)
+    expiring = max(partitions, key=lambda name: partitions[name].retention_used)
+    waits = [each.waited for each in read.values() if each.waited is not None]
+    is_lower_bound = len(waits) < len(read) or any(each.is_lower_bound for each in waits)
+    waited = Age(max(each.seconds for each in waits), is_lower_bound) if waits else None
+    total = TimeLag(progress, waited, read[slowest].moved, partitions[expiring].retention_used)
+    return GroupLag(group=group, total=total, slowest=slowest, expiring=expiring)

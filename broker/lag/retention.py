@@ -1,0 +1,45 @@
+"""How close unread records are to their deletion."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from broker.metadata.image import MetadataImage
+from broker.replication.replica_manager import ReplicaManager
+from broker.replication.topic_settings import effective_overrides, topic_settings
+from config.dynamic import ConfigLayers
+from protocol.ids import TopicPartition
+
+if TYPE_CHECKING:
+    from storage.log_config import LogConfig
+
+
+class RetentionUsage:
+    """Caches the topics' settings, and so serves only one report."""
+
+    def __init__(self, replicas: ReplicaManager, layers: ConfigLayers, image: MetadataImage) -> None:
+        self._replicas = replicas
+        self._layers = layers
+        self._image = image
+        self._configs: dict[frozenset[tuple[str, str]], LogConfig] = {}
+
+    def measure(self, partition: TopicPartition, offset: int, waited_s: float) -> float:
+        """Returns the larger share of retention.ms and retention.bytes. The latter needs a replica on this broker."""
+        replica = self._replicas.find(*partition)
+        config = self._resolve(partition.topic) if replica is None else replica.log.config
+        if not config.deletes_old_segments:
+            return 0.0
+        used = waited_s * 1000 / config.retention_ms if config.retention_ms > 0 else 0.0
+        if replica is not None and config.retention_bytes > 0:
+            log = replica.log
+            if offset < log.segments[-1].base_offset:  # The active segment is not deleted for its size.
+                record_bytes = log.size_bytes / max(1, log.log_end_offset - log.segments[0].base_offset)
+                used = max(used, (log.log_end_offset - offset) * record_bytes / config.retention_bytes)
+        return used
+
+    def _resolve(self, topic: str) -> LogConfig:
+        overrides = effective_overrides(topic, self._image.configs.of_topic(topic))
+        key = frozenset(overrides.items())
+        if key not in self._configs:
+            self._configs[key] = topic_settings(self._layers, overrides).log_config
+        return self._configs[key]

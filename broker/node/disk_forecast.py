@@ -1,0 +1,36 @@
+"""Predicts when a disk is full, by a least squares line through a day of its free space. Pure.
+
+Less than a day says nothing, because disks fill by day and retention frees them at night.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import Final
+
+WINDOW_S: Final = 86_400.0
+STEP_S: Final = 300.0
+
+
+class DiskForecast:
+    def __init__(self) -> None:
+        self._samples: deque[tuple[float, int]] = deque()
+
+    @property
+    def has_history(self) -> bool:
+        return len(self._samples) > WINDOW_S / STEP_S / 2 and self._samples[-1][0] - self._samples[0][0] >= WINDOW_S
+
+    def add(self, now_s: float, free_bytes: int) -> None:
+        """Takes a sample every STEP_S."""
+        self._samples.append((now_s, free_bytes))
+        while len(self._samples) > 1 and now_s - self._samples[1][0] >= WINDOW_S:
+            self._samples.popleft()
+
+    def predict_full_in_s(self) -> float | None:
+        """Returns None if the line does not fall. It needs `has_history`."""
+        from statistics import linear_regression  # Only a node that has run for a day needs it.
+
+        now_s, free_bytes = self._samples[-1]
+        line = linear_regression([at_s - now_s for at_s, _ in self._samples], [free for _, free in self._samples])
+        # Space that was just freed counts at once, although it has hardly moved the line.
+        return max(line.intercept, free_bytes) / -line.slope if line.slope < 0 else None

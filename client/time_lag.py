@@ -1,0 +1,44 @@
+"""Asks coordinators for the lag of groups in time, and formats it. Apache Kafka reports none."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from client.client import Client
+from client.errors import ClientError, UnsupportedApiError, check
+from client.groups import Group
+from common.quantities import duration_text
+from protocol.errors import DecodeError
+from protocol.extensions.group_lag import Age, GroupLag, LagQuery
+from protocol.extensions.tags import Tag, decode_tag, encode_tag
+from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
+
+STATES_VERSION: Final = 4
+
+
+def ask_time_lags(client: Client, broker: int, group: str | None = None) -> list[GroupLag]:
+    """Returns all groups of a broker, or one with its partitions. Nothing is retried."""
+    request = ListGroupsRequest(states_filter=["Dead"])  # The list itself is not needed.
+    encode_tag(request, Tag.GROUP_LAG, LagQuery(group))
+    try:
+        response = client.ask(request, ListGroupsResponse, broker, oldest=STATES_VERSION)
+        if group is None:
+            check(response.error_code)
+        return decode_tag(response, Tag.GROUP_LAG, list[GroupLag]) or []
+    except UnsupportedApiError:
+        return []
+    except DecodeError as error:
+        raise ClientError(f"broker {broker} reports an invalid lag: {error}") from None
+
+
+def describe_time_lag(client: Client, group: Group) -> GroupLag | None:
+    """Returns None if it is unknown, so that a display can still show the offsets."""
+    try:
+        return next(iter(ask_time_lags(client, group.coordinator.id, group.id)), None)
+    except ClientError as error:
+        client.warn(f"the lag in time is unknown: {error}")
+        return None
+
+
+def age_text(age: Age) -> str:
+    return f"{'at least ' * age.is_lower_bound}{duration_text(int(age.seconds))}"

@@ -1,0 +1,56 @@
+"""When the certificates of a key store and a trust store expire."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from functools import lru_cache
+from typing import NamedTuple
+
+from credentials.certificates import Certificate, read_pem
+from credentials.stores import Stores
+
+
+class Expiry(NamedTuple):
+    is_authority: bool
+    expires_ms: int
+
+
+def find_expiries(stores: Stores) -> tuple[Expiry, ...]:
+    """Returns the expiry of the key's certificate, and the first one among the CAs that it depends on.
+
+    A trust store often has expired CAs that nobody uses, or a CA beside its renewal. So only the issuers of the key's
+    certificate count, each by its newest certificate, and the moment at which nothing is trusted any more.
+    """
+    return _find_expiries(tuple(stores.key.certificates if stores.key else ()), tuple(stores.trusted or ()))
+
+
+@lru_cache(maxsize=16)
+def _find_expiries(chain: tuple[str, ...], trusted: tuple[str, ...]) -> tuple[Expiry, ...]:
+    anchors = sorted(_parse(trusted), key=_expires_ms)
+    anchor_names = {each.subject for each in anchors}
+    by_subject = {each.subject: each for each in (*_parse(chain[1:]), *anchors)}
+    authorities = anchors[-1:]
+    found = []
+    for own in _parse(chain[:1]):
+        found.append(Expiry(False, _expires_ms(own)))
+        link = own
+        while link.subject not in anchor_names and link.issuer in by_subject:
+            link = by_subject.pop(link.issuer)
+            authorities.append(link)
+        authorities = [each for each in authorities if each != own]
+    if authorities:
+        found.append(Expiry(True, min(map(_expires_ms, authorities))))
+    return tuple(found)
+
+
+def _parse(texts: Iterable[str]) -> Iterator[Certificate]:
+    for text in texts:
+        with suppress(ValueError):  # Public bundles have old certificates with irregular fields.
+            certificate = read_pem(text)
+            _expires_ms(certificate)
+            yield certificate
+
+
+def _expires_ms(certificate: Certificate) -> int:
+    return round(certificate.expires.timestamp() * 1000)

@@ -1,0 +1,118 @@
+"""Lag in time with real consumers, on coordinators that lead the partitions and on others."""
+
+import json
+from contextlib import ExitStack, closing
+
+import pytest
+from confluent_kafka import Consumer, Producer, TopicPartition
+
+from client.time_lag import ask_time_lags
+from commands.clusters.main import main
+from commands.connecting.connection import open_client
+from tests.support.cluster import BROKER, COMBINED, Cluster, running_cluster
+from tests.support.waiting import poll, wait_until
+
+PROPERTIES = {
+    "barnabas.lag.sample.interval.ms": "100",
+    "barnabas.lag.stuck.ms": "1000",
+    "offsets.topic.replication.factor": "1",
+    "log.initial.task.delay.ms": "3600000",  # Retention must not delete the unread records.
+    "transaction.state.log.num.partitions": "1",
+    "transaction.state.log.replication.factor": "1",
+    "transaction.state.log.min.isr": "1",
+}
+pytestmark = pytest.mark.xdist_group("time-lag")
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    with running_cluster(Cluster(tmp_path_factory.mktemp("lag"), (COMBINED, BROKER), PROPERTIES)) as running:
+        yield running
+        assert not any("Traceback" in node.log_text() for node in running.brokers)
+
+
+@pytest.fixture
+def run(cluster, capsys):
+    def run_command(line):
+        code = main([*line.split(), "-b", cluster.bootstrap])
+        output = capsys.readouterr().out
+        assert code == 0, output
+        return output
+
+    return run_command
+
+
+@pytest.fixture
+def join(cluster):
+    """Starts a member that commits an offset in both partitions of the topic that has its group's name."""
+
+    def join_group(name, offset):
+        consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": name, "enable.auto.commit": False})
+        stack.enter_context(closing(consumer)).subscribe([name])
+        wait_until(lambda: (consumer.poll(0), len(consumer.assignment()) == 2)[1])
+        commit(consumer, name, offset)
+        return consumer
+
+    with ExitStack() as stack:
+        yield join_group
+
+
+def commit(consumer, topic, offset):
+    consumer.commit(offsets=[TopicPartition(topic, number, offset) for number in (0, 1)], asynchronous=False)
+
+
+def write(producer, topic, count=1, size=1, **options):
+    for number in (0, 1) * count:
+        producer.produce(topic, bytes(size), partition=number, **options)
+    assert producer.flush(60) == 0
+
+
+def await_progress(cluster, group, wanted, unmoved_s=0):
+    def is_done(lags):
+        partitions = [each for lag in lags for each in lag.partitions.values()]
+        return [each.progress for each in partitions] == [wanted] * 2 and lags[0].total.moved.seconds >= unmoved_s
+
+    with open_client(cluster.bootstrap) as client:
+        [lag] = poll(lambda: ask_time_lags(client, 1, group) + ask_time_lags(client, 2, group), is_done, pause_s=0.1)
+    return lag.total
+
+
+def test_markers_aborted_and_deleted_records_and_open_transactions_are_not_unread(cluster, run, join):
+    run("topic create ledger -p 2")
+    producer = Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "writer"})
+    producer.init_transactions(60)
+    for end, count in ((producer.commit_transaction, 1), (producer.abort_transaction, 300), (lambda: None, 1)):
+        producer.begin_transaction()
+        write(producer, "ledger", count, 1000)
+        end()
+    join("ledger", 1)
+    assert await_progress(cluster, "ledger", "keeping up", unmoved_s=1.5).waited.seconds == 0
+    producer.commit_transaction()
+    await_progress(cluster, "ledger", "stuck")
+    run("topic trim ledger --before 304 -y")
+    await_progress(cluster, "ledger", "keeping up")
+
+
+def test_a_stuck_group_in_every_command(cluster, run, join):
+    run("topic create orders -p 2")
+    consumer = join("orders", 0)
+    await_progress(cluster, "orders", "keeping up")
+    write(Producer({"bootstrap.servers": cluster.bootstrap}), "orders", timestamp=1_000_000)
+    await_progress(cluster, "orders", "stuck")
+    described = json.loads(run("group describe orders"))
+    for row in (json.loads(run("group list orders")), described, *described["partitions"]):
+        assert (row["progress"], row["waited_is_lower_bound"], row["moved_is_lower_bound"]) == ("stuck", False, True)
+        assert 1000 <= row["waited_ms"] < 3_600_000  # The record's timestamp is decades old.
+    for line in ("group list", "group describe orders", "explain group orders"):
+        assert "stuck" in run(f"{line} --table")
+    assert "its oldest unread record has waited" in run("explain group orders --table")
+    doctor = "doctor --ignore internal-topic-replicas --ignore disk-*"
+    assert '"kind": "group-stuck", "severity": "note"' in run(doctor)
+    assert "group-near-retention" not in run(doctor)
+    run("config set topic orders retention.ms=1000")
+    wait_until(lambda: '"kind": "group-near-retention", "severity": "note"' in run(doctor))
+    assert "group orders" not in run(f"{doctor} --ignore group:orders")
+    commit(consumer, "orders", 1)
+    assert not await_progress(cluster, "orders", "keeping up").moved.is_lower_bound
+    consumer.close()
+    await_progress(cluster, "orders", "no members")
