@@ -8,8 +8,9 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 from functools import partial
-from typing import Final, TypeVar
+from typing import TYPE_CHECKING, Final, TypeVar
 
 from client.client import Client
 from client.coordinators import offline_coordinators
@@ -19,6 +20,9 @@ from client.offsets import Offset, leaders, offsets_from
 from common.listing import some_of
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
 from protocol.ids import TopicPartition
+
+if TYPE_CHECKING:
+    from protocol.extensions.group_lag import GroupLag
 
 T = TypeVar("T")
 
@@ -77,6 +81,18 @@ class PartialReader:
         if missing := self._repeat(attempt):
             self._warn(f"the groups of {some_of(missing)} are not available")
         return [found[group] for group in sorted(found)]
+
+    def time_lags(self) -> dict[str, GroupLag]:
+        """Returns the lag in time of the groups whose coordinators report it now."""
+        from client.time_lag import ask_time_lags
+
+        found: dict[str, GroupLag] = {}
+        for broker in self._client.retry(self._client.view).nodes:
+            with suppress(RefusedError):  # It is loading its groups.
+                found.update(
+                    (each.group, each) for each in self._ask(broker, partial(ask_time_lags, self._client)) or ()
+                )
+        return found
 
     def _repeat(self, attempt: Callable[[], list[str]]) -> list[str]:
         """`attempt` returns what is still missing."""

@@ -20,8 +20,10 @@ from client.groups import CLASSIC, SHARE, STREAMS, Group, Listing, Member, delet
 from client.name_matching import UnknownNameError, is_pattern, match_names
 from client.offsets import Offsets, within_log
 from client.partial_reader import PartialReader
+from client.time_lag import describe_time_lag
 from commands.clusters.arguments import add_action, add_actions, client_of, output_format, wanted_states
 from commands.clusters.attempts import Attempts
+from commands.clusters.group_progress import PROGRESS_COLUMNS, progress_fields
 from commands.clusters.partitions import partitions_in
 from commands.offset_file import offsets_for, read_offsets
 from commands.terminal.questions import confirm, describe_names
@@ -116,12 +118,13 @@ def _run_list(options: argparse.Namespace) -> int:
     with client_of(options) as client:
         reader = PartialReader(client)
         groups = _find_groups(client, options.names, reader, with_others=options.all)
+        lags = reader.time_lags()
     rows = (
-        {"group": name, "state": group.state, "type": group.type}
+        {"group": name, "state": group.state, "type": group.type, **progress_fields(lags.get(name))}
         for name, group in groups.items()
         if (not wanted or group.state.lower() in wanted) and (not options.type or group.type in options.type)
     )
-    show(rows, (Column("group"), Column("state"), Column("type")), output_format(options))
+    show(rows, (Column("group"), Column("state"), Column("type"), *PROGRESS_COLUMNS), output_format(options))
     return OK if reader.is_complete else FAILED
 
 
@@ -141,14 +144,14 @@ _TYPE = Column("type")
 _MEMBER = (Column("member"), Column("instance"), Column("client"), Column("host"))
 _COUNT = Column("partitions", is_number=True)
 _LAG = (Column("topic"), *(Column(key, is_number=True) for key in ("partition", "offset", "end_offset", "lag")))
-_PARTITIONS = (*_LAG, Column("member"))
+_PARTITIONS = (*_LAG, Column("member"), *PROGRESS_COLUMNS)
 _TASKS = ("active", "standby", "warmup")
 _TABLES: Mapping[object, tuple[Sequence[Column], Sequence[Column], Sequence[Column]]] = {
-    None: (_FACTS, (*_MEMBER, Column("protocol"), _COUNT), _PARTITIONS),
+    None: ((*_FACTS, *PROGRESS_COLUMNS), (*_MEMBER, Column("protocol"), _COUNT), _PARTITIONS),
     CLASSIC: ((*_GROUP, _TYPE, Column("protocol")), _MEMBER, ()),
     SHARE: ((*_FACTS, _TYPE), (_MEMBER[0], *_MEMBER[2:], _COUNT), (*_LAG, Column("members", is_number=True))),
     STREAMS: (
-        (*_FACTS, _TYPE, Column("topology_epoch"), Column("missing_topics")),
+        (*_FACTS, _TYPE, Column("topology_epoch"), Column("missing_topics"), *PROGRESS_COLUMNS),
         (*_MEMBER, *(Column(f"{role}_tasks") for role in _TASKS)),
         _PARTITIONS,
     ),
@@ -181,6 +184,7 @@ def _group_row(client: Client, name: str, reader: PartialReader) -> Row:
     if group is None:
         raise UnknownNameError(f"There is no group {name} any more")
     reach = describe_full_lag(client, group, reader)
+    time_lag = describe_time_lag(client, group)
     return {
         "group": name,
         "state": group.state,
@@ -188,6 +192,7 @@ def _group_row(client: Client, name: str, reader: PartialReader) -> Row:
         "coordinator": f"{group.coordinator.id} ({group.coordinator.address})",
         "lag": sum(each.lag or 0 for each in reach),
         "lag_is_whole": all(each.lag is not None for each in reach),
+        **progress_fields(time_lag),
         **_type_fields(group),
         "members": [_member_row(member) for member in group.members],
         "partitions": [
@@ -197,7 +202,11 @@ def _group_row(client: Client, name: str, reader: PartialReader) -> Row:
                 "end_offset": each.end,
                 "lag": each.lag,
                 "member": None if each.member is None else each.member.id,
-                **({"members": len(each.sharers)} if group.type == SHARE else {}),
+                **(
+                    {"members": len(each.sharers)}
+                    if group.type == SHARE
+                    else progress_fields(time_lag, str(each.partition))
+                ),
             }
             for each in sorted(reach, key=lambda each: each.partition)
         ],

@@ -10,6 +10,7 @@ from typing import NamedTuple
 from admin.diagnosis.rates import OffsetSample, Rates
 from admin.diagnosis.snapshot import Snapshot, Topic
 from gateway.console.history import Point
+from protocol.extensions.group_lag import TimeLag
 from protocol.ids import TopicPartition
 
 
@@ -41,6 +42,7 @@ class ClusterView:
     """False for the first poll, because a rate needs two."""
     remote_sizes: Mapping[TopicPartition, int] = field(default_factory=dict)
     """The bytes of each tiered partition in remote storage."""
+    time_lags: Mapping[str, TimeLag] = field(default_factory=dict)
 
     @cached_property
     def topics(self) -> Mapping[str, Topic]:

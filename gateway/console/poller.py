@@ -9,6 +9,7 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from typing import Final
 
 from admin.diagnosis.collector import led_partitions
@@ -20,8 +21,10 @@ from client.errors import ClientError, UnreachableError
 from client.log_dirs import leader_sizes
 from client.offsets import EARLIEST, offsets_from
 from client.tiered_storage import tiered_partitions
+from client.time_lag import ask_time_lags
 from gateway.console.cluster_view import ClusterView
 from gateway.console.history import Point, append_sample
+from protocol.extensions.group_lag import TimeLag
 from protocol.ids import TopicPartition
 from protocol.internal_topics import COORDINATOR_TOPICS, REMOTE_LOG_METADATA_TOPIC
 
@@ -113,6 +116,7 @@ class _Sampler:
         self._starts: dict[TopicPartition, int] = {}
         self._sizes: dict[TopicPartition, int] = {}
         self._remote_sizes: dict[TopicPartition, int] = {}
+        self._time_lags: dict[str, TimeLag] = {}
         self._topics: list[Topic] | None = None
         self.points = points
 
@@ -122,6 +126,7 @@ class _Sampler:
         # Sizes are refreshed with the metadata. In a small cluster they are cheap, and users expect them to move.
         if snapshot.topics is not self._topics or len(sample.ends) <= FEW_PARTITIONS:
             self._fetch_log_sizes(snapshot, sample)
+            self._fetch_time_lags(snapshot, sample)
         self._topics = snapshot.topics
         found = rates(self._before, sample, snapshot.topics, COORDINATOR_TOPICS)
         has_rates = self._before is not None
@@ -137,7 +142,16 @@ class _Sampler:
             brokers=snapshot.brokers,
             topics=snapshot.topics,
         )
-        return ClusterView(kept, sample, found, self._starts, self._sizes, self.points, has_rates, self._remote_sizes)
+        return ClusterView(
+            kept, sample, found, self._starts, self._sizes, self.points, has_rates, self._remote_sizes, self._time_lags
+        )
+
+    def _fetch_time_lags(self, snapshot: Snapshot, sample: OffsetSample) -> None:
+        self._time_lags = {}
+        for broker in snapshot.brokers:
+            if sample.states and broker.id not in sample.silent:
+                with suppress(ClientError):  # The list shows them as missing.
+                    self._time_lags |= {each.group: each.total for each in ask_time_lags(self._client, broker.id)}
 
     def _fetch_log_sizes(self, snapshot: Snapshot, sample: OffsetSample) -> None:
         starts: dict[TopicPartition, int] = {}

@@ -22,8 +22,10 @@ from client.errors import ClientError, RefusedError
 from client.groups import CLASSIC, SHARE, STREAMS, Group, committed
 from client.lag import PartitionLag, describe_full_lag
 from client.offsets import LATEST, READ_COMMITTED, leaders, offsets_from
+from client.time_lag import age_text, describe_time_lag
 from common.quantities import duration_text, pluralize
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, partition_for
+from protocol.extensions.group_lag import Progress, TimeLag
 from protocol.ids import TopicPartition
 
 RECORDS: Final = 100_000
@@ -44,6 +46,8 @@ class Lag(msgspec.Struct, kw_only=True):
     """Whether the unread records are in an open transaction."""
     has_moved: bool = False
     """Whether the committed offset moved between two samples."""
+    time: TimeLag | UnsetType = UNSET
+    """Only a Barnabas coordinator reports it."""
 
 
 class Uncommitted(msgspec.Struct, kw_only=True):
@@ -76,6 +80,7 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     """The rebalance reason, which only a Barnabas coordinator reports."""
     lags: list[Lag] = []
     uncommitted: list[Uncommitted] = []
+    time: TimeLag | UnsetType = UNSET
     past_end: list[str] | UnsetType = UNSET
     """The partitions whose committed offset is greater than the end of their log."""
     type: str | UnsetType = UNSET
@@ -129,6 +134,10 @@ def collect_facts(client: Client, name: str, asked_ms: int, pages: NodePages) ->
         facts.uncommitted = _uncommitted(lags)
         facts.past_end = [str(each.partition) for each in lags if (each.lag or 0) < 0] or UNSET
         facts.lags = _lags(client, group)
+        if (time_lag := describe_time_lag(client, group)) is not None:
+            facts.time = time_lag.total
+            for each in facts.lags:
+                each.time = time_lag.partitions.get(each.partition, UNSET)
     return facts
 
 
@@ -268,8 +277,9 @@ def _why_behind(facts: GroupFacts) -> Iterator[str]:
     if facts.lags:
         total = sum(each.records for each in facts.lags)
         yield f"It is {pluralize(total, 'record')} behind, in {pluralize(len(facts.lags), 'partition')}."
-    for lag in facts.lags[:LAGGING_NAMED]:
-        yield f"{lag.partition}: {pluralize(lag.records, 'record')}; {_why(lag, facts)}."
+    stuck_first = sorted(facts.lags, key=lambda each: each.time is UNSET or each.time.progress is not Progress.STUCK)
+    for lag in stuck_first[:LAGGING_NAMED]:
+        yield f"{lag.partition}: {pluralize(lag.records, 'record')}; {_why(lag, facts)}{_describe_times(lag.time)}."
     if facts.uncommitted:
         records = sum(each.records for each in facts.uncommitted)
         yield (
@@ -278,6 +288,13 @@ def _why_behind(facts: GroupFacts) -> Iterator[str]:
             f"{some([each.partition for each in facts.uncommitted])}. Its lag there is not known, because "
             "auto.offset.reset of its consumers decides where it begins."
         )
+
+
+def _describe_times(lag: TimeLag | UnsetType) -> str:
+    if lag is UNSET or lag.waited is None:
+        return ""
+    waited = age_text(lag.waited)
+    return f"; its oldest unread record has waited {waited}, and the offset last moved {age_text(lag.moved)} ago"
 
 
 def _why(lag: Lag, facts: GroupFacts) -> str:
@@ -292,8 +309,12 @@ def _why(lag: Lag, facts: GroupFacts) -> str:
         )
     if lag.reader is None:
         return "no member reads it" if facts.members else "no consumer reads it, because the group has no members"
+    if lag.is_held_back and not lag.has_moved:
+        return f"all of them lie behind an open transaction (`{explain}`)"
+    if lag.time is not UNSET and lag.time.progress not in (Progress.UNKNOWN, Progress.NO_MEMBERS):
+        return f"{lag.reader} has it, and is {lag.time.progress}"
     if lag.has_moved:
         return f"{lag.reader} reads it, and its position moves"
-    if lag.is_held_back:
-        return f"all of them lie behind an open transaction (`{explain}`)"
+    if lag.time is not UNSET and lag.time.waited is not None:
+        return f"{lag.reader} has it"
     return f"{lag.reader} has it, and has committed nothing for a second: it is busy, stuck, or commits rarely"

@@ -29,8 +29,11 @@ from broker.web.metrics.table import METRICS
 from client.addresses import parse_addresses
 from client.client import Client
 from client.offsets import leaders
+from commands.clusters.main import main
+from tests.support.certificates import Authority
 from tests.support.metrics_page import scrape
 from tests.support.node import ROOT, BarnabasNode, running_node
+from tests.support.ports import free_ports
 from tests.support.prometheus import Prometheus, prometheus_of, promtool
 from tests.support.queues import PATIENT, holding, new_queue
 from tests.support.waiting import wait_until
@@ -208,6 +211,11 @@ def watched(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Promethe
     stores = {f"barnabas.{name}.url": tmp_path_factory.mktemp(name).as_uri() for name in ("backup", "tiered")}
     (directory / "cluster.yaml").write_text("{}")
     settings = {"log.flush.interval.messages": "20", "barnabas.apply.file": str(directory / "cluster.yaml")}
+    port, secure_port = free_ports(2)
+    settings |= Authority().identity() | {
+        "listeners": f"PLAINTEXT://127.0.0.1:{port},SSL://127.0.0.1:{secure_port},CONTROLLER://127.0.0.1:0",
+        "barnabas.lag.sample.interval.ms": "500",
+    }
     with (
         running_node(directory / "node", {**settings, **PATIENT, **stores}) as node,
         Client(parse_addresses(node.bootstrap)) as client,
@@ -217,6 +225,7 @@ def watched(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[Promethe
         wait_until(lambda: leaders(client, TOPICS[:1]))
         new_queue(client, "workers", TOPICS[0])
         holding(client, "workers", TOPICS[0], 1)
+        assert main(["cluster", "scrub", "-b", node.bootstrap]) == 0
         yield prometheus, node
 
 
@@ -285,6 +294,8 @@ def test_alerts_are_silent_on_a_healthy_node_and_query_existing_metrics(
     for rule in rules:
         names = set(re.findall(r"\b(?:kafka|barnabas|process)_\w+|\bup\b", rule["query"]))
         assert names, rule["query"]
+        # The forecast is NaN in a node's first day.
+        names = {f"count({name})" if name.endswith("_full_in_seconds") else name for name in names}
         assert [name for name in names if not answered(prometheus, name)] == [], rule["query"]
 
 
