@@ -42,9 +42,10 @@ PROPERTIES: Final = {
     "share.coordinator.state.topic.num.partitions": "3",
     "share.coordinator.state.topic.replication.factor": "1",
     "share.coordinator.state.topic.min.isr": "1",
-    # A row writes gigabytes, which must be gone before the next row.
+    # A row writes gigabytes, which must be gone before the next row. Kafka polls at the delete delay, so 0 would
+    # cost it CPU time.
     "log.initial.task.delay.ms": "1000",
-    "log.segment.delete.delay.ms": "0",
+    "log.segment.delete.delay.ms": "1000",
 }
 
 

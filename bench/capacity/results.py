@@ -143,7 +143,7 @@ def _readme_line(results: Results) -> str:
         ratios = " and ".join(f"{each.ratio:.2f} on {name.partition(': ')[2]}" for name, each in replicated.items())
         return (
             f"Relative to {kafka_title(replicated)}, the CPU time of a write to three replicas is "
-            f"[{ratios}](docs/performance.md#capacity-per-core) ({_python(replicated)})."
+            f"[{ratios}](docs/performance.md#capacity-per-core) (16 KB batches, without TLS; {_python(replicated)})."
         )
     return (
         f"On one core, a request takes [{_mean(warm.values())} times the CPU time]"
