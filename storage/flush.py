@@ -88,11 +88,18 @@ class FlushJob:
         with self._writing_epochs:
             self._leader_epochs = None
 
-    def run(self) -> None:
+    def run(self, synced_parents: set[str] | None = None) -> None:
         """Syncs everything. Raises StorageError if anything could not be synced, and TransientStorageError if a file
-        that is written whole found no space."""
+        that is written whole found no space.
+
+        Jobs that were all made before the first of them runs can share `synced_parents`, and with it one sync of
+        their log directory."""
+        synced_parents = set() if synced_parents is None else synced_parents
         try:
             self._run()
+            if self._sync_parent and self._log_dir not in synced_parents:
+                self._files.sync_dir(self._log_dir)
+                synced_parents.add(self._log_dir)
         except OSError as e:
             # This applies to a full disk too: data that a sync could not write may be lost.
             raise StorageError(self._log_dir, f"syncing {self._directory}: {e}") from e
@@ -118,8 +125,6 @@ class FlushJob:
             _unless_gone(files.sync_file, path)
         if self._sync_directory:
             _unless_gone(files.sync_dir, self._directory)
-        if self._sync_parent:
-            files.sync_dir(self._log_dir)
 
     def _seal(self, segment: Segment) -> None:
         with self._writing:

@@ -40,6 +40,9 @@ class LoopExecutor:
         self._begin()
         return future
 
+    def run_together(self, calls):
+        return self.run(lambda: [call() for call in calls])
+
     def lane(self, name: str, threads: int = 1) -> Executor:
         lane = self._lanes.get(name)
         if lane is None:

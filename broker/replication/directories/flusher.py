@@ -1,8 +1,9 @@
 """Flushes logs to disk off the event loop, in rounds for each log directory.
 
 A round takes all logs that wait, and hands them to the directory's thread at once. Requests that arrive meanwhile are
-covered by the next round (group commit). If syncs are slow, a round spreads over several threads, so that the disk can
-combine them. A slow directory delays only its own logs. A failed sync is never retried: the directory goes offline.
+covered by the next round (group commit). If syncs are slow, a round spreads over several threads and the next round
+does not wait for it, so that the disk can combine the syncs. A log is in one round at a time. A slow directory delays
+only its own logs. A failed sync is never retried: the directory goes offline.
 """
 
 from __future__ import annotations
@@ -26,6 +27,8 @@ DISK_FULL_RETRY_S: Final = 1.0
 SYNC_THREADS: Final = 16
 THREAD_SHARE_S: Final = 0.002
 """A round gets one thread for each such time that its syncs would take one after another."""
+SLOW_SYNC_S: Final = 0.001
+"""From this duration on, rounds overlap. With faster syncs, smaller rounds would cost more CPU time than they save."""
 
 _Flush = tuple["Replica", FlushJob]
 _Result = tuple[list[Exception | None], float]
@@ -36,11 +39,14 @@ class _DirectoryQueue:
     def __init__(self, path: str) -> None:
         self.path = path
         self.waiting: dict[Replica, int | None] = {}
-        self.is_busy = False
-        """Whether a round is scheduled or running."""
-        self.running_threads = 0
+        self.is_scheduled = False
+        self.running_calls = 0
         self.sync_s = 0.0
         """A moving average of the duration of one sync."""
+
+    @property
+    def is_slow(self) -> bool:
+        return self.sync_s >= SLOW_SYNC_S
 
 
 class Flusher:
@@ -50,7 +56,8 @@ class Flusher:
         self._loop = asyncio.get_running_loop()
         self._queues: dict[str, _DirectoryQueue] = {}
         self._again: set[Replica] = set()
-        """Replicas that are flushed once more when a flush outside the rounds is done."""
+        """Replicas that are flushed once more when their running flush is done."""
+        self._running: set[asyncio.Future[list[_Result]]] = set()
         self.durations = DurationHistogram()
         """How long syncs took, including their wait for the thread."""
 
@@ -59,11 +66,21 @@ class Flusher:
         path = replica.log.log_dir
         queue = self._queues.get(path) or self._queues.setdefault(path, _DirectoryQueue(path))
         queue.waiting[replica] = None if replica in queue.waiting else up_to
-        if not queue.is_busy:
-            queue.is_busy = True
+        self._schedule_round(queue)
+
+    async def finish(self) -> None:
+        """Waits for the running flushes. Linux reports a failed sync only once, so a clean stop must know their
+        results."""
+        while self._running:
+            await asyncio.wait(self._running)
+
+    def _schedule_round(self, queue: _DirectoryQueue) -> None:
+        if not queue.is_scheduled and queue.waiting and queue.running_calls < (SYNC_THREADS if queue.is_slow else 1):
+            queue.is_scheduled = True
             self._loop.call_soon(self._begin_round, queue)
 
     def _begin_round(self, queue: _DirectoryQueue) -> None:
+        queue.is_scheduled = False
         waiting, queue.waiting = queue.waiting, {}
         flushes: list[_Flush] = []
         for replica, up_to in waiting.items():
@@ -78,17 +95,17 @@ class Flusher:
                 self._again.add(replica)
             elif (job := log.flush_begin(up_to)) is not None:
                 flushes.append((replica, job))
-        queue.is_busy = bool(flushes)
-        threads = min(SYNC_THREADS, len(flushes), int(len(flushes) * queue.sync_s / THREAD_SHARE_S))
-        if threads > 1:
-            # Jobs that write files keep their order with the directory's other work.
-            simple = [each for each in flushes if each[1].only_syncs_batches]
-            flushes = [each for each in flushes if not each[1].only_syncs_batches]
-            lane = self._executor.lane(f"{queue.path}:sync", SYNC_THREADS)
-            for first in range(min(threads, len(simple))):
-                self._start(lane, simple[first::threads], queue)
-        if flushes:
-            self._start(self._executor.lane(queue.path), flushes, queue)
+        simple = [each for each in flushes if each[1].only_syncs_batches]
+        writing = [each for each in flushes if not each[1].only_syncs_batches]
+        threads = len(simple) if queue.is_slow else int(len(simple) * queue.sync_s / THREAD_SHARE_S)
+        if threads > 1 or queue.is_slow:
+            for group in _split(simple, threads):
+                self._start(self._executor.lane(f"{queue.path}:sync", SYNC_THREADS), [group], queue)
+        elif simple:
+            self._start(self._executor.lane(queue.path), [simple], queue)
+        if writing:
+            # These keep their order with the directory's other work, which may rename their folders.
+            self._start(self._executor.lane(queue.path), _split(writing, SYNC_THREADS), queue)
 
     def _flush_alone(self, replica: Replica, up_to: int | None) -> None:
         """A busy log in a slow directory is idle only between two writes, so it cannot wait for a round."""
@@ -98,45 +115,52 @@ class Flusher:
         if log.is_flushing:
             self._again.add(replica)
         elif (job := log.flush_begin(up_to)) is not None:
-            self._start(self._executor.lane(log.log_dir), [(replica, job)], None)
+            self._start(self._executor.lane(log.log_dir), [[(replica, job)]], None)
 
-    def _start(self, lane: Executor, flushes: list[_Flush], queue: _DirectoryQueue | None) -> None:
+    def _start(self, lane: Executor, groups: list[list[_Flush]], queue: _DirectoryQueue | None) -> None:
+        """Each group gets a thread."""
         if queue is not None:
-            queue.running_threads += 1
-        on_done = partial(self._on_flushed, flushes, queue, self._clock.monotonic())
-        lane.run(self._run, flushes).add_done_callback(on_done)
+            queue.running_calls += 1
+        synced_parents: set[str] = set()
+        future = lane.run_together([partial(self._run, each, synced_parents) for each in groups])
+        self._running.add(future)
+        future.add_done_callback(partial(self._on_flushed, groups, queue, self._clock.monotonic()))
 
-    def _run(self, flushes: list[_Flush]) -> _Result:
+    def _run(self, flushes: list[_Flush], synced_parents: set[str]) -> _Result:
         started_s = self._clock.monotonic()
         errors: list[Exception | None] = []
         for _, job in flushes:
             try:
-                job.run()
+                job.run(synced_parents)
                 errors.append(None)
             except Exception as error:
                 errors.append(error)
         return errors, (self._clock.monotonic() - started_s) / len(flushes)
 
     def _on_flushed(
-        self, flushes: list[_Flush], queue: _DirectoryQueue | None, started_s: float, future: asyncio.Future[_Result]
+        self,
+        groups: list[list[_Flush]],
+        queue: _DirectoryQueue | None,
+        started_s: float,
+        future: asyncio.Future[list[_Result]],
     ) -> None:
+        self._running.remove(future)
         if future.cancelled():
             return
-        errors, sync_s = future.result()
+        results = future.result()
         if queue is not None:
+            _, sync_s = results[0]
             queue.sync_s += (sync_s - queue.sync_s) / 4
-            queue.running_threads -= 1
-            if not queue.running_threads:
-                queue.is_busy = bool(queue.waiting)
-                if queue.is_busy:
-                    self._loop.call_soon(self._begin_round, queue)
+            queue.running_calls -= 1
+            self._schedule_round(queue)
         duration_s = self._clock.monotonic() - started_s
-        for (replica, job), error in zip(flushes, errors, strict=True):
-            self.durations.add(duration_s)
-            if error is None:
-                replica.when_idle(partial(self._take_back, replica, job))
-            else:
-                self._on_failed(replica, job, error)
+        for flushes, (errors, _) in zip(groups, results, strict=True):
+            for (replica, job), error in zip(flushes, errors, strict=True):
+                self.durations.add(duration_s)
+                if error is None:
+                    replica.when_idle(partial(self._take_back, replica, job))
+                else:
+                    self._on_failed(replica, job, error)
 
     def _on_failed(self, replica: Replica, job: FlushJob, error: Exception) -> None:
         log = replica.log
@@ -159,6 +183,11 @@ class Flusher:
         if replica in self._again:
             self._again.remove(replica)
             self.request(replica)
+
+
+def _split(flushes: list[_Flush], threads: int) -> list[list[_Flush]]:
+    threads = min(threads, SYNC_THREADS, len(flushes))
+    return [flushes[first::threads] for first in range(threads)]
 
 
 async def sync_replicas(replicas: Iterable[Replica], timeout_s: float) -> bool:

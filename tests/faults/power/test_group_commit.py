@@ -11,10 +11,70 @@ from protocol.messages.produce import ProduceRequest, ProduceResponse
 from protocol.native import native
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
+from storage.validation import ValidationRules, prepare_append
 from tests.faults.simulation.power_cluster import DURABLE, PowerCluster
+from tests.support.loop_executor import LoopExecutor
 from tests.support.virtual_cluster import DATA
 
 PARTITIONS = 20
+
+
+async def produce(cluster, partitions=range(PARTITIONS), acks=-1):
+    records = build_batch([Record(0, cluster.clock.wall_ms(), None, b"value")])
+    parts = [ProduceRequest.PartitionProduceData(index=each, records=records) for each in partitions]
+    topics = [ProduceRequest.TopicProduceData(name="wide", partition_data=parts)]
+    response = await cluster.ask(ProduceRequest(acks=acks, timeout_ms=9000, topic_data=topics), 9, ProduceResponse)
+    assert not any(each.error_code for each in response.responses[0].partition_responses)
+
+
+def spy(owner, name):
+    return patch.object(owner, name, autospec=True, side_effect=getattr(owner, name))
+
+
+def test_new_logs_are_flushed_on_many_threads_and_share_the_sync_of_their_parent():
+    cluster = PowerCluster(1, DURABLE)
+
+    async def test():
+        await cluster.create("wide", *[[1]] * PARTITIONS)
+        files = type(cluster.leader_log("wide", 0).files)
+        with spy(flusher.Flusher, "_run") as hand_over, spy(files, "sync_dir") as sync_dir:
+            await produce(cluster)
+            await cluster.crash()
+        assert hand_over.call_count == flusher.SYNC_THREADS
+        assert [call.args[1] for call in sync_dir.call_args_list].count(DATA) == 1
+        await cluster.boot()
+        assert {cluster.leader_log("wide", each).log_end_offset for each in range(PARTITIONS)} == {1}
+
+    cluster.run(test)
+
+
+def test_a_write_does_not_wait_for_the_slow_sync_of_another_log():
+    cluster = PowerCluster(1, DURABLE)
+
+    async def test():
+        await cluster.create("wide", [1], [1])
+        await produce(cluster, [0, 1])
+        manager = cluster.running[0].broker.replicas
+        manager._flusher._queues[DATA].sync_s = 0.02
+        held = asyncio.get_running_loop().create_future()
+        with patch.object(LoopExecutor, "run_together", return_value=held) as hand_over:
+            manager.replica("wide", 0).append(prepare_batch(cluster), 1, cluster.clock.wall_ms())
+            await asyncio.sleep(0.1)
+        await produce(cluster, [1])
+        stopping = asyncio.ensure_future(manager.finish_writes())
+        await asyncio.sleep(1)
+        assert [cluster.leader_log("wide", each).high_watermark for each in (0, 1)] == [1, 2]
+        assert not stopping.done(), "a clean stop needs the result of every sync"
+        held.set_result([call() for call in hand_over.call_args.args[0]])
+        await stopping
+        assert cluster.leader_log("wide", 0).high_watermark == 2
+
+    cluster.run(test)
+
+
+def prepare_batch(cluster):
+    now_ms = cluster.clock.wall_ms()
+    return prepare_append(build_batch([Record(0, now_ms, None, b"value")]), ValidationRules(), now_ms=now_ms)
 
 
 @pytest.mark.parametrize("acks", [1, -1])
@@ -22,25 +82,15 @@ PARTITIONS = 20
 def test_one_round_syncs_all_partitions_before_the_response(acks, sync_s, threads):
     cluster = PowerCluster(1, DURABLE)
 
-    async def produce():
-        records = build_batch([Record(0, cluster.clock.wall_ms(), None, b"value")])
-        parts = [ProduceRequest.PartitionProduceData(index=each, records=records) for each in range(PARTITIONS)]
-        topics = [ProduceRequest.TopicProduceData(name="wide", partition_data=parts)]
-        response = await cluster.ask(ProduceRequest(acks=acks, timeout_ms=9000, topic_data=topics), 9, ProduceResponse)
-        assert not any(each.error_code for each in response.responses[0].partition_responses)
-
-    def spy(owner, name):
-        return patch.object(owner, name, autospec=True, side_effect=getattr(owner, name))
-
     async def test():
         await cluster.create("wide", *[[1]] * PARTITIONS)
         for _ in range(2):  # The first batches of a segment take the general path.
-            await produce()
+            await produce(cluster, acks=acks)
         await asyncio.sleep(1)
         cluster.running[0].broker.replicas._flusher._queues[DATA].sync_s = sync_s
         cluster.nodes[1].slowness.delay_s_max = 0.5
         with spy(flusher.Flusher, "_run") as hand_over, spy(PartitionAppend, "check") as general_path:
-            await produce()
+            await produce(cluster, acks=acks)
             await cluster.crash()
         assert hand_over.call_count == threads
         assert general_path.called == (native is None)

@@ -144,9 +144,9 @@ def _gaps_at_the_start() -> AbstractContextManager[Any]:
 def _flush_does_nothing() -> AbstractContextManager[Any]:
     right = FlushJob.run
 
-    def run(job: FlushJob) -> None:
+    def run(job: FlushJob, synced_parents: set[str] | None = None) -> None:
         if "__cluster_metadata" in job._directory:
-            right(job)
+            right(job, synced_parents)
 
     return patch.object(FlushJob, "run", run)
 
