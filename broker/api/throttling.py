@@ -18,14 +18,17 @@ from collections.abc import Callable, Coroutine, Generator
 from functools import cache, partial
 from typing import Any, Final, TypeVar
 
+import msgspec
+
 from broker.api.api import TABLE
 from broker.api.handlers.context import AnyContext
 from broker.environment.counters import RequestStats
 from broker.metadata.encoded import EncodedResponse
 from broker.network.server.outcome import Parts
+from broker.security.origin import quota_client
 from broker.security.quotas.client_quotas import Quota
 from broker.security.quotas.node_quotas import PERCENT, NodeQuotas
-from protocol.apis import WRITE_TXN_MARKERS, response_class, response_header_version
+from protocol.apis import PRODUCE, WRITE_TXN_MARKERS, response_class, response_header_version
 from protocol.schema import Message, encode
 
 T = TypeVar("T")
@@ -34,30 +37,18 @@ _EXEMPT: Final = {WRITE_TXN_MARKERS, *(api.key for api in TABLE if api.served.br
 _FIELD: Final = "throttle_time_ms"
 
 
-class Charges:
+class Charges(msgspec.Struct, eq=False):
     """The quota accounting of one request."""
 
-    __slots__ = ("_begun_s", "_monotonic", "_quotas", "_spent_s", "body_bytes", "client", "is_charged", "is_exempt")
-
-    def __init__(
-        self,
-        quotas: NodeQuotas,
-        context: AnyContext,
-        body_bytes: int,
-        begun_s: float,
-        *,
-        is_exempt: bool,
-    ) -> None:
-        self._quotas = quotas
-        self._monotonic: Callable[[], float] = context.node.clock.monotonic
-        self._begun_s: float | None = begun_s
-        """When the event loop began its current work on the request; None while the request waits."""
-        self._spent_s = 0.0
-        self.client = context.origin.client
-        self.body_bytes = body_bytes
-        # Before authentication there is no user to charge.
-        self.is_exempt = is_exempt or context.api_key in _EXEMPT or context.connection.authentication is not None
-        self.is_charged = False
+    _quotas: NodeQuotas
+    _monotonic: Callable[[], float]
+    _begun_s: float | None
+    """When the event loop began its current work on the request; None while the request waits."""
+    client: tuple[str, str]
+    produced_bytes: int
+    is_exempt: bool
+    is_charged: bool = False
+    _spent_s: float = 0.0
 
     @property
     def spent_percent(self) -> float:
@@ -91,8 +82,9 @@ class Charges:
         size = response_size() if quotas.fetch.is_active else 0  # Computing the size is as slow as encoding.
         request_ms = quotas.request.record(*self.client, self.spent_percent)
         bytes_ms = quotas.fetch.record(*self.client, size)
-        if request_ms or bytes_ms:
-            quotas.fetch.add(*self.client, -size)
+        if not (request_ms or bytes_ms):
+            return 0
+        quotas.fetch.add(*self.client, -size)
         return self._longest_throttle_ms((quotas.fetch, bytes_ms), (quotas.request, request_ms))
 
     def delivered(self, size: int) -> int:
@@ -113,17 +105,20 @@ class Charges:
         if self.is_charged:
             return reported_ms
         request_ms = quotas.request.record(*self.client, self.spent_percent)
-        if self.body_bytes:
-            return self._longest_throttle_ms((quotas.produce, self._charge_produce()), (quotas.request, request_ms))
-        return self._longest_throttle_ms((quotas.mutations, reported_ms), (quotas.request, request_ms))
+        quota, other_ms = (
+            (quotas.produce, self._charge_produce()) if self.produced_bytes else (quotas.mutations, reported_ms)
+        )
+        return (
+            self._longest_throttle_ms((quota, other_ms), (quotas.request, request_ms)) if request_ms or other_ms else 0
+        )
 
     def charge_without_response(self) -> int:
-        """Like `answered`, for a Produce with acks=0. Only its bytes are charged, not its time."""
+        """Like `charge_response`, for a Produce with acks=0. Only its bytes are charged, not its time."""
         self._quotas.record_exempt(self.spent_percent)
         return self._longest_throttle_ms((self._quotas.produce, self._charge_produce()))
 
     def _charge_produce(self) -> int:
-        return self._quotas.produce.record(*self.client, self.body_bytes)
+        return self._quotas.produce.record(*self.client, self.produced_bytes)
 
     def _longest_throttle_ms(self, *pauses: tuple[Quota, int]) -> int:
         """Returns the longest throttle time, and records it for the quota that caused it."""
@@ -131,6 +126,19 @@ class Charges:
         if throttle_ms:
             quota.throttled(*self.client, throttle_ms)
         return throttle_ms
+
+
+def begin_charges(context: AnyContext, body_bytes: int, begun_s: float, is_follower: bool) -> None:
+    node, connection, key = context.node, context.connection, context.api_key
+    context.charges = Charges(
+        node.quotas,
+        node.clock.monotonic,
+        begun_s,
+        quota_client(connection.principal, context.client_id),
+        body_bytes if key == PRODUCE else 0,
+        # Before authentication there is no user to charge.
+        is_follower or key in _EXEMPT or connection.authentication is not None,
+    )
 
 
 class _Timed:

@@ -31,8 +31,9 @@ class WindowedSum:
         """The sum as of the last `record` or `expire`."""
 
     def record(self, value: float, now: float) -> None:
-        self.expire(now)
         samples = self._samples
+        if samples and now - samples[0].last >= self._span:
+            self.expire(now)
         if not samples or now - samples[-1].start >= self._window:
             if len(samples) == self._samples_max:
                 self.total -= samples.popleft().sum

@@ -193,7 +193,7 @@ class TlsTransport(asyncio.BufferedProtocol):
                     position += PIECE_BYTES
                 try:
                     # With a buffer, `read` returns a count; the type stubs lack that overload.
-                    count = cast(int, self._tls.read(size - filled, cast(bytearray, buffer[filled:])))
+                    count: int = self._tls.read(size - filled, buffer[filled:])  # type: ignore[assignment]
                 except ssl.SSLWantReadError:
                     continue  # The TLS record is incomplete.
                 except ssl.SSLError as error:
@@ -235,19 +235,19 @@ class TlsTransport(asyncio.BufferedProtocol):
             return
         if self._raw is None or not data:
             return
-        pieces: list[bytes] = []
-        view = data if len(data) <= PIECE_BYTES else memoryview(data)
         try:
+            if len(data) <= PIECE_BYTES:
+                self._tls.write(data)
+                self._raw.write(self._outgoing.read())
+                return
+            pieces: list[bytes] = []
+            view = memoryview(data)
             for start in range(0, len(view), PIECE_BYTES):
                 self._tls.write(view[start : start + PIECE_BYTES])
                 pieces.append(self._outgoing.read())
+            self._raw.writelines(pieces)
         except ssl.SSLError as error:
             self._fail(f"nothing can be sent any more: {error.reason or error}")
-            return
-        if len(pieces) == 1:
-            self._raw.write(pieces[0])
-        else:
-            self._raw.writelines(pieces)
 
     def writelines(self, parts: Iterable[Buffer]) -> None:
         small: list[Buffer] = []

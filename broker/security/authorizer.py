@@ -103,14 +103,25 @@ class Authorizer:
         names: Iterable[str],
         resource: ResourceType = ResourceType.TOPIC,
     ) -> bool:
-        """Whether `refused` would allow all names from the cache, without logging. A caller that uses the result must
-        call `relied_on`."""
+        """Whether `refused` would allow all names, without logging. A caller that uses the result must call
+        `relied_on`."""
         if audit_logger.isEnabledFor(logging.DEBUG):
             return False
         if principal in self._super_users:
             return True
-        granted = self._granted
-        return all((principal, client_host, operation, resource, name) in granted for name in names)
+        for name in names:
+            question = principal, client_host, operation, resource, name
+            if question not in self._granted:
+                # The cache is emptied when it is full, and that must not take every request off the fast path.
+                if not (
+                    self._is_loaded
+                    and self._is_allowed(
+                        self._acls.verdict(principal, java_address(client_host), operation, resource, name)
+                    )
+                ):
+                    return False
+                self._remember(question)
+        return True
 
     def relied_on(self, names: Iterable[str]) -> None:
         self.allowed += len(set(names))

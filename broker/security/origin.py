@@ -29,5 +29,9 @@ class Origin(NamedTuple):
 
     @property
     def client(self) -> tuple[str, str]:
-        """The user name and client id, for quotas. A null client id counts as empty."""
-        return self.principal.partition(":")[2], self.client_id or ""
+        return quota_client(self.principal, self.client_id)
+
+
+def quota_client(principal: str, client_id: str | None) -> tuple[str, str]:
+    """Returns the user name and client id, for quotas. A null client id counts as empty."""
+    return principal.partition(":")[2], client_id or ""

@@ -13,6 +13,7 @@ from __future__ import annotations
 import math
 from collections import Counter
 from collections.abc import Iterator, Mapping
+from functools import lru_cache
 from typing import Final, NamedTuple, Protocol
 
 from broker.environment.environment import Clock
@@ -22,6 +23,8 @@ from protocol.errors import ApiError, ErrorCode
 
 TRACKED_MAX: Final = 10_000
 """The maximum number of clients that each quota tracks."""
+RESOLVED_MAX: Final = 1024
+"""The number of clients whose limit is cached."""
 IDLE_MS: Final = 3_600_000
 """An idle client is evicted after this time."""
 UNTHROTTLED: Final = 0
@@ -118,12 +121,16 @@ class Quota:
         self._limits = Limits(key)
         self._usages: dict[QuotaKey, Usage] = {}
         """In LRU order."""
+        self._find_limit = lru_cache(RESOLVED_MAX)(self._limits.of)
+        self._shortest_period_s = (windows.samples - 1) * windows.length_ms / 1000
+        """A rate is the usage over at least this time."""
         self.is_active = False
         """Whether any limit is set."""
 
     def change(self, entity: QuotaEntity, quotas: Mapping[str, float]) -> None:
         """Applies an entity's current quotas."""
         self._limits.change(entity, quotas)
+        self._find_limit.cache_clear()
         self.is_active = bool(self._limits)
         if not self.is_active:
             self._usages.clear()
@@ -133,7 +140,7 @@ class Quota:
         return int(self._clock.monotonic() * 1000)
 
     def usage(self, user: str, client_id: str, now_ms: int) -> Usage:
-        share, limit = self._limits.of(user, client_id)
+        share, limit = self._find_limit(user, client_id)
         usages = self._usages
         usage = usages.pop(share, None)
         if usage is None:
@@ -153,7 +160,7 @@ class Quota:
         now_ms = self.now_ms
         usage = self.usage(user, client_id, now_ms)
         usage.rate.record(value, now_ms)
-        if usage.limit is None:
+        if usage.limit is None or usage.rate.total <= usage.limit * self._shortest_period_s:
             return UNTHROTTLED
         return int(min(usage.rate.throttle_ms(usage.limit, now_ms), self._throttle_max_ms))
 
