@@ -46,6 +46,8 @@ NOT_URGENT: Final = frozenset({ErrorCode.UNKNOWN_TOPIC_ID, ErrorCode.UNKNOWN_TOP
 """These errors do not end a fetch's wait, so that a client that keeps asking for a deleted topic does not spin."""
 COPIED_BYTES_MAX: Final = 16 * 1024
 """Ranges up to this size are copied into the response, which is cheaper than sending them separately."""
+LOOKUPS_MAX: Final = 256
+"""The most disk lookups of one read. More could close each other's files, and probably exceed the response anyway."""
 
 # Shared by all responses that do not set them; nothing ever changes these.
 _NO_DIVERGENCE: Final = shared_default(PartitionData, "diverging_epoch")
@@ -100,6 +102,7 @@ class DiskLookup(NamedTuple):
     log: Log
     offset: int
     max_offset: int
+    max_bytes: int
 
 
 class FetchResult:
@@ -149,7 +152,7 @@ def read_all(
     if result is None:
         result = FetchResult(params.max_bytes)
     find = manager.find
-    remaining_bytes, min_one_batch = result.remaining_bytes, not result.size
+    remaining_bytes, min_one_batch = result.remaining_bytes, not (result.size or result.cold)
     for requested in partitions:
         try:
             found = None if requested.topic is None else find(requested.topic, requested.partition)
@@ -184,8 +187,13 @@ def read_all(
             data, size = error_partition_data(requested, ErrorCode.KAFKA_STORAGE_ERROR), 0
             result.is_urgent = True
         except BlockingIOError:
-            replica_log = replica.log
-            result.cold.append(DiskLookup(replica_log, requested.fetch_offset, _end_offset(replica_log, params)))
+            budget = min(requested.max_bytes, remaining_bytes)
+            result.cold.append(
+                DiskLookup(replica.log, requested.fetch_offset, _end_offset(replica.log, params), budget)
+            )
+            min_one_batch = False
+            if len(result.cold) >= LOOKUPS_MAX:
+                remaining_bytes = 0
             continue
         else:
             if (
@@ -207,6 +215,17 @@ def read_all(
     return result
 
 
+def is_at_leaders_end(replica: Replica, requested: FetchPartition) -> bool:
+    """A cheap test that rules out any news for a fetch that has found nothing."""
+    state = replica.state
+    return (
+        state.is_leader
+        and requested.current_leader_epoch in (state.leader_epoch, NO_EPOCH)
+        and requested.fetch_offset == replica.log.log_end_offset
+        and not replica.should_propagate_high_watermark(requested.high_watermark)
+    )
+
+
 def available_bytes(manager: FetchHost, params: FetchParams, replica: Replica, requested: FetchPartition) -> int:
     """Returns the bytes that a waiting fetch would now get from this partition, or a huge number to make it read
     again."""
@@ -218,10 +237,7 @@ def available_bytes(manager: FetchHost, params: FetchParams, replica: Replica, r
         if params.is_from_follower and manager.is_held_back(replica, params.replica_id, requested.fetch_offset):
             return 0
         end_offset = _end_offset(partition_log, params)
-        recent = partition_log.locate_recent(requested.fetch_offset, requested.max_bytes, end_offset)
-        if recent is not None:
-            return recent[2]
-        found = partition_log.read(requested.fetch_offset, requested.max_bytes, max_offset=end_offset, wait=False)
+        return readable_bytes(partition_log, requested.fetch_offset, requested.max_bytes, end_offset, params.min_bytes)
     except RemoteOffsetError:
         tier = manager.remote_tier
         if tier is None or params.is_from_follower:
@@ -229,7 +245,15 @@ def available_bytes(manager: FetchHost, params: FetchParams, replica: Replica, r
         return params.min_bytes * tier.fetches.is_ready(replica, requested.fetch_offset, params.is_read_committed)
     except (ApiError, StorageError, BlockingIOError):
         return params.min_bytes
-    return found.size if found.size or found.first_offset <= requested.fetch_offset else params.min_bytes
+
+
+def readable_bytes(log: Log, offset: int, max_bytes: int, end_offset: int, min_bytes: int) -> int:
+    """Returns `min_bytes` if the reader has to be told of a gap. Errors are those of `Log.read` without waiting."""
+    recent = log.locate_recent(offset, max_bytes, end_offset)
+    if recent is not None:
+        return recent[2]
+    found = log.read(offset, max_bytes, max_offset=end_offset, wait=False)
+    return found.size if found.size or found.first_offset <= offset else min_bytes
 
 
 def warm_up(cold: list[DiskLookup]) -> None:
@@ -237,7 +261,8 @@ def warm_up(cold: list[DiskLookup]) -> None:
     them."""
     for each in cold:
         try:
-            each.log.read(each.offset, 1, max_offset=each.max_offset)
+            if found := each.log.read(each.offset, each.max_bytes, max_offset=each.max_offset):
+                each.log.aborted_in(found, each.offset)
         except (ApiError, StorageError):
             continue
 

@@ -31,6 +31,8 @@ FINAL_EPOCH: Final = -1
 NO_SESSION: Final = 0
 EVICTION_S: Final = 120.0
 """A session unused for this long is stale. A session younger than this is not evicted by a larger one."""
+REFUSAL_S: Final = 1.0
+"""A consumer without a session asks for one in every fetch. A full cache is searched for them at most this often."""
 EPOCH_MAX: Final = 2**31 - 1
 TOPIC_ID_VERSION: Final = 13
 
@@ -163,6 +165,8 @@ class FetchSessions:
         self._sessions: dict[int, FetchSession] = {}
         """In LRU order."""
         self.evictions = 0
+        self._refused_size = 0
+        self._refused_until_s = 0.0
 
     def __len__(self) -> int:
         return len(self._sessions)
@@ -230,11 +234,20 @@ class FetchSessions:
         session.epoch = session.epoch % EPOCH_MAX + 1
         self._sessions[session.id] = self._sessions.pop(session.id)
 
+    def refuses(self, size: int) -> bool:
+        """Whether a consumer with this many partitions is known to get no session now."""
+        is_full = len(self._sessions) >= self._slots_max
+        return is_full and size <= self._refused_size and self._clock.monotonic() < self._refused_until_s
+
     def create(self, partitions: Partitions, *, is_privileged: bool, uses_topic_ids: bool) -> int:
         """Returns the id of a new session, or NO_SESSION if the cache is full. The client has just received all its
         partitions."""
         now_s = self._clock.monotonic()
+        if not is_privileged and self.refuses(len(partitions)):
+            return NO_SESSION
         if len(self._sessions) >= self._slots_max and not self._evict(len(partitions), is_privileged, now_s):
+            self._refused_size = len(partitions)
+            self._refused_until_s = now_s + REFUSAL_S
             return NO_SESSION
         session_id = self._new_id()
         self._sessions[session_id] = FetchSession(

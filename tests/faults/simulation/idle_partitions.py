@@ -1,12 +1,24 @@
-"""Checks that a fetch session skips a partition only while reading it would change nothing."""
+"""Checks that a fetch skips a partition only while reading it would change nothing."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
+from broker.replication.leader.idle_responses import IdleResponse
 from broker.replication.leader.session_state import FetchPartition, IdlePartition
 from broker.replication.partition import NO_EPOCH
 from broker.replication.replica import Replica
+
+
+def _check_response(idle: IdleResponse) -> Iterator[str]:
+    replica, log = idle.replica, idle.replica.log
+    _, leader_epoch, offset, *_ = idle.asked
+    if offset != (log.last_stable_offset if idle.owner.is_committed else log.high_watermark):
+        yield "it has records to read"
+    if idle.owner.responses[idle.asked][2:5] != (log.high_watermark, log.last_stable_offset, log.log_start_offset):
+        yield "the offsets in its response are outdated"
+    if not replica.leads_in(replica.state.leader_epoch if leader_epoch == NO_EPOCH else leader_epoch):
+        yield "its state has changed"
 
 
 class IdlePartitions:
@@ -19,6 +31,9 @@ class IdlePartitions:
     def problems(self, replica: Replica) -> Iterator[str]:
         log, state = replica.log, replica.state
         for idle in (*replica.idle_followers.values(), *replica.idle_consumers):
+            if isinstance(idle, IdleResponse):
+                yield from _check_response(idle)
+                continue
             assert isinstance(idle, IdlePartition)
             partition, session, follower = idle.partition, idle.session, idle.follower
             if self._first_seen.get(partition, (None,))[0] is not idle:

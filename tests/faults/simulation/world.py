@@ -66,6 +66,7 @@ from tests.faults.simulation.tiered_clients import ExpiringRecreator, LateStable
 from tests.faults.simulation.transaction_recorder import Recorder
 from tests.faults.simulation.transactors import LEDGER, TransactorLineage
 from tests.faults.simulation.workers import DEAD_LETTERS, LOCK_S, QUEUE, QUEUE_PROPERTIES, Worker, settings_request
+from tests.support.small_index_pages import small_index_pages
 
 CLUSTER_ID: Final = "c2ltdWxhdGVkLWNsdXN0"
 LEDGER_PARTITIONS: Final = 2
@@ -287,6 +288,9 @@ class World:
     def _in_place(self) -> Iterator[None]:
         with ExitStack() as stack:
             stack.enter_context(patch("broker.node.node_listeners.bind_all", self.network.bind_all))
+            # Simulated logs and requests are small, and would never reach this code otherwise.
+            stack.enter_context(small_index_pages())
+            stack.enter_context(patch("broker.api.handlers.fetch_without_session.IDLE_FROM", 1))
             stack.enter_context(self.raft_check.listening())
             stack.enter_context(self.replica_check.listening())
             stack.enter_context(self.queue_check.listening())

@@ -252,6 +252,7 @@ async def twins(
     patch.setattr(SystemClock, "monotonic", time.monotonic)
     patch.setattr(SystemClock, "wall_ms", lambda _: NOW_MS)
     patch.setattr(ThreadExecutor, "run", _run_in_next_turn)
+    patch.setattr("broker.api.handlers.fetch_without_session.IDLE_FROM", PARTITIONS)
     patch.setattr(os, "fsync", lambda _: None)
     patch.setattr(files, "sync_data", lambda _: None)
     async with AsyncExitStack() as stack:

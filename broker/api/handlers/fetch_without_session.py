@@ -1,0 +1,184 @@
+"""The fast path for a consumer's Fetch without a session. It runs no Python code for an idle partition."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from functools import partial
+from itertools import compress, count
+from operator import itemgetter, not_
+from typing import TYPE_CHECKING, Any, Final
+
+import msgspec
+
+from broker.api.handlers.context import HandlerResult, RequestContext
+from broker.api.handlers.fetch_fast_read import READ_AT_ONCE, Result, charge_fetch, read_partitions
+from broker.network.server.outcome import Frame
+from broker.replication.leader.delayed import DelayedFetch
+from broker.replication.leader.fetch_reader import FetchParams, readable_bytes
+from broker.replication.leader.fetch_sessions import NO_SESSION
+from broker.replication.leader.idle_responses import IdleResponses
+from broker.replication.replica import Replica
+from protocol.acls import Operation
+from protocol.apis import FETCH, request_header_version
+from protocol.errors import ApiError, StorageError
+from protocol.messages.fetch import FetchRequest, FetchResponse
+from protocol.messages.header import RequestHeader
+from protocol.native import native as _native
+from protocol.schema import decode, decode_prefix
+
+if TYPE_CHECKING:
+    from protocol.native._native import Asked, Fetched
+
+
+IDLE_FROM: Final = 8
+"""Fewer partitions are cheaper to read each time than to keep idle."""
+PARTITIONS_MAX: Final = 10_000
+"""A larger request would block the event loop even so. The general path reads it in slices."""
+
+_KEY: Final = itemgetter(0)
+_SIZE: Final = 5
+"""The index of the size in `Fetched`."""
+
+Handle = Callable[[FetchRequest, RequestContext], HandlerResult]
+
+
+class _ReadResult(msgspec.Struct, gc=False):
+    responses: list[Fetched]
+    """For all partitions, in the order of the request."""
+    active: list[Asked]
+    found: dict[Replica, Fetched]
+    """For the `active` partitions, in their order."""
+    size: int
+
+
+def fetch_without_session(
+    handle: Handle, frame: Frame, asked: list[Asked], params: FetchParams, context: RequestContext
+) -> Result:
+    """Returns None if the request needs the general path, which `handle` belongs to."""
+    if not 0 < len(asked) <= PARTITIONS_MAX or len({*map(_KEY, asked)}) < len(asked):  # A partition is named twice.
+        return None
+    idle = _find_idle_responses(params, context) if len(asked) >= IDLE_FROM else None
+    result = _read(idle, asked, params, context)
+    if result is None:
+        return None
+    authorizer = context.node.authorizer
+    if authorizer is not None and not authorizer.has_granted(
+        context.principal, context.client_host, Operation.READ, _topics(idle, result.found)
+    ):
+        return None
+    if result.size >= params.min_bytes or params.max_wait_ms <= 0:
+        return _respond(idle, result, params, context)
+    # The frame may be a view of a shared buffer, which is reused during the wait.
+    respond = partial(_respond_after_wait, handle, bytes(frame), idle, asked, params, context)
+    fetch = DelayedFetch(
+        context.node.replicas.purgatory,
+        params.max_wait_ms,
+        params.min_bytes,
+        partial(_available_bytes, params),
+        respond,
+    )
+    if idle is not None:
+        idle.reads += 1
+        idle.waiting = fetch
+    for requested, (replica, fetched) in zip(result.active, result.found.items(), strict=True):
+        replica.stats.total_fetch_requests += 1
+        fetch.watch(replica, requested, fetched[_SIZE])
+    return fetch
+
+
+def _find_idle_responses(params: FetchParams, context: RequestContext) -> IdleResponses | None:
+    """Returns those of the connection, or None while an earlier fetch uses them."""
+    idle = context.connection.fetch_state
+    if isinstance(idle, IdleResponses):
+        if idle.waiting is not None:
+            return None
+        if idle.is_committed == params.is_read_committed:
+            return idle
+        idle.close()
+    new = context.connection.fetch_state = IdleResponses(params.is_read_committed)
+    return new
+
+
+def _read(
+    idle: IdleResponses | None, asked: list[Asked], params: FetchParams, context: RequestContext
+) -> _ReadResult | None:
+    """Reads the partitions that are not idle. If they are too many, it returns None, but the first of them become idle
+    for the next request."""
+    if idle is None:
+        read = read_partitions(asked, params, context) if len(asked) <= READ_AT_ONCE else None
+        return None if read is None else _ReadResult([*read[0].values()], asked, *read)
+    responses: list[Any] = [*map(idle.responses.get, asked)]
+    missing = [*compress(count(), map(not_, responses))]
+    if len(idle.responses) > len(asked) - len(missing):
+        idle.keep_only(asked)
+    read = read_partitions(map(asked.__getitem__, missing[:READ_AT_ONCE]), params, context)
+    if read is None:
+        return None
+    found, size = read
+    result = _ReadResult(responses, [], {}, size)
+    for number, (replica, fetched) in zip(missing, found.items(), strict=False):
+        responses[number] = fetched
+        _, _, offset, _, _, _ = requested = asked[number]
+        _, _, high_watermark, stable_offset, _, _, _ = fetched
+        if offset == (stable_offset if params.is_read_committed else high_watermark):
+            idle.add(requested, replica, fetched)
+        else:
+            result.active.append(requested)
+            result.found[replica] = fetched
+    return result if len(missing) <= READ_AT_ONCE else None
+
+
+def _topics(idle: IdleResponses | None, replicas: Iterable[Replica]) -> set[str]:
+    return {replica.topic_partition.topic for replica in replicas}.union(() if idle is None else idle.topics)
+
+
+def _respond(idle: IdleResponses | None, result: _ReadResult, params: FetchParams, context: RequestContext) -> Result:
+    if context.node.authorizer is not None:
+        context.node.authorizer.relied_on(_topics(idle, result.found))
+    throttle_ms = 0 if context.charges is None else charge_fetch(context.charges, result.responses, params, context)
+    if idle is not None:
+        idle.reads += 1
+    for replica, fetched in result.found.items():
+        replica.stats.total_fetch_requests += 1
+        if not throttle_ms:
+            replica.stats.bytes_out += fetched[_SIZE]
+    if throttle_ms:
+        return FetchResponse(throttle_time_ms=throttle_ms)
+    context.codes = 1 + len(result.responses)
+    return _native.write_fetched(
+        context.api_version, context.correlation_id, NO_SESSION, params.is_read_committed, result.responses
+    )
+
+
+def _available_bytes(params: FetchParams, replica: Replica, requested: Asked) -> int:
+    """Returns the bytes available now, or the minimum if the fetch must be read again."""
+    _, _, offset, _, partition_max, _ = requested
+    log = replica.log
+    end_offset = log.last_stable_offset if params.is_read_committed else log.high_watermark
+    if offset == end_offset:
+        return 0
+    if params.min_bytes <= 1:
+        return params.min_bytes  # Any new record is enough, so the size is not needed.
+    try:
+        return readable_bytes(log, offset, partition_max, end_offset, params.min_bytes)
+    except (ApiError, StorageError, BlockingIOError):
+        return params.min_bytes
+
+
+def _respond_after_wait(
+    handle: Handle,
+    frame: bytes,
+    idle: IdleResponses | None,
+    asked: list[Asked],
+    params: FetchParams,
+    context: RequestContext,
+) -> Result:
+    if idle is not None:
+        idle.waiting = None
+    if result := _read(idle, asked, params, context):
+        return _respond(idle, result, params, context)
+    version = context.api_version
+    _, position = decode_prefix(RequestHeader, request_header_version(FETCH, version), frame, 0)
+    request = decode(FetchRequest, version, frame, position)
+    request.max_wait_ms = 0  # It has waited already.
+    return handle(request, context)
