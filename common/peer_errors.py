@@ -51,9 +51,11 @@ class PeerErrorLog:
         detail: str = "",
         level: int = logging.WARNING,
         log_after_s: float = LOG_AFTER_S,
+        lasted_s: float | None = None,
     ) -> None:
         """Reports an error. `subject` and `cause` form a sentence: "controller 2 at host:9093" "cannot be reached". A
-        new cause is logged without waiting for the minute to pass; a new `detail` is not."""
+        new cause is logged without waiting for the minute to pass; a new `detail` is not. If separate errors share
+        a key, `lasted_s` is the duration of this one, so that brief ones do not add up."""
         now_s = self._now_s()
         self._forget(now_s)
         error = self._errors.get(key)
@@ -62,6 +64,8 @@ class PeerErrorLog:
                 return
             error = self._errors[key] = _PeerError(now_s)
         error.subject, error.cause, error.level, error.last_s = subject, cause, level, now_s
+        if lasted_s is not None:
+            error.since_s = now_s - lasted_s
         if now_s - error.since_s >= log_after_s and self._log_throttle.is_due((key, cause), now_s):
             error.is_logged = True
             self._logger.log(level, "%s%s", error.describe(now_s), detail)

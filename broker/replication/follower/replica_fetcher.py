@@ -277,8 +277,7 @@ class ReplicaFetcher:
             code = ErrorCode(end.error_code or start.error_code)
             if code != ErrorCode.NONE:
                 cause = f"does not send the offsets of partitions: {code.name}"
-                detail = f", {state.replica.topic_partition} among them"
-                self._peer_errors.report((self, "offsets", code), f"broker {self.leader_id}", cause, detail=detail)
+                self._report_partition_error(state, cause)
                 self.machine.look_up_failed(state, code, now_s)
                 continue
             self.machine.looked_up(state, start.offset, end.offset, now_s)
@@ -299,8 +298,7 @@ class ReplicaFetcher:
         except Exception as error:
             code = error.code if isinstance(error, ApiError) else ErrorCode.UNKNOWN_SERVER_ERROR
             cause = f"has records in remote storage that this follower cannot start after: {code.name}"
-            detail = f", {replica.topic_partition} among them ({error!r})"
-            self._peer_errors.report((self, "remote", code), f"broker {self.leader_id}", cause, detail=detail)
+            self._report_partition_error(state, cause, f" ({error!r})")
             self.machine.look_up_failed(state, code, self._clock.monotonic())
         else:
             self.machine.found_remote(state, remote, self._clock.monotonic())
@@ -376,10 +374,17 @@ class ReplicaFetcher:
         partition, name = state.replica.topic_partition, error_code(code).name
         logger.debug("%s: broker %d responds with %s", partition, self.leader_id, name)
         if state.failures > 3:
-            cause = f"rejects fetches of partitions: {name}"
-            self._peer_errors.report(
-                (self, code), f"broker {self.leader_id}", cause, detail=f", {partition} among them"
-            )
+            self._report_partition_error(state, f"rejects fetches of partitions: {name}")
+
+    def _report_partition_error(self, state: FetchState, cause: str, detail: str = "") -> None:
+        """All partitions with one cause share a line, which is due once one of them has failed for long enough."""
+        self._peer_errors.report(
+            (self, cause),
+            f"broker {self.leader_id}",
+            cause,
+            detail=f", {state.replica.topic_partition} among them{detail}",
+            lasted_s=self._clock.monotonic() - state.failing_since_s if state.failures else 0.0,
+        )
 
     async def _append(self, state: FetchState, data: FetchResponse.PartitionData) -> None:
         replica, machine = _replica(state), self.machine

@@ -239,6 +239,7 @@ class Truncation(NamedTuple):
 class FetchState:
     __slots__ = (
         "cut",
+        "failing_since_s",
         "failures",
         "is_disk_full",
         "key",
@@ -261,6 +262,7 @@ class FetchState:
         self.lag: int | None = None
         """How far the log was behind the leader's high watermark with the last response."""
         self.failures = 0
+        self.failing_since_s = 0.0
         self.ready_s = 0.0
         """The partition pauses until then, after a failure."""
         self.is_disk_full = False
@@ -692,6 +694,8 @@ class FetcherStateMachine:
         """Backs off from the partition after an error."""
         if self.is_current(state):
             state.ready_s = now_s + backoff_s(state.failures, self._backoff_max_s)
+            if not state.failures:
+                state.failing_since_s = now_s
             state.failures += 1
             self._pausing[state.key] = None
             self._changed[state.key] = None

@@ -10,10 +10,12 @@ import threading
 from collections.abc import AsyncIterator, Callable
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from broker.replication.follower.replica_fetcher import ReplicaFetcher
+from broker.replication.follower.state_machine import FetchState
 from broker.replication.leader.read_replicas import RACK_AWARE_SELECTOR
 from broker.replication.replica import Replica
 from protocol.errors import ErrorCode
@@ -603,3 +605,25 @@ async def test_a_leader_that_refuses_everything_is_not_asked_again_at_once(
     await until(lambda: len(asked) >= 10, "both followers ask again")
     assert len(pauses) >= len(asked) - 2
     assert max(pauses) > min(pauses)
+
+
+@pytest.mark.parametrize(("lasts_s", "lines"), [(6, 0), (30, 1)])
+async def test_brief_errors_of_different_partitions_do_not_add_up(cluster, caplog, monkeypatch, lasts_s, lines):
+    fetchers = []
+    create = ReplicaFetcher.__init__
+    monkeypatch.setattr(
+        ReplicaFetcher, "__init__", lambda *each, **more: fetchers.append(each[0]) or create(*each, **more)
+    )
+    await cluster.create_topic("t")
+    await until(lambda: fetchers)
+    fetcher = fetchers[0]
+    with monkeypatch.context() as patch:
+        patch.setattr(fetcher, "_clock", SimpleNamespace(monotonic=lambda: now_s))
+        patch.setattr(fetcher._peer_errors, "_now_s", lambda: now_s)
+        patch.setattr(fetcher.machine, "is_current", lambda _: True)
+        for now_s in range(600, 630):
+            if now_s % lasts_s == 0:
+                state = FetchState(cluster.replica(2, "t"), 0)
+            fetcher.machine.pause(state, now_s)
+            fetcher._log_partition_error(state, ErrorCode.UNKNOWN_TOPIC_ID)
+    assert caplog.text.count("rejects fetches") == caplog.text.count("(for 10 s now)") == lines
