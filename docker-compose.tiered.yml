@@ -19,7 +19,7 @@ services:
     ports: ["127.0.0.1:${S3_CONSOLE_PORT:-9001}:9001"]
     volumes: ["s3:/data"]
 
-  node:
+  node: &node
     build:
       context: .
       args: {PYTHON_IMAGE: "${PYTHON_IMAGE:-python:3.11-slim-bookworm}"}
@@ -50,6 +50,22 @@ services:
       KAFKA_CONSOLE_ACCESS_KEY_ENABLE: "false"
     ports: ["127.0.0.1:${NODE_PORT:-9092}:9092", "127.0.0.1:${CONSOLE_PORT:-9480}:9480"]
     volumes: ["node:/var/lib/barnabas/data"]
+
+  # Optional: sends a message when something is wrong (docs/watch.md). Set a receiver in .env, and add `--profile watch`.
+  watch:
+    <<: *node
+    profiles: [watch]
+    init: true
+    hostname: watch
+    command: [barnabas, doctor, --watch, --table]
+    healthcheck: {test: [CMD, "true"]}
+    environment:
+      BARNABAS_BOOTSTRAP_SERVER: node:19092
+      BARNABAS_WATCH_NOTIFY: ${BARNABAS_WATCH_NOTIFY:-}
+      BARNABAS_WATCH_WEBHOOK: ${BARNABAS_WATCH_WEBHOOK:-}
+      BARNABAS_WATCH_PING: ${BARNABAS_WATCH_PING:-}
+    ports: []
+    volumes: []
 
 volumes:
   s3: {}

@@ -112,7 +112,8 @@ class SnapshotCollector:
 
     STEPS: Final = 18
 
-    def run(self) -> Snapshot:
+    def run(self, *, reads_rebalances: bool = True) -> Snapshot:
+        """Reading past rebalances from `__consumer_offsets` costs more than all other parts together."""
         snapshot = self.snapshot
         snapshot.own_certificates = [CertificateExpiry("", *each) for each in self._settings.security.find_expiries()]
         tried = probe_all(self._bootstrap, self._settings)
@@ -137,7 +138,7 @@ class SnapshotCollector:
                 ("partitions without a leader", self._ask_eligible_leaders),
                 ("clocks", self._ask_clocks),
                 ("transactions", lambda client: collect_open_transactions(client, snapshot)),
-                ("groups", lambda client: collect_unstable_groups(client, snapshot)),
+                ("groups", lambda client: collect_unstable_groups(client, snapshot, reads_rebalances)),
                 ("progress of groups", self._ask_lags),
                 ("dead letter topics", self._check_dead_letter_topics),
             )
@@ -371,11 +372,12 @@ class SnapshotCollector:
                 if last := page.facts.get("rebalances", {}).get(group.id):
                     group.why, group.rebalancing_s = last["reason"], (page.facts["now_ms"] - last["at_ms"]) // 1000
         known = {each.of for each in self.snapshot.descriptors}
-        here = {each.port: each for each in reachable(self.snapshot) if is_local_host(each.host)}
+        # The search reads the descriptors of all processes.
+        missing = [each for each in reachable(self.snapshot) if f"broker {each.id}" not in known]
+        here = {each.port: each for each in missing if is_local_host(each.host)}
         for port, descriptors in descriptors_by_port(here).items():
             descriptors.of = f"broker {here[port].id}"
-            if descriptors.of not in known:
-                self.snapshot.descriptors.append(descriptors)
+            self.snapshot.descriptors.append(descriptors)
 
 
 def reachable(snapshot: Snapshot) -> list[Broker]:

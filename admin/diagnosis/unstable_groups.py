@@ -34,9 +34,9 @@ PAUSE_S: Final = 0.5
 LOOKED_AT_MAX: Final = 100
 
 
-def collect_unstable_groups(client: Client, snapshot: Snapshot) -> None:
+def collect_unstable_groups(client: Client, snapshot: Snapshot, reads_rebalances: bool) -> None:
     groups: dict[str, Group] = {}
-    for group, recent in _recent_rebalances(client, snapshot).items():
+    for group, recent in _recent_rebalances(client, snapshot).items() if reads_rebalances else ():
         if not recent[-1].members:
             continue  # Its consumers have simply all stopped.
         minutes = (snapshot.taken_ms - min(each.timestamp_ms for each in recent)) / 60_000

@@ -17,8 +17,10 @@ from admin.watch.checks import Check
 from admin.watch.notification import Event, Notification
 
 REMINDER_S: Final = 86_400.0
-HOLD_FACTORS: Final = {"group-rebalances": 5}
+REBALANCES: Final = "group-rebalances"
+HOLD_FACTORS: Final = {REBALANCES: 5}
 """A rolling deployment of many consumers takes longer than the restart of a node."""
+CHECKS_PER_REBALANCE_READ: Final = 10
 
 
 @dataclass(slots=True)
@@ -45,6 +47,7 @@ class ProblemTracker:
     def __init__(self, hold_s: float) -> None:
         self._hold_s = hold_s
         self._problems: dict[FindingKey, _Problem] = {}
+        self._checks = 0
         self._checked_s = 0.0
         self._sent_s: float | None = None
 
@@ -52,6 +55,12 @@ class ProblemTracker:
     def is_healthy(self) -> bool:
         """Whether the last check has found no problem, and has ruled out the reported ones."""
         return all(each.absent_since_s is not None for each in self._problems.values())
+
+    @property
+    def needs_rebalances(self) -> bool:
+        """Whether the next check must read past rebalances. Few do, until one finds a group that has many."""
+        is_suspected = any(each.finding.kind == REBALANCES for each in self._problems.values())
+        return is_suspected or self._checks % CHECKS_PER_REBALANCE_READ == 0
 
     def update(self, check: Check, now_s: float) -> Notification | None:
         """Takes the result of a check, and returns the message that is due."""
@@ -89,6 +98,7 @@ class ProblemTracker:
                 problem.absent_since_s = now_s
         for each in check.problems:
             self._problems.setdefault(each.key, _Problem(each, check.gaps))
+        self._checks += 1
         self._checked_s = now_s
 
     def _remove_ended(self, now_s: float) -> list[_Problem]:

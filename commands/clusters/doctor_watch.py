@@ -48,7 +48,8 @@ def watch(options: argparse.Namespace, new_collector: Callable[[], SnapshotColle
     tracker = ProblemTracker(options.hold)
     while True:
         begun_s = time.monotonic()
-        if (due := tracker.update(_check(new_collector, options.ignore), begun_s)) is not None:
+        check = _check(new_collector, options.ignore, tracker.needs_rebalances)
+        if (due := tracker.update(check, begun_s)) is not None:
             now = datetime.now().astimezone().isoformat(timespec="seconds")
             notification = due._replace(host=socket.gethostname(), cluster=cluster, time=now)
             for outbox, send in outboxes:
@@ -62,9 +63,9 @@ def watch(options: argparse.Namespace, new_collector: Callable[[], SnapshotColle
         time.sleep(max(0.0, begun_s + options.interval - time.monotonic()))
 
 
-def _check(new_collector: Callable[[], SnapshotCollector], ignored: list[str]) -> Check:
+def _check(new_collector: Callable[[], SnapshotCollector], ignored: list[str], reads_rebalances: bool) -> Check:
     try:
-        return evaluate_snapshot(new_collector().run(), ignored)
+        return evaluate_snapshot(new_collector().run(reads_rebalances=reads_rebalances), ignored)
     except ClientError as error:
         return report_failure(str(error))
     except Exception as error:  # A watcher that exits tells nobody.

@@ -1,15 +1,22 @@
 """Lag in time with real consumers, on coordinators that lead the partitions and on others."""
 
 import json
+import re
 from contextlib import ExitStack, closing
+from functools import partial
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 
+from admin.diagnosis.node_pages import get
+from client.addresses import Address
 from client.time_lag import ask_time_lags
-from commands.clusters.main import main
 from commands.connecting.connection import open_client
 from tests.support.cluster import BROKER, COMBINED, Cluster, running_cluster
+from tests.support.kafka_commands import Commands
+from tests.support.metrics_page import scrape
+from tests.support.node import running_node
+from tests.support.ports import free_ports
 from tests.support.waiting import poll, wait_until
 
 PROPERTIES = {
@@ -32,14 +39,8 @@ def cluster(tmp_path_factory):
 
 
 @pytest.fixture
-def run(cluster, capsys):
-    def run_command(line):
-        code = main([*line.split(), "-b", cluster.bootstrap])
-        output = capsys.readouterr().out
-        assert code == 0, output
-        return output
-
-    return run_command
+def run(cluster):
+    return Commands(cluster.bootstrap).text
 
 
 @pytest.fixture
@@ -116,3 +117,48 @@ def test_a_stuck_group_in_every_command(cluster, run, join):
     assert not await_progress(cluster, "orders", "keeping up").moved.is_lower_bound
     consumer.close()
     await_progress(cluster, "orders", "no members")
+
+
+@pytest.mark.extended
+def test_the_console_the_metrics_a_restart_and_acls(tmp_path):
+    [port] = free_ports(1)
+    settings = PROPERTIES | {
+        "console.port": str(port),
+        "console.access.key.enable": "false",
+        "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found": "true",
+    }
+
+    def read_page(path):
+        return get(Address("127.0.0.1", port), path)[2].decode()
+
+    def await_wait(least_ms):
+        def is_reached(row):
+            return row["waited_ms"] is not None and row["waited_ms"] >= least_ms
+
+        return poll(lambda: commands.rows("group describe shop")[0], is_reached, pause_s=0.1)
+
+    with running_node(tmp_path, settings) as node:
+        commands = Commands(node.bootstrap)
+        commands.text("topic create orders other -p 2")
+        commands.text("config set topic orders internal.segment.bytes=2000 retention.bytes=10000")
+        for group, topic in (("shop", "orders"), ("secret", "other"), ("open", "other")):
+            commands.text(f"group seek {group} -t {topic} --to 0 -y")
+        await_wait(0)
+        producer = Producer({"bootstrap.servers": node.bootstrap})
+        for _ in range(10):
+            write(producer, "orders", size=930)
+        assert not await_wait(1000)["waited_is_lower_bound"]
+        assert b'retention_used_ratio{consumergroup="shop"} 0.0' in scrape(node.metrics_port)
+        commands.text("config set cluster barnabas.lag.stuck.ms=900000")
+        commands.text("group seek shop --by 1 -y")
+        wait_until(lambda: b'retention_used_ratio{consumergroup="shop"} 0.9' in scrape(node.metrics_port))
+        assert re.search(rb'barnabas_group_lag_seconds{consumergroup="shop"} [1-9]', scrape(node.metrics_port))
+        node.restart()
+        assert await_wait(0)["waited_is_lower_bound"]
+        for path in ("/groups", "/group?id=shop"):
+            cells = r"no members</span></td>\s*<td[^>]*>at least [^<]+</td>\s*<td[^>]*>at least [^<]+ ago"
+            poll(partial(read_page, path), partial(re.search, cells), pause_s=0.2)
+        commands.text("acl allow User:other read topic orders group secret")
+        with open_client(node.bootstrap) as client:
+            wait_until(lambda: [each.group for each in ask_time_lags(client, 1)] == ["open"])

@@ -1,13 +1,17 @@
 """The options of `doctor --watch`, with every kind of receiver."""
 
+import re
 import socket
 
 import pytest
+import yaml
 
 from commands.clusters.main import main
+from tests.support.launcher import BARNABAS, ROOT
 from tests.support.node import running_node
+from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
-from tests.support.watcher import SECRET, running_receiver, running_watcher
+from tests.support.watcher import SECRET, Watcher, running_receiver, running_watcher
 
 
 def test_all_receivers_hear_of_a_dead_node_although_some_fail(tmp_path):
@@ -57,3 +61,30 @@ def test_bad_options(options, error, capsys):
     printed = capsys.readouterr().err
     assert error in printed
     assert SECRET not in printed
+
+
+@pytest.mark.parametrize(
+    "file", ["ops/systemd/barnabas-watch.service", *sorted(each.name for each in ROOT.glob("docker-compose*.yml"))]
+)
+def test_the_command_of_a_service_sends_and_stops_cleanly(file, tmp_path):
+    text = (ROOT / file).read_text()
+    variables = {}
+    if file.endswith(".yml"):
+        service = yaml.safe_load(text)["services"]["watch"]
+        assert service["profiles"] == ["watch"]
+        words = service["command"]
+        variables = dict.fromkeys(service["environment"], "")  # Compose passes unset variables as empty ones.
+    else:
+        words = re.search(r"ExecStart=(.*) \$OPTIONS", text)[1].split()
+    watcher = Watcher(tmp_path)
+    with running_receiver() as receiver:
+        variables |= {
+            "BARNABAS_BOOTSTRAP_SERVER": f"127.0.0.1:{free_ports(1)[0]}",
+            "BARNABAS_WATCH_WEBHOOK": receiver.url,
+            "no_proxy": "*",
+        }
+        watcher.spawn(variables, command=[*BARNABAS, *words[1:]])
+        try:
+            assert wait_until(lambda: receiver.messages)[0]["title"].endswith("has started, and finds 1 problem")
+        finally:
+            assert watcher.stop() == 0

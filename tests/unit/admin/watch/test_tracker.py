@@ -65,3 +65,12 @@ def test_ignoring():
     assert all(is_ignored(finding, [each]) for each in ("group-stuck", "group-*", "group:etl[1]", "group:etl*"))
     assert not is_ignored(finding, ["group", "etl*", "group:etl", "group:group-stuck"])
     assert not is_ignored(problem("a"), ["group:*"])
+
+
+def test_rebalances_are_read_rarely_until_a_group_has_many():
+    tracker = ProblemTracker(2)
+    reads = []
+    for index in range(22):
+        reads += [index] * tracker.needs_rebalances
+        tracker.update(check_of("r" if index == 10 else "-"), index)
+    assert reads == [0, 10, 11, 12, 13, 20]
