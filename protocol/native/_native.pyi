@@ -44,7 +44,7 @@ def filter_batches(
     places: memoryview,
     crc32c: Checksum,
     /,
-) -> tuple[int, bool, int, int, int, int, int]: ...
+) -> tuple[int, bool, int, int, int, int, int, int]: ...
 def latest_records(
     committed: dict[bytes, tuple[int, int, bytes | None, bytes | None]],
     pending: dict[bytes, dict[int, tuple[int, int, bytes | None, bytes | None]]],

@@ -489,7 +489,8 @@ static int is_among(int64_t number, const int64_t *numbers, size_t count)
 PyDoc_STRVAR(filter_batches_doc,
              "filter_batches(map, piece, position, (mapped_end_offset, now_ms, new_horizon_ms), last_offsets, output, places,\n"
              "crc32c) -> (position of the next batch, whether there was no room for it, bytes written, batches written, records\n"
-             "read, records that stay, records without a key). Stops before a batch that loses all its records and ends with\n"
+             "read, records that stay, records without a key, the offset after the last batch that lost records past its delete\n"
+             "horizon or 0). Stops before a batch that loses all its records and ends with\n"
              "one of the sorted `last_offsets`. `places` gets size, last offset and largest timestamp of each batch written.");
 
 static PyObject *filter_batches(PyObject *Py_UNUSED(module), PyObject *args)
@@ -503,7 +504,7 @@ static PyObject *filter_batches(PyObject *Py_UNUSED(module), PyObject *args)
         return NULL;
     KeyMap *map = map_of(&buffer);
     Rules rules = {mapped_end_offset, now_ms, new_horizon_ms};
-    int64_t *place = places.buf, read = 0, kept = 0, without_key = 0;
+    int64_t *place = places.buf, read = 0, kept = 0, without_key = 0, removed_end = 0;
     size_t places_max = (size_t)places.len / (3 * sizeof *place), written = 0;
     int is_good = 1, lacks_room = 0;
     Batch batch;
@@ -542,6 +543,8 @@ static PyObject *filter_batches(PyObject *Py_UNUSED(module), PyObject *args)
             written++;
             used += (Py_ssize_t)outcome.size;
         }
+        if (outcome.kept < batch.count && batch.attributes & DELETE_HORIZON && batch.base_timestamp <= now_ms)
+            removed_end = (int64_t)((uint64_t)last_offset + 1);
         read += batch.count;
         kept += outcome.kept;
         without_key += outcome.without_key;
@@ -554,6 +557,6 @@ static PyObject *filter_batches(PyObject *Py_UNUSED(module), PyObject *args)
     PyBuffer_Release(&places);
     if (map == NULL || is_good < 0)
         return NULL;
-    return Py_BuildValue("(nNnnLLL)", position, PyBool_FromLong(lacks_room), used, (Py_ssize_t)written, (long long)read,
-                         (long long)kept, (long long)without_key);
+    return Py_BuildValue("(nNnnLLLL)", position, PyBool_FromLong(lacks_room), used, (Py_ssize_t)written, (long long)read,
+                         (long long)kept, (long long)without_key, (long long)removed_end);
 }

@@ -140,7 +140,8 @@ class _Pass:
             target.remove()
             raise
         stats.bytes_written += target.size
-        yield Replacement(target.base_offset, [segment.base_offset for segment in group], target.size, last_modified_ms)
+        replaced = [segment.base_offset for segment in group]
+        yield Replacement(target.base_offset, replaced, target.size, last_modified_ms, target.removed_tombstones_end)
 
     def _old_horizon_ms(self) -> int:
         """Returns the modification time up to which segments may lose their old-format tombstones."""

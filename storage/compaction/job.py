@@ -65,6 +65,8 @@ class Replacement(msgspec.Struct, frozen=True, gc=False):
     """The base offsets of the segments that it replaces."""
     size: int
     last_modified_ms: int
+    removed_tombstones_end: int = 0
+    """The offset after the last batch that has lost a tombstone or a transaction marker by age; 0 if none has."""
 
 
 class CompactionStats(msgspec.Struct, kw_only=True):

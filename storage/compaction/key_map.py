@@ -283,10 +283,11 @@ class CompiledKeyMap(KeyMap):
     ) -> tuple[int, int, int, int]:
         records_read = records_kept = without_key = 0
         while True:
-            position, lacks_room, size, count, read, kept, keyless = _native.filter_batches(
+            position, lacks_room, size, count, read, kept, keyless, removed_end = _native.filter_batches(
                 self._map, chunk, position, rules, last_offsets, target.room(), target.places(), crc32c
             )
             target.filled(size, count)
+            target.note_removed_tombstones(removed_end)
             records_read += read
             records_kept += kept
             without_key += keyless

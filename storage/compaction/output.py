@@ -39,6 +39,8 @@ class CleanedSegment:
         self._files = files
         self._prefix = f"{directory}/{file_name(base_offset, '')}"
         self.base_offset = base_offset
+        self.removed_tombstones_end = 0
+        """See `Replacement`."""
         self._written = 0
         self._buffer = buffer
         self._used = 0
@@ -79,6 +81,9 @@ class CleanedSegment:
         else:
             self._buffer[self._used : self._used + len(batch)] = batch
             self._used += len(batch)
+
+    def note_removed_tombstones(self, end_offset: int) -> None:
+        self.removed_tombstones_end = max(self.removed_tombstones_end, end_offset)
 
     def room(self) -> memoryview:
         """Returns the rest of the buffer, for a loop that fills it by itself and then calls `filled`."""

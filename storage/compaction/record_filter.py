@@ -82,7 +82,18 @@ class RecordFilter:
                 raise chunk.corrupt(error) from None
             if kept is not None:
                 target.append(kept)
+            if self._has_lost_tombstones(batch, kept):
+                target.note_removed_tombstones(batch.next_offset)
             chunk.at += batch.size
+
+    def _has_lost_tombstones(self, batch: RecordBatch, kept: Buffer | None) -> bool:
+        """Whether the batch has lost records after its tombstones or its marker expired."""
+        if batch.magic < CURRENT_MAGIC:
+            return not (self.keeps_old_tombstones or self._job.keeps_tombstones)
+        horizon_ms = batch.delete_horizon_ms
+        if horizon_ms is None or horizon_ms > self._rules.now_ms:
+            return False
+        return kept is None or RecordBatch(memoryview(kept)).records_count < batch.records_count
 
     def _filter_batch(self, batch: RecordBatch) -> Buffer | None:
         """Returns the batch itself, a new one in its place, or None."""
