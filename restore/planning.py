@@ -30,7 +30,7 @@ from protocol.coordinator.partitioning import TRANSACTION_STATE_TOPIC
 from protocol.ids import Uuid, derived_id, uuid_to_string
 from protocol.internal_topics import SCHEMAS_TOPIC
 from restore.damage import Losses
-from restore.errors import OriginalMayRunError, RestoreError
+from restore.errors import OriginalMayRunError, PointExpiredError, RestoreError
 from restore.plan import EPOCH_GAP, PRODUCER_ID_GAP, Mode, PreparedCommit, RestorePlan, decode_plan, encode_plan
 from restore.point_run import MapFunction
 from restore.source import BackupPoint
@@ -40,7 +40,7 @@ from storage.backup.encoding import BackupFormatError
 from storage.backup.points import FIRST_NUMBER, PartitionKey, PointHeader
 from storage.backup.state import BackupState, full_point, repeated_point
 from storage.backup.times import with_next_time
-from storage.remote.errors import ObjectExistsError, ObjectNotFoundError, StoreAccessError
+from storage.remote.errors import ObjectExistsError, ObjectNotFoundError, StoreAccessError, StoreError
 from storage.remote.object_store import ObjectStore
 
 _EPOCH_MAX: Final = 2**31 - 1
@@ -92,6 +92,7 @@ class Planner:
         if latest is None:
             raise RestoreError("there is no backup point at this URL")
         self._latest = latest
+        self._opened_numbers: list[int] = []
         self.losses = Losses(skips_damage=options.skips_damage)
         """The damage in the records that the plan is made from."""
         try:
@@ -102,7 +103,19 @@ class Planner:
             self._current_plan = None
 
     def _open_point(self, number: int) -> BackupPoint:
+        self._opened_numbers.append(number)
         return BackupPoint(self._store, number, self._map)
+
+    def check_not_expired(self) -> None:
+        """Raises PointExpiredError if the cluster has given up the point since it was opened. Call this before
+        reporting damage, because the objects of such a point are missing too."""
+        number = min(self._opened_numbers, default=None)
+        with suppress(StoreError, BackupFormatError):  # The caller's own error then stands.
+            if number is not None and number < self._chain.oldest_now(self._latest):
+                raise PointExpiredError(
+                    f"point {number} has expired while it was read, and the running cluster has deleted its objects. "
+                    "Choose a later point, and raise barnabas.backup.window.ms if the download takes long"
+                )
 
     def find_or_make_plan(
         self, interrupted: Sequence[RestorePlan], random: Random, now_ms: int

@@ -69,6 +69,7 @@ def restore(
     `fork_store` is the place of a fork's future backup.
     """
     directories = [NodeDirectories(config, files) for config, files in nodes]
+    planner = None
     try:
         with ExitStack() as locks:
             first = directories[0].read_progress()
@@ -98,7 +99,13 @@ def restore(
             partitions_count = sum(each.partitions_count for each in restores)
             losses = sorted({*planner.losses, *(loss for each in restores for loss in each.losses)})
             return RestoreResult(plan, partitions_count, sum(each.size for each in restores), losses)
-    except (BackupFormatError, StoreError, StorageError, DecodeError, ConfigError, FormatError, OSError) as error:
+    except (RestoreError, BackupFormatError, StoreError) as error:
+        if planner is not None:
+            planner.check_not_expired()
+        if isinstance(error, RestoreError):
+            raise
+        raise RestoreError(str(error)) from error
+    except (StorageError, DecodeError, ConfigError, FormatError, OSError) as error:
         raise RestoreError(str(error)) from error
 
 
@@ -117,6 +124,8 @@ def _write(restores: Sequence[NodeRestore], planner: Planner, show_progress: Sho
     with show_progress("indexing", size) as on_bytes:
         for each in restores:
             each.build_logs(on_bytes)
+    if any(planner.losses) or any(any(each.losses) for each in restores):
+        planner.check_not_expired()  # --skip-damage is no consent to an expired point.
     for each in restores:
         if each.progress.plan.mode is Mode.REPLACE:
             planner.request_upload(each.progress.plan, each.changed_partitions())

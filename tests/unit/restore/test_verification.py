@@ -12,6 +12,7 @@ from broker.backup.jobs import delete_expired, prepare_store
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
 from restore.errors import PointExpiredError, RestoreError
+from restore.plan import Mode
 from restore.store_access import CONCURRENT_REQUESTS, RetryingStore, concurrent_map
 from restore.verification import verify
 from storage.backup.chain import Chain
@@ -155,3 +156,23 @@ def test_a_point_that_expires_before_it_is_read_is_not_called_intact():
     delete_expired(store, backup_id, Chain(store).latest())
     with pytest.raises(PointExpiredError):
         verify(store, latest, 3)
+
+
+@pytest.mark.parametrize("skips_damage", [False, True])
+def test_a_restore_says_that_its_point_has_expired_during_the_download(monkeypatch, skips_damage):
+    backup = three_points()
+    store = backup.store
+    backup.change("orders", log_start_offset=1, ranges=backup.partitions["orders", 0].ranges[1:])
+    backup.point(is_full=True)
+    backup_id, _ = prepare_store(store, bytes(16))
+    get_range = store.get_range
+
+    def expire_and_get(*arguments):
+        monkeypatch.undo()
+        Chain(store).append(repeated_point(Chain(store).state(4), 4))
+        delete_expired(store, backup_id, Chain(store).latest())
+        return get_range(*arguments)
+
+    monkeypatch.setattr(store, "get_range", expire_and_get)
+    with pytest.raises(PointExpiredError, match="point 2 has expired"):
+        restore_node(store, mode=Mode.READ_ONLY, point=2, skips_damage=skips_damage)
