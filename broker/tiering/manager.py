@@ -19,6 +19,7 @@ from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import MetadataImage
 from broker.metadata.publishers import LoaderManifest
 from broker.replication.replica import Replica
+from broker.tiering.abandoned_records import AbandonedRecords
 from broker.tiering.context import TieringContext, lineage_of
 from broker.tiering.copying import SegmentCopier
 from broker.tiering.deletion import SegmentDeleter
@@ -58,6 +59,7 @@ class RemoteLogManager:
         self.deleter = SegmentDeleter(context, self.metadata, storage, self._parts, self._identity)
         self.reader = RemoteLogReader(context, self.metadata, storage)
         self.status = TieringStatus(context, self.metadata, self.copier, self.reader, storage, self._lost)
+        self._abandoned = AbandonedRecords(context, self._identity, self.status.verify)
         self.fetches = PendingFetches(context, self.reader, storage.block_cache)
         self._follower_starts = FollowerStarts(context, self.metadata, storage)
         storage.on_missing_object = self._identity.doubt
@@ -75,6 +77,7 @@ class RemoteLogManager:
         await self.copier.queue.close()
         await self.deleter.queue.close()
         await self._local_retention.queue.close()
+        await self._abandoned.queue.close()
         await self._lost.queue.close()
         await self._identity.queue.close()
         await self.fetches.close()
@@ -163,12 +166,13 @@ class RemoteLogManager:
                 self._update_tiered_end(replica)
                 self.copier.schedule(replica)
                 self._lost.suspect(replica, suspects)
+                self._abandoned.schedule(replica)
             await slicer.pause()
         for key in list(self.metadata.state.partitions):
             self.deleter.schedule(key)
             await slicer.pause()
         self.copier.forget_stopped()
         self._local_retention.retry_failures()
-        self._parts.report()
+        self._parts.report(self._abandoned.describe())
         self.deleter.report()
         context.forget_deleted_topics()

@@ -80,7 +80,7 @@ class RemoteParts:
             logger.info("%s: starts at %d, because the earlier records were already deleted", name, part.start_offset)
             await advance_log_start(replica, replica.state.leader_epoch, part.start_offset)
 
-    def report(self) -> None:
+    def report(self, other_gaps: dict[str, str]) -> None:
         """Forgets the logs that are gone, and reports the problems of the ones that this broker leads."""
         self._inspections = {
             replica: found
@@ -100,5 +100,5 @@ class RemoteParts:
                     f"{min(each.start_offset for each in segments)} and {segments[-1].end_offset} have records that "
                     "are not in this log, as after an unclean election. They stay until they expire"
                 )
-        self._context.replicas.safeguards.replace(Reason.REMOTE_SEGMENTS_MISSING, gaps)
+        self._context.replicas.safeguards.replace(Reason.REMOTE_SEGMENTS_MISSING, other_gaps | gaps)
         self._context.replicas.safeguards.replace(Reason.REMOTE_SEGMENTS_UNREFERENCED, unreferenced)

@@ -56,7 +56,8 @@ def _return_log_directory(case: Case) -> str:
 
 
 def _move_stray_log(case: Case) -> str:
-    return f"{_move_folder(case)}. Delete it there if its topic was deleted or reassigned on purpose"
+    recover = 'Otherwise see "Records of a stray log" in docs/repair.md'
+    return f"{_move_folder(case)}. Delete it there if its topic was deleted or reassigned on purpose. {recover}"
 
 
 def _resume_retention(case: Case) -> str:
@@ -90,7 +91,8 @@ def _return_tiered_store(case: Case) -> str:
     setting = f"barnabas.tiered.accept.store={case.subject.removeprefix('store ')}"
     return (
         f"mount the volume on broker {case.broker}, or bring the bucket back. To continue in this store, without the "
-        f"records that only the other one has: {case.command('config', 'set', 'cluster', names=(setting,))}"
+        f"records that only the other one has: {case.command('config', 'set', 'cluster', names=(setting,))}. Then run "
+        "doctor again, which says how to trim each topic past those records"
     )
 
 

@@ -13,6 +13,7 @@ from tests.unit.broker.tiering.tiered_cluster import PREFIX, on_cluster, values
 pytestmark = pytest.mark.extended
 
 REPLACED = "tiered-store-replaced"
+MISSING = "remote-segments-missing"
 FORGOTTEN = {f"{DATA}/{TIERED_STORE}": b""}
 
 
@@ -57,7 +58,9 @@ async def test_one_command_accepts_one_store_on_all_brokers(cluster):
     accepted = {"barnabas.tiered.accept.store": await until_reported(cluster)}
     assert await cluster.configure(accepted, BROKER_RESOURCE, "") == ErrorCode.NONE
     await cluster.until(lambda: all(cluster.replica(each).log.local_start_offset == 6 for each in cluster.machines))
-    assert not any(map(cluster.safeguards, cluster.machines))
+    await cluster.until(lambda: MISSING in dict(cluster.safeguards()))
+    assert await cluster.delete_records(3) == ErrorCode.NONE
+    await cluster.until(lambda: not any(map(cluster.safeguards, cluster.machines)))
     for other in ("third/", None):
         cluster.store.swap(PREFIX, other)
         await restart(cluster, {})
@@ -88,3 +91,28 @@ async def test_a_copy_that_verify_finds_lost_is_made_again_from_the_disk(cluster
     await asyncio.sleep(10)
     assert cluster.stored_offsets() == [0, 3, 6]
     assert not (await cluster.tiering.status.verify(cluster.replica(), 0)).unreadable
+
+
+@pytest.mark.parametrize("remedy", ["trim", "copy"])
+def test_the_records_of_the_old_store_are_reported_until_consumers_get_past_them(remedy):
+    @on_cluster()
+    async def scenario(cluster):
+        await cluster.create()
+        await cluster.write_remote(10)
+        old = {name: cluster.store.objects.pop(name) for name in objects_below(cluster, PREFIX)}
+        await cluster.write_segments(1)
+        await cluster.configure({"barnabas.tiered.accept.store": await until_reported(cluster)}, BROKER_RESOURCE, "")
+        for _ in range(2):
+            await cluster.until(lambda: MISSING in dict(cluster.safeguards()))
+            assert dict(cluster.safeguards())[MISSING].endswith("@30")
+            await restart(cluster, {})
+        await cluster.until(lambda: MISSING in dict(cluster.safeguards()))
+        start_offset = 30 if remedy == "trim" else 0
+        if remedy == "trim":
+            await cluster.delete_records(start_offset)
+        else:
+            cluster.store.objects.update(old | cluster.store.objects)
+        await cluster.until(lambda: not cluster.safeguards())
+        assert await cluster.read(start_offset) == values(start_offset, 34)
+
+    scenario()

@@ -1,0 +1,83 @@
+"""Finds the records that were given up with an old store, once the operator has accepted a new one.
+
+Their segments are still recorded, so the log starts before them, and its consumers get errors there. The objects may
+yet be copied over from the old store, so nothing is trimmed here: `doctor` names the command. Lost segments that the
+disk still has are copied again (`lost_copies.py`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import NamedTuple
+
+from broker.replication.replica import Replica
+from broker.tiering.context import TieringContext
+from broker.tiering.store_identity import StoreIdentity
+from broker.tiering.work_queue import WorkQueue
+from protocol.errors import ApiError
+from protocol.extensions.tiering_status import VerifiedPart
+from storage.remote.errors import StoreError
+
+
+class _Search(NamedTuple):
+    store_id: str | None
+    readable_from: int
+
+
+class AbandonedRecords:
+    def __init__(
+        self,
+        context: TieringContext,
+        identity: StoreIdentity,
+        verify: Callable[[Replica, int], Awaitable[VerifiedPart]],
+    ) -> None:
+        self._context = context
+        self._identity = identity
+        self._verify = verify
+        self._searches: dict[Replica, _Search] = {}
+        self.queue = WorkQueue("a search for the records of the old store", self._step, lambda: 1)
+
+    def schedule(self, replica: Replica) -> None:
+        """Searches a leader's log once, and then checks its start for as long as that is unreadable."""
+        store_id = self._context.config.barnabas_tiered_accept_store
+        if not store_id or not replica.state.is_leader or not self._context.guards.may_write():
+            return
+        known = self._searches.get(replica)
+        if known is None or known.store_id != store_id or known.readable_from > replica.log.log_start_offset:
+            self.queue.add(replica)
+
+    async def _step(self, replica: Replica) -> bool:
+        store_id = self._context.config.barnabas_tiered_accept_store
+        known = self._searches.get(replica)
+        with suppress(ApiError, StoreError):  # The next round tries again.
+            await self._identity.confirm()
+            offset = replica.log.log_start_offset
+            while (end_offset := await self._skip_unreadable(replica, offset)) > offset:
+                offset = max(end_offset, 0 if known is None else known.readable_from)
+            await self._identity.confirm()  # An unmounted store must not lead to the advice to trim.
+            self._searches[replica] = _Search(store_id, min(offset, replica.log.local_start_offset))
+        return False
+
+    async def _skip_unreadable(self, replica: Replica, offset: int) -> int:
+        """Returns the first readable offset among the next few segments, or their end."""
+        for each in (await self._verify(replica, offset)).unreadable:
+            if each.first_offset <= max(offset, replica.log.log_start_offset):
+                offset = each.last_offset + 1
+        return offset
+
+    def describe(self) -> dict[str, str]:
+        """Returns the details of the safeguard by subject, and forgets the logs that this broker no longer leads."""
+        self._searches = {
+            replica: each
+            for replica, each in self._searches.items()
+            if replica.state.is_leader and not replica.is_stopped
+        }
+        return {
+            f"{replica.topic_partition}@{each.readable_from}": (
+                f"the accepted store lacks offsets {replica.log.log_start_offset} to {each.readable_from - 1}, and "
+                "consumers that start there get an error"
+            )
+            for replica, each in self._searches.items()
+            if each.readable_from > replica.log.log_start_offset
+        }
