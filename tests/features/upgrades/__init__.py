@@ -14,5 +14,6 @@ From e9c24e5 on, the full archives and the backups have the cluster file that th
 
 `backups/` has a backup of each format version. `python -m tests.features.upgrades.backup CHECKOUT` adds one.
 
-`clusters/` has directories of several nodes, with metadata that a bug left behind (`stale_elr.py`).
+`clusters/` has directories of several nodes, with metadata that a bug left behind (`stale_elr.py`), and with the files
+and tags of recovery and repair (`recovery.py`).
 """
