@@ -48,27 +48,19 @@ FIXED: Final = (
 
 REGRESSIONS: Final[dict[int, str]] = {
     43: "a transaction index counted as damaged, because a crash had left the cleaner's checkpoint behind",
-    1726: "a leader that alone knew of its removal did not stand again, and nobody else could be elected",
-    1756: "a coordinator that was cut off and replaced told a copier a position from before",
     2766: "a topic created while its leader's disk was full stayed without a log there",
     6122: "a copier, fenced in the end by what its dead predecessor had sent, was followed by nobody",
-    6594: "a broker had a whole snapshot in the place of a torn log, and did not start",
     7033: "a timer of a coordinator whose log had gone with its directory failed",
     220254: "a power cut left the time index of an earlier start to a segment that was synced and rolled",
-    230010: "a follower whom the controller had refused while its fetch waited was never proposed again",
     240582: "a new coordinator showed an assignment that was not committed, and the next one made it anew",
     261267: "a topic made anew while its old log was offline had two logs in the end, and the node did not start",
     1000358: "the checker missed that an empty group began anew as a classic one, as its first answers were lost",
     2000300: "the checker took a member for an owner whose answer came after the end of its session",
-    2000976: "a follower that cut its log was never told the high watermark, since the divergence had carried it",
-    2002377: "a truncation was not synced, and a power cut left the removed batches behind new ones",
     3000023: "fsck took the leader epochs of a log for damaged whose new start a crash had not let it write down",
     3000264: "fsck took a log for damaged from which a power cut had taken records that were deleted already",
     3000464: "the checker compared batches that a follower had below the start of its log",
     3000629: "fsck took the leader epochs of a log for damaged that a clean stop had left as a crash had",
-    7000051: "a replica whose first segment was deleted became the leader, and raised the log start of all replicas",
     7000073: "the only replica was renamed as stray because of a flipped bit in its topic id, and began again empty",
-    7500010: "a broker whose clock was behind deleted remote segments that the newest point needed",
     7500021: "a damaged backup-id stopped all uploads, and so the check that would have repaired it",
     7500249: "a proof outlived its point, which the store had lost and whose number was used again",
     7500317: "the check of a backup did not read the producers of a remote segment, as a restore does",
@@ -85,7 +77,8 @@ REGRESSIONS: Final[dict[int, str]] = {
     9001451: "a flipped offset in the last index entry took the partition offline at the next append",
     9002027: "the scrubber missed that the time index of an active segment had lost its last entry",
 }
-"""The seeds of fixed failures, with their causes."""
+"""The seeds of fixed failures, with their causes. Any change to the order of events gives a seed another run, so these
+are only further samples: a direct test or a planted bug guards a fix."""
 
 CAUGHT_BY: Final = {
     "ack-before-isr": 9,

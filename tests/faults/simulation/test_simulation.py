@@ -27,13 +27,10 @@ pytestmark = [
 ]
 
 QUICK = (4, 2003725, 3000001)
-# One bug each of Raft, coordinators, snapshots, the ISR, the high watermark, truncation, retention and the backup.
-SHORT_REGRESSIONS = (1726, 1756, 6594, 230010, 2000976, 2002377, 7000051, 7500010)
 SEEDS = [
     *QUICK,
     *(pytest.param(each, marks=pytest.mark.extended) for each in SHORT if each not in QUICK),
-    *(pytest.param(each, marks=pytest.mark.extended) for each in SHORT_REGRESSIONS),
-    *(pytest.param(each, marks=pytest.mark.long) for each in REGRESSIONS if each not in SHORT_REGRESSIONS),
+    *(pytest.param(each, marks=pytest.mark.long) for each in REGRESSIONS),
 ]
 
 

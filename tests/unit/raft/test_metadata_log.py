@@ -342,6 +342,17 @@ def test_power_is_lost_at_every_step_of_taking_a_snapshot_for_the_log(end_offset
         assert step > 10
 
 
+def test_a_torn_log_that_a_fetched_snapshot_replaces_counts_as_unsynced(on_disk: Fixture) -> None:
+    """Apache Kafka does not sync the old log first."""
+    for _ in range(3):
+        on_disk.append()
+        on_disk.log.roll()
+    on_disk.snapshot(70, epoch=3)
+    first = on_disk.directory / on_disk.files(".log")[0]
+    first.write_bytes(first.read_bytes()[:-5])
+    assert on_disk.crash().start_offset == 70
+
+
 def append_to(log: KafkaMetadataLog, epoch: int) -> None:
     records = [(FeatureLevelRecord(name="x" * 100, feature_level=1), 0)]
     log.append_as_leader(data_batch(records, log.end_offset, epoch, 1), epoch)

@@ -15,6 +15,7 @@ from storage.backup.chain import Chain
 from storage.backup.points import ClockStep, point_key
 from storage.backup.times import dates_order_points
 from storage.remote.errors import ObjectExistsError, StoreFullError, WrongStoreError
+from tests.unit.broker.backup.cluster import run
 from tests.unit.restore.backups import START_MS, BackupBuilder, restore_node
 from tests.unit.restore.test_restoring import values
 
@@ -164,3 +165,15 @@ def test_an_empty_store_does_not_get_the_id_that_was_just_read_from_another():
     with pytest.raises(WrongStoreError):
         prepare_store(backup.store, BACKUP_ID, had_id=True)
     assert keys(backup) == before
+
+
+@run()
+async def test_a_remote_segment_outlasts_the_newest_cut_whatever_the_clocks_say(cluster):
+    """A broker whose clock is behind dates the deletion before all points."""
+    await cluster.create("orders")
+    await cluster.produce("orders", b"before")
+    await cluster.until_backed_up()
+    backup = cluster.machines[0].node.broker.backup
+    assert backup.is_expired(0) and not backup.may_delete(bytes(16), 0)
+    await cluster.produce("orders", b"after")
+    await cluster.until(lambda: backup.may_delete(bytes(16), 0))
