@@ -619,6 +619,59 @@ class LogDirectories:
             self.damaged.append(topic_partition)
         return [self._checkpoint(directory) for directory in changed]
 
+    def begin_copy(self, log: Log, now_ms: int) -> Callable[[], Log]:
+        """Returns a job that creates an empty log to replace this one. No checkpoint lists it, and every start deletes
+        it. `adopt_copy` or `discard_copy` follows."""
+        directory = self.of(log)
+        path = directory.file(marked_name(log.topic_partition, DirectoryKind.DELETE, self._new_uuid()))
+
+        def create() -> Log:
+            copy = Log.open(
+                self._files,
+                path,
+                log.topic_partition,
+                log.config,
+                now_ms=now_ms,
+                topic_id=log.topic_id,
+                space=directory.space,
+                **self._settings._asdict(),
+            )
+            copy.first_dirty_offset = 0  # Its gaps come from compaction, even if the topic is no longer compacted.
+            return copy
+
+        return create
+
+    def adopt_copy(self, copy: Log) -> Callable[[], None]:
+        """Gives the copy the name of its log, which has been marked as stray. Returns a job that syncs the name."""
+        name = copy.topic_partition
+        directory = self.of(copy)
+        assert name not in self.logs, name
+        if directory.failure is not None:
+            raise directory.failure
+        path = directory.file(log_name(name))
+        if self.foreign_folders.pop(path, None) is not None:
+            return_foreign_files(self._files, path, copy.directory)  # They come back with the copy.
+        self.free_name(copy)
+        self._rename(copy, copy.directory, path)
+        copy.moved_to(path)
+        copy.on_suspicion = self.on_suspicion
+        self.logs[name] = copy
+        directory.logs_count += 1
+        directory.note(copy)
+        return lambda: self._sync_names(directory.path)
+
+    def discard_copy(self, copy: Log, now_ms: int) -> None:
+        """Deletes a copy, unless it was adopted."""
+        if copy.directory.endswith(DirectoryKind.DELETE.value):
+            self._to_remove.append(Deletion([copy.directory], now_ms, copy.close_files()))
+
+    def delete_stray(self, log: Log, now_ms: int) -> None:
+        """Deletes a log that a copy has replaced."""
+        path = self.of(log).file(marked_name(log.topic_partition, DirectoryKind.DELETE, self._new_uuid()))
+        self._rename(log, log.directory, path)
+        self.forget_folders({log.directory})
+        self._to_remove.append(Deletion([path], now_ms + log.config.file_delete_delay_ms, []))
+
     def _sync_names(self, log_dir: str) -> None:
         try:
             self._files.sync_dir(log_dir)

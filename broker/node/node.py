@@ -456,6 +456,7 @@ class Node:
             epoch = self.quorum.loader.image.cluster.broker_epoch(self._config.node_id)
         self.directories.set_broker_epoch(epoch)
         await self.broker.repair_history.load()
+        await self.broker.replicas.removed_tombstones.load()
         await self.broker.run_state.prepare_load(self._logs.previous_broker_epoch)
         try:
             await self._logs.load(self.broker.replica_publisher.log_config, threads)

@@ -142,7 +142,17 @@ class Peers:
             raise DamagedSourceError() if len(records) else NoSourceError("not committed there")
         return usable
 
+    async def find_log_start(self, broker_id: int, known_offset: int, leader_epoch: int) -> int:
+        """Returns the log start offset of a replica that has the known offset."""
+        return (await self.fetch_partition(broker_id, known_offset, 1, leader_epoch)).log_start_offset
+
     async def _fetch(self, broker_id: int, offset: int, max_bytes: int) -> Buffer:
+        return records_of(await self.fetch_partition(broker_id, offset, max_bytes))
+
+    async def fetch_partition(
+        self, broker_id: int, offset: int, max_bytes: int, leader_epoch: int = -1
+    ) -> FetchResponse.PartitionData:
+        """Raises NoSourceError for any error, also if a leader epoch is given and the broker is in another."""
         manager, name = self._manager, self._replica.topic_partition
         fetchers, quota = manager.fetchers, manager.quotas.follower
         endpoint = fetchers.endpoint_of(broker_id)
@@ -151,7 +161,10 @@ class Peers:
         if broker_id not in self._connections:
             self._connections[broker_id] = fetchers.connect(endpoint, f"broker-{fetchers.settings.broker_id}-repair")
         wanted = FetchRequest.FetchPartition(
-            partition=name.partition, fetch_offset=offset, partition_max_bytes=max_bytes
+            partition=name.partition,
+            current_leader_epoch=leader_epoch,
+            fetch_offset=offset,
+            partition_max_bytes=max_bytes,
         )
         request = FetchRequest(
             replica_state=FetchRequest.ReplicaState(replica_id=DEBUGGING_REPLICA_ID),
@@ -171,7 +184,11 @@ class Peers:
         self.is_denied |= code == ErrorCode.TOPIC_AUTHORIZATION_FAILED
         if data is None or code != ErrorCode.NONE:
             raise DamagedSourceError() if code == ErrorCode.KAFKA_STORAGE_ERROR else NoSourceError(code.name)
-        records = data.records or b""
-        assert isinstance(records, bytes | bytearray | memoryview)
-        quota.record(len(records))
-        return records
+        quota.record(len(records_of(data)))
+        return data
+
+
+def records_of(data: FetchResponse.PartitionData) -> Buffer:
+    records = data.records or b""
+    assert isinstance(records, bytes | bytearray | memoryview)
+    return records

@@ -15,6 +15,7 @@ from typing import Final
 from broker.environment.time_slicing import TimeSlicer
 from broker.metadata.registrations import LOST_DIRECTORY
 from broker.repair.history import HistoryFile, Repair
+from broker.repair.offline_leaders import OfflineLeaders, has_successor
 from broker.replication.publisher import AssignDirectory
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
@@ -59,6 +60,7 @@ class RepairService:
     def __init__(self, manager: ReplicaManager, history: HistoryFile, assign_directory: AssignDirectory) -> None:
         self._manager = manager
         self._history = history
+        self._offline_leaders = OfflineLeaders(manager, assign_directory)
         self._assign_directory = assign_directory
         self._loop = asyncio.get_running_loop()
         self._cases: dict[Replica, _Case] = {}
@@ -124,6 +126,7 @@ class RepairService:
         gaps: set[tuple[TopicPartition, int]] = set()
         now_s, slicer = manager.clock.monotonic(), TimeSlicer(manager.clock)
         self._checked_until_s = {key: until_s for key, until_s in self._checked_until_s.items() if until_s > now_s}
+        self._offline_leaders.hand_over()
         while manager.directories.damaged:
             if (replica := manager.find(*manager.directories.damaged.pop())) is not None:
                 self.request(replica)
@@ -245,11 +248,8 @@ class RepairService:
         known, own_id = manager.registration(replica), manager.fetchers.settings.broker_id
         if known is None or replica.is_stopped or case.attempt is not None:
             return
-        has_successor = any(
-            each != own_id and manager.is_alive(each) and known.directory(each) != LOST_DIRECTORY for each in known.isr
-        )
         is_wanted = case.has_resigned or (case.is_local_problem and replica.state.is_leader)
-        resigns = is_wanted and has_successor and bool(replica.log.holes)
+        resigns = is_wanted and has_successor(known, own_id, manager.is_alive) and bool(replica.log.holes)
         directory_id = LOST_DIRECTORY if resigns else manager.directories.of(replica.log).id
         if resigns != case.has_resigned and directory_id is not None:
             case.has_resigned = resigns

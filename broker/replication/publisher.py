@@ -408,6 +408,29 @@ class ReplicaPublisher:
             if start_offset < partition_log.local_start_offset:
                 partition_log.note_missing(Evidence.EARLIER_EPOCHS, start_offset, partition_log.local_start_offset)
 
+    async def replace_log(self, replica: Replica, copy: Log, is_wanted: Callable[[], bool]) -> bool:
+        """Hosts a synced log from `LogDirectories.begin_copy` in place of a follower's, unless that is no longer
+        wanted. Changes of the metadata wait meanwhile. After a crash in between, the old log is a stray one."""
+        manager = self._manager
+        name = replica.topic_partition
+        async with self._lock:
+            while replica.is_writing:
+                await replica.change_log(lambda: None)
+            old = replica.log
+            registration = self._image.topics.partition(replica.topic_id, name.partition)
+            if registration is None or not is_wanted() or old.log_dir != copy.log_dir or name in manager.moves:
+                return False
+            manager.set_offline(name, replica.topic_id)
+            self._directories.mark_stray(name, self._clock.wall_ms())
+            await manager.checkpoints.write(copy.log_dir)  # No checkpoint of the old log may be read for the new one.
+            await manager.run_in_order(copy.log_dir, self._directories.adopt_copy(copy))
+            if copy.failure is not None:
+                return False
+            self._host(_LocalPartition(name, replica.topic_id, registration), copy)
+            self._directories.delete_stray(old, self._clock.wall_ms())
+            manager.checkpoints.write(copy.log_dir)
+            return True
+
     # Creating.
 
     async def _create(self, missing: list[_LocalPartition]) -> None:

@@ -15,7 +15,13 @@ from typing import Final, NamedTuple
 from broker.metadata.bootstrap import BOOTSTRAP_CHECKPOINT
 from fsck.checks.findings import Finding, FindingKind
 from fsck.repairs.directory import CHECKPOINTS
-from protocol.extensions.files import REPAIR_ARCHIVE_PREFIX, RUN_STATE, SCRUB_STATE, SEGMENT_MANIFEST
+from protocol.extensions.files import (
+    REMOVED_TOMBSTONES,
+    REPAIR_ARCHIVE_PREFIX,
+    RUN_STATE,
+    SCRUB_STATE,
+    SEGMENT_MANIFEST,
+)
 from storage.checkpoints import CLEAN_SHUTDOWN, LOCK, META_PROPERTIES
 from storage.directory_names import parse_name
 
@@ -26,6 +32,7 @@ _KNOWN: Final = frozenset(
         CLEAN_SHUTDOWN,
         LOCK,
         BOOTSTRAP_CHECKPOINT,
+        REMOVED_TOMBSTONES,
         RUN_STATE,
         SCRUB_STATE,
         SEGMENT_MANIFEST,

@@ -16,6 +16,7 @@ from storage.damage.holes import Defect, Evidence
 from storage.damage.log_verification import LogVerifier
 from storage.damage.uncached_file import open_uncached
 from storage.damage.unreadable import TolerantReader
+from storage.disk_space import DiskSpace
 from storage.failures import DiskFullError
 from storage.log import Log
 from storage.segment import CLEANED, Segment
@@ -29,6 +30,13 @@ class BadCopyError(Exception):
     """The copy has new damage when it is read back."""
 
 
+def check_space_for_copy(space: DiskSpace, size: int) -> None:
+    """Raises DiskFullError if a copy of this size would leave producers too little space."""
+    total, free = space.measure()
+    if total > 0 and free - size < RESERVES_KEPT * space.reserved_bytes:
+        raise DiskFullError(space.path, "too little space is free for a repaired copy")
+
+
 class SegmentCopy:
     def __init__(self, log: Log, old: Segment, end_offset: int) -> None:
         self._log = log
@@ -38,17 +46,11 @@ class SegmentCopy:
         self.new.ending = CLEANED
 
     def create(self) -> None:
-        self._check_space(self._old.size)
+        check_space_for_copy(self._log.space, self._old.size)
         self._log.files.open(self.new.path(), exclusive=True).close()
 
-    def _check_space(self, size: int) -> None:
-        space = self._log.space
-        total, free = space.measure()
-        if total > 0 and free - size < RESERVES_KEPT * space.reserved_bytes:
-            raise DiskFullError(space.path, "too little space is free for a repaired copy of the segment")
-
     def append(self, data: Buffer) -> None:
-        self._check_space(len(data))
+        check_space_for_copy(self._log.space, len(data))
         self.new.size += self.new.file().pwritev([data], self.new.size)
 
     def append_batches(self, batches: Iterable[RecordBatch]) -> None:

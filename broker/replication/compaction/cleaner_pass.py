@@ -163,6 +163,8 @@ class CleanerPass:
     async def _replace(self, old: Sequence[Segment], replacement: Replacement) -> None:
         """Swaps the new segment in, unless the log has changed."""
         log = self._log
+        if replacement.removed_tombstones_end and self._is_wanted:
+            await self._manager.removed_tombstones.record_compaction(self.replica, replacement.removed_tombstones_end)
         try:
             new = await self._lane.run(load_cleaned, log, replacement.base_offset, replacement.size)
         except (OSError, CorruptIndexError) as error:

@@ -10,6 +10,7 @@ from broker.environment.environment import Clock
 from broker.environment.timeouts import Timeouts
 from broker.replication.directories.slow_directories import SlowDirectories
 from broker.replication.follower.lost_leaders import LostLeaders
+from broker.replication.removed_tombstones import RemovedTombstones
 from broker.replication.replica import Replica
 from broker.replication.throttles import ReplicationQuotas
 from common.log_throttle import LogThrottle
@@ -26,6 +27,7 @@ class FollowerHost(Protocol):
     lost_leaders: LostLeaders
     quotas: ReplicationQuotas
     remote_tier: RemoteTier | None
+    removed_tombstones: RemovedTombstones
     slow_directories: SlowDirectories
     timeouts: Timeouts
 

@@ -37,6 +37,7 @@ from broker.replication.leader.fetch_sessions import INITIAL_EPOCH
 from broker.replication.replica import Replica
 from common.peer_errors import PeerErrorLog
 from protocol.errors import ApiError, ErrorCode, StorageError, error_code
+from protocol.extensions.tags import Tag, decode_tag
 from protocol.ids import TopicPartition
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
@@ -388,6 +389,10 @@ class ReplicaFetcher:
 
     async def _append(self, state: FetchState, data: FetchResponse.PartitionData) -> None:
         replica, machine = _replica(state), self.machine
+        removed_end = decode_tag(data, Tag.REMOVED_TOMBSTONES, int)
+        if removed_end is not None and not self._manager.removed_tombstones.admit_records(replica, removed_end):
+            machine.mark_outdated(state, data.high_watermark)
+            return
         records: Any = data.records
         is_cut_short = False
         try:

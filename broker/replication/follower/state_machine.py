@@ -5,6 +5,7 @@
     MOVED           the leader has that offset in remote storage only, so the end of that part must be looked up
     TRUNCATING      records that the leader lacks must be truncated (`cut`), then fetching resumes
     FENCED          the leader's epoch is newer than this node's metadata; waits to be added again
+    OUTDATED        the leader has removed tombstones that this log lacks; waits to be added again with a new copy
 
 Pure: no I/O, no clock. The driver asks for truncations (`cuts`), offset lookups (`look_ups`) and the next fetch
 (`next_fetch`), executes them, and reports the results. A response applies only to partitions that have not changed
@@ -225,6 +226,7 @@ class FetchPhase(Enum):
     TRUNCATING = 2
     FENCED = 3
     MOVED = 4
+    OUTDATED = 5
 
 
 class Truncation(NamedTuple):
@@ -684,6 +686,12 @@ class FetcherStateMachine:
                 state.phase = FetchPhase.FENCED
             else:
                 self.pause(state, now_s)
+
+    def mark_outdated(self, state: FetchState, high_watermark: int) -> None:
+        """Stops fetching a log that has to be copied again."""
+        state.phase = FetchPhase.OUTDATED
+        self._set_lag(state, high_watermark)
+        self._touch(state)
 
     def disk_full(self, state: FetchState, now_s: float) -> None:
         """Backs off, and then tells the leader that there was no space for its records."""

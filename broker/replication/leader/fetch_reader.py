@@ -20,9 +20,11 @@ import msgspec
 from broker.environment.file_range import FileRange
 from broker.replication.leader.session_state import FetchPartition, PartitionResponses
 from broker.replication.partition import NO_EPOCH, FollowerState
+from broker.replication.removed_tombstones import RemovedTombstones
 from broker.replication.replica import Replica
 from protocol.compiler import shared_default
 from protocol.errors import ApiError, ErrorCode, StorageError
+from protocol.extensions.tags import Tag, encode_tag
 from protocol.ids import ZERO_UUID, Uuid
 from protocol.messages.fetch import FetchResponse
 from protocol.records.builder import build_batch
@@ -84,6 +86,7 @@ class FetchHost(Protocol):
     by_name: dict[tuple[str, int], Replica]
     by_id: dict[tuple[Uuid, int], Replica]
     remote_tier: RemoteTier | None
+    removed_tombstones: RemovedTombstones
     selects_by_rack: bool
 
     def find(self, topic: str, partition: int) -> Replica | None: ...
@@ -376,6 +379,11 @@ def _read(
         aborted_transactions=aborted,
         records=records,
     )
+    # The versions with topic ids have tagged fields.
+    if params.replica_id != CONSUMER_ID and requested.topic_id != ZERO_UUID and not log.config.is_tiered:
+        removed_end = manager.removed_tombstones.end_offset(replica)
+        if requested.fetch_offset < removed_end:
+            encode_tag(data, Tag.REMOVED_TOMBSTONES, removed_end)
     return data, size
 
 

@@ -1,0 +1,136 @@
+"""Remembers for each log the offset up to which compaction has removed tombstones or transaction markers.
+
+Compaction keeps both while a replica is out of sync. But a replica can go back in time, with a snapshot of its disk. If
+its log then ends below that offset, it would never learn of a deleted key, or of the end of a transaction. So a leader
+names the offset in its responses to such a follower, and the follower decides:
+
+| the follower's log                              | the follower                                      |
+|-------------------------------------------------|---------------------------------------------------|
+| is empty                                        | stores the leader's offset, and appends           |
+| is being copied, and was empty at that removal  | appends                                           |
+| is older than the removal                       | copies the log again (`broker/repair/recopy.py`)  |
+
+The offset is on disk before the segment without those records is. Apache Kafka and earlier releases neither store nor
+name one, and their followers ignore it. What they remove goes unnoticed, but cannot make a stored offset untrue.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import Final
+
+import msgspec
+
+from broker.environment.environment import Environment
+from broker.metadata.image import MetadataImage
+from broker.replication.replica import Replica
+from protocol.errors import StorageError
+from protocol.extensions.files import REMOVED_TOMBSTONES
+from protocol.ids import Uuid
+from protocol.records.crc import crc32c
+from storage.failures import storage_error
+
+logger = logging.getLogger(__name__)
+
+_CRC_BYTES: Final = 4
+_Key = tuple[Uuid, int]
+
+
+class _Removal(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    end_offset: int
+    leader_epoch: int
+    """The partition's epoch at that time. An unclean election may give the same offsets to records of a later one."""
+    is_copied: bool
+    """Whether the log is being copied from one that already lacked them, so that no prefix of it needs them."""
+
+
+def _key(replica: Replica) -> _Key:
+    return replica.topic_id, replica.topic_partition.partition
+
+
+class RemovedTombstones:
+    """One file covers all log directories, so that a log can move between them."""
+
+    def __init__(self, environment: Environment, directory: str, image: Callable[[], MetadataImage]) -> None:
+        self._files = environment.files
+        self._executor = environment.executor.lane("removed-tombstones")
+        self._directory = directory
+        self._path = f"{directory}/{REMOVED_TOMBSTONES}"
+        self._image = image
+        self._removals: dict[_Key, _Removal] = {}
+        self._stored: dict[_Key, _Removal] = {}
+        self._lock = asyncio.Lock()
+        self.outdated: dict[Replica, int] = {}
+        """The followers that have to copy their logs again, each with the leader epoch in which it learned that."""
+
+    def end_offset(self, replica: Replica) -> int:
+        """Returns the offset after the last removed tombstone or marker; 0 if none is known."""
+        removal = self._removals.get(_key(replica))
+        if removal is None:
+            return 0
+        later = (start for epoch, start in replica.log.leader_epochs.snapshot() if epoch > removal.leader_epoch)
+        return min(removal.end_offset, next(later, removal.end_offset))
+
+    async def record_compaction(self, replica: Replica, end_offset: int) -> None:
+        """Returns once the offset is on disk. Raises StorageError."""
+        if end_offset > self.end_offset(replica):
+            self._removals[_key(replica)] = _Removal(end_offset, replica.state.leader_epoch, is_copied=False)
+        await self._store()
+
+    def record_copy(self, replica: Replica, end_offset: int) -> None:
+        """Takes over the leader's offset. If a crash comes before `store_changes`, the log may be copied once more."""
+        self._removals[_key(replica)] = _Removal(end_offset, replica.state.leader_epoch, is_copied=True)
+
+    def finish_copies(self, replicas: Mapping[_Key, Replica]) -> None:
+        """Ends the exception for logs that are synced up to the offset. One that is shorter later has gone back."""
+        for key, each in self._removals.items():
+            if each.is_copied and key in replicas and replicas[key].log.recovery_point >= each.end_offset:
+                self._removals[key] = msgspec.structs.replace(each, is_copied=False)
+
+    def admit_records(self, replica: Replica, leaders_end_offset: int) -> bool:
+        """Returns whether a follower whose log ends below the leader's offset may append. If not, it is `outdated`."""
+        if replica.log.is_empty:
+            self.record_copy(replica, leaders_end_offset)
+        own = self._removals.get(_key(replica))
+        if own is not None and own.is_copied and self.end_offset(replica) >= leaders_end_offset:
+            return True
+        self.outdated[replica] = replica.state.leader_epoch
+        return False
+
+    async def load(self) -> None:
+        try:
+            data = await self._executor.run(self._files.read_bytes, self._path)
+        except FileNotFoundError:
+            return
+        except OSError as error:
+            logger.warning("%s is ignored: %s", self._path, error)
+            return
+        body = data[_CRC_BYTES:]
+        if not body or crc32c(body) != int.from_bytes(data[:_CRC_BYTES]):
+            logger.warning("%s is ignored: it does not match its checksum", self._path)
+            return
+        self._removals = msgspec.msgpack.decode(body, type=dict[_Key, _Removal])
+        self._stored = dict(self._removals)
+
+    async def store_changes(self) -> None:
+        """Call this periodically. The next call repeats a failed write, and the logs report the disk's trouble."""
+        with suppress(StorageError):
+            await self._store()
+
+    async def _store(self) -> None:
+        async with self._lock:
+            if self._removals == self._stored:
+                return
+            topics = self._image().topics.by_id
+            removals = {key: each for key, each in self._removals.items() if key[0] in topics}
+            self._removals = dict(removals)
+            body = msgspec.msgpack.encode(removals)
+            data = crc32c(body).to_bytes(_CRC_BYTES) + body
+            try:
+                await self._executor.run(self._files.write_atomically, self._path, data)
+            except OSError as error:
+                raise storage_error(self._directory, error, f"writing {REMOVED_TOMBSTONES}") from error
+            self._stored = removals
