@@ -101,6 +101,31 @@ GUARDS = [
         ],
     ),
     (
+        ["raft/test_committed_records.py", "broker/node/test_committed_metadata.py"],
+        [
+            *_of("raft.committed_records", "check_truncation", "check_added_voters"),
+            *_of("broker.metadata.committed_end", "read_committed_end", "lacks_committed_records"),
+            *_of("broker.metadata.log_damage", "_IntactBatches.may_be_unsynced"),
+            *_of("broker.metadata.raft_log", "KafkaMetadataLog._load_committed_offset"),
+        ],
+    ),
+    (
+        ["broker/node/test_run_state.py"],
+        [
+            *_of("broker.node.run_state", "_resolve_registration", "RunStateFile.prepare_load"),
+            *_of("broker.node.node_logs", "is_disk_failure"),
+        ],
+    ),
+    (
+        ["broker/replication/test_removed_tombstones.py", "broker/replication/test_offline_leaders.py"],
+        [
+            *_of("broker.replication.removed_tombstones", "RemovedTombstones.end_offset"),
+            *_of("broker.replication.removed_tombstones", "RemovedTombstones.admit_records"),
+            *_of("broker.repair.recopy", "LogRecopy._is_complete", "LogRecopy._is_wanted"),
+            *_of("broker.repair.offline_leaders", "has_successor"),
+        ],
+    ),
+    (
         ["broker/node/test_takeover.py", "restore/test_restoring.py"],
         [
             *_of("broker.node.takeover", "_check_identity"),

@@ -5,6 +5,8 @@ import asyncio
 import pytest
 
 from broker.metadata.committed_end import NO_BOUND, CommittedEndFile, read_committed_end
+from broker.metadata.log_damage import set_damage_aside
+from broker.metadata.raft_log import KafkaMetadataLog, MetadataLogConfig
 from protocol.extensions.files import COMMITTED_METADATA_END
 from protocol.ids import OffsetAndEpoch
 from protocol.records.batch import iter_batches
@@ -49,7 +51,7 @@ async def refusal(cluster, node):
 
 
 @pytest.mark.parametrize("damage", [zero_topic, cut_topic, zero_end])
-@pytest.mark.parametrize("is_clean", [True, False])
+@pytest.mark.parametrize("is_clean", [pytest.param(True, marks=pytest.mark.extended), False])
 @on_cluster(1)
 async def test_the_only_voter_takes_no_committed_record_for_torn(cluster, damage, is_clean):
     folder = cluster.folder(1, METADATA)
@@ -144,6 +146,28 @@ async def test_a_bound_is_ignored_once_another_program_has_replaced_its_record(c
     assert read_committed_end(disk, FOLDER).epoch > epoch
 
 
+@pytest.mark.parametrize(("span_s", "is_torn"), [(0, True), (4, False)])
+@on_cluster(1, IDLE_RECORDS)
+async def test_with_other_voters_only_a_brief_end_can_be_torn(cluster, span_s, is_torn):
+    folder = cluster.folder(1, METADATA)
+    size = len(folder.content())
+    await asyncio.sleep(1.2 + span_s)
+    await cluster.crash(loses_power=False)
+    folder.change(0, lambda data: data[:size] + bytes(50) + data[size + 50 :])
+    lost_end = set_damage_aside(folder.disk, "/data", 1, has_other_voters=True, names_other_controllers=True)
+    assert (lost_end is None) == is_torn
+
+
+@on_cluster(1)
+async def test_a_bound_beyond_the_end_of_the_opened_log_is_not_used(cluster):
+    folder = cluster.folder(1, METADATA)
+    await cluster.create("orders", [1])
+    await cluster.stop(cluster.nodes[1])
+    folder.change(0, cut_topic)
+    log = KafkaMetadataLog.open(folder.disk, "/data", MetadataLogConfig(), now_ms=cluster.clock.wall_ms)
+    assert log.stored_committed_offset == 0
+
+
 def test_a_damaged_file_is_no_bound():
     disk = MemoryFiles()
     disk.make_dirs(FOLDER)
@@ -155,7 +179,7 @@ def test_a_damaged_file_is_no_bound():
         assert read_committed_end(disk, FOLDER) == NO_BOUND
 
 
-@pytest.mark.parametrize("kept", ["own", "leader's"])
+@pytest.mark.parametrize("kept", ["own", pytest.param("leader's", marks=pytest.mark.extended)])
 @pytest.mark.parametrize("has_snapshot", [False, pytest.param(True, marks=pytest.mark.extended)])
 @on_cluster()
 async def test_a_voter_stops_before_another_history_and_either_can_be_kept(cluster, kept, has_snapshot):

@@ -8,8 +8,11 @@ from unittest.mock import patch
 import pytest
 
 from broker.cluster.registration import BrokerLifecycle
+from broker.node.node_logs import is_disk_failure
 from broker.node.run_state import RunStateFile
+from protocol.errors import StorageError
 from protocol.extensions.files import RUN_STATE
+from storage.failures import DiskFullError
 from tests.faults.repair.cluster import on_cluster
 from tests.faults.simulation.clients import TOPIC
 from tests.faults.simulation.power_cluster import DURABLE, LEDGER
@@ -107,3 +110,30 @@ async def test_a_failed_sync_ends_the_proof(cluster, path):
     machine.disk.heal()
     assert not machine.disk.exists(PROOF)
     assert await topics_with_loss(cluster) == {TOPIC, LEDGER}
+
+
+def test_neither_a_full_disk_nor_a_bug_counts_as_a_failed_disk():
+    errors = (StorageError("/data", "sync"), DiskFullError("/data", "full"), ValueError())
+    assert list(map(is_disk_failure, errors)) == [True, False, False]
+
+
+@on_cluster(1)
+async def test_an_old_file_proves_nothing_about_a_later_process(cluster):
+    """Apache Kafka leaves the file as it is."""
+    disk = cluster.nodes[1].disk
+    await end_run(cluster, is_clean=True)
+    await interrupt_start(cluster, is_registered=True)
+    old = disk.read_bytes(PROOF)
+    assert not await topics_with_loss(cluster)
+    await end_run(cluster, is_clean=False)
+    disk.tamper(PROOF, old)
+    assert await topics_with_loss(cluster) == {TOPIC, LEDGER}
+
+
+@on_cluster(1)
+async def test_a_broker_that_was_never_registered_starts_after_a_kill(cluster):
+    await cluster.crash()
+    cluster.nodes[1].replace_disk()
+    await interrupt_start(cluster, is_registered=False)
+    await cluster.boot()
+    assert not cluster.adjustments
