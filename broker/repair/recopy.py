@@ -109,4 +109,5 @@ class LogRecopy:
         is_replaced = await self._replace_log(self._replica, copy, self._is_wanted)
         if is_replaced:
             self._manager.removed_tombstones.record_copy(self._replica, self._removed_end)
+            await self._lane.run(copy.files.sync_dir, copy.directory)  # It may have taken over a user's files.
         return is_replaced
