@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 from fsck.checks.findings import FindingKind, Findings
 from fsck.checks.log import LogCheck, LogReport, LogState, nothing
 from fsck.checks.manifest import compare_manifest
-from fsck.checks.remedies import COPY_ANEW
+from fsck.checks.remedies import SCRUB_OR_REPAIR
 from protocol.errors import DecodeError
 from protocol.ids import METADATA_TOPIC_NAME, ZERO_UUID, TopicPartition, Uuid, uuid_to_string
 from storage.checkpoints import (
@@ -25,6 +25,7 @@ from storage.checkpoints import (
     MetaProperties,
     decode_offsets,
 )
+from storage.damage.unreadable import read_whole_file
 from storage.directory_names import DirectoryKind, DirectoryName, are_of_two_topics, parse_name
 from storage.failures import explain
 from storage.files import ReadableFiles
@@ -203,7 +204,7 @@ class DirectoryCheck:
         if not self._files.exists(path):
             return {}
         try:
-            return decode_offsets(self._files.read_bytes(path))
+            return decode_offsets(read_whole_file(self._files, path))
         except (DecodeError, OSError) as error:
             self._findings.add(kind, path, f"{error}; without it {consequence}")
             return {}
@@ -220,7 +221,7 @@ class DirectoryCheck:
     def _compare_recovery_points(self, offsets: dict[TopicPartition, int]) -> None:
         for name, offset in offsets.items():
             told = f"by {RECOVERY_POINT_CHECKPOINT} it was synced up to"
-            self._report_short(FindingKind.DAMAGE, name, offset, told, COPY_ANEW)
+            self._report_short(FindingKind.DAMAGE, name, offset, told, SCRUB_OR_REPAIR)
 
     def _compare_log_start_offsets(self, offsets: dict[TopicPartition, int]) -> None:
         # A power failure can lose records that were deleted before being synced. The remaining ones were deleted too.
@@ -232,7 +233,7 @@ class DirectoryCheck:
     def _compare_high_watermarks(self) -> None:
         offsets = self._read_offsets(REPLICATION_OFFSET_CHECKPOINT, "the node finds the offsets again")
         # A power failure can lose committed records that were not synced. Other replicas have them.
-        kind, remedy = (FindingKind.DAMAGE, COPY_ANEW) if self._is_clean else (FindingKind.REPAIR, "")
+        kind, remedy = (FindingKind.DAMAGE, SCRUB_OR_REPAIR) if self._is_clean else (FindingKind.REPAIR, "")
         for name, offset in offsets.items():
             told = f"by {REPLICATION_OFFSET_CHECKPOINT} it had committed records up to"
             self._report_short(kind, name, offset, told, remedy)

@@ -3,22 +3,24 @@
 Followers truncate by that file, so a wrong entry loses records later. An epoch without batches is legal: its leader
 wrote none, or compaction removed them.
 
-The CRC does not cover a batch's epoch. But epochs never decrease in a log, so a single outlier is a damaged batch, and
-only an epoch that the next batch confirms is compared with the file.
+The CRC does not cover a batch's epoch. The scanner (storage/damage/batch_chain.py) has already left out the batches
+whose epochs are out of order within their segment. Of the others, a single one that contradicts the file counts as
+damaged. The file counts as wrong only if two consecutive batches contradict it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from itertools import pairwise
 from typing import Final, NamedTuple
 
 from fsck.checks.findings import FindingKind, Findings
-from fsck.checks.remedies import COPY_ANEW, REMOVE
+from fsck.checks.remedies import REMOVE, SCRUB_OR_REPAIR
 from protocol.errors import DecodeError
 from protocol.records.batch import RecordBatch
 from storage.checkpoints import LEADER_EPOCH_CHECKPOINT, EpochEntry, decode_leader_epochs
+from storage.damage.unreadable import read_whole_file
 from storage.files import ReadableFiles
+from storage.leader_epochs import LeaderEpochs
 
 _NO_EPOCH: Final = -1
 _NEVER: Final = 2**63
@@ -47,17 +49,14 @@ class LeaderEpochCheck:
         self._first_offset = first_offset
         self._end_offset = _NEVER if end_offset is None else end_offset
         self._epoch = _NO_EPOCH
-        """The epoch of the latest batch that a later one has confirmed."""
-        self._unconfirmed: _EpochSample | None = None
-        """The latest batch, if it is the only one so far with its epoch."""
-        self._agrees_until = 0
-        """Below this offset, the file is known to agree with `_epoch` or need not be consulted."""
+        """The epoch of the last batch that was accepted."""
+        self._suspect: _EpochSample | None = None
+        """The previous batch, if it contradicts the file or the batch before it."""
         self._is_wrong = False
         """Whether the file is known to be wrong. One finding is enough."""
-        self._slot = -1
         entries = self._read(files)
         self._is_there = entries is not None
-        self._entries: Sequence[EpochEntry] = entries or ()
+        self._epochs = LeaderEpochs(entries if entries and not self._is_wrong else ())
         if entries and end_offset is not None:
             # Deleting records trims this file at once, but a crash may precede the checkpoint of the new log start
             # offset.
@@ -67,7 +66,7 @@ class LeaderEpochCheck:
         if not files.exists(self._path):
             return None
         try:
-            entries = decode_leader_epochs(files.read_bytes(self._path))
+            entries = decode_leader_epochs(read_whole_file(files, self._path))
         except DecodeError as error:
             self._findings.add(FindingKind.REPAIR, self._path, f"{error}; the next start writes it again")
             self._is_wrong = True
@@ -78,92 +77,64 @@ class LeaderEpochCheck:
                 break
         return entries
 
+    def epoch_at(self, offset: int) -> int | None:
+        """Returns the file's epoch for an offset, if the file has to be right there."""
+        is_covered = self._first_offset <= offset < self._end_offset and not self._is_wrong
+        return self._epochs.epoch_for_offset(offset) if is_covered else None
+
     def add(self, path: str, batch: RecordBatch) -> None:
-        epoch, offset = batch.partition_leader_epoch, batch.base_offset
-        if epoch == _NO_EPOCH and batch.records_count == 0:
-            return  # A repair inserted it in place of lost records.
-        if epoch == self._epoch:
-            if self._unconfirmed is not None:
-                self._report_batch(self._unconfirmed)
-                self._unconfirmed = None
-            if offset >= self._agrees_until:
-                self._compare(offset, epoch)
-        elif epoch != _NO_EPOCH:
-            unconfirmed, self._unconfirmed = self._unconfirmed, _EpochSample(path, batch.position, offset, epoch)
-            if unconfirmed is not None:
-                self._judge(unconfirmed, offset, epoch)
+        epoch = batch.partition_leader_epoch
+        offset = batch.base_offset
+        if epoch == _NO_EPOCH:
+            return  # It has an old format, or a repair has inserted it in place of lost records.
+        recorded = self.epoch_at(offset)
+        if recorded is None and self._first_offset <= offset < self._end_offset and not self._is_wrong:
+            self._report_missing_entry(offset, epoch)
+        is_expected = self._is_plausible(epoch) if recorded is None else epoch == recorded
+        suspect = self._suspect
+        if suspect is None and not is_expected:
+            self._suspect = _EpochSample(path, batch.position, offset, epoch)
+            return
+        if suspect is not None:
+            self._judge(suspect, is_alone=is_expected)
+        self._suspect = None
+        self._epoch = epoch
 
-    def _judge(self, unconfirmed: _EpochSample, offset: int, epoch: int) -> None:
-        """Decides by the following batch whether a batch's epoch is valid."""
-        if epoch != unconfirmed.epoch and not self._epoch < unconfirmed.epoch < epoch:
-            self._report_batch(unconfirmed)
-            return
-        if unconfirmed.epoch < self._epoch:
-            self._report_batch(unconfirmed)  # The log continues in an earlier epoch.
-        self._epoch = unconfirmed.epoch
-        self._compare(unconfirmed.offset, unconfirmed.epoch)
-        if epoch == unconfirmed.epoch:
-            self._unconfirmed = None
-            if offset >= self._agrees_until:
-                self._compare(offset, epoch)
+    def _is_plausible(self, epoch: int) -> bool:
+        return self._epoch == _NO_EPOCH or 0 <= epoch - self._epoch <= LEAP_MAX
 
-    def _compare(self, offset: int, epoch: int) -> None:
-        """Compares the epoch of an offset with the file."""
-        if offset < self._first_offset:
-            self._agrees_until = self._first_offset
-            return
-        self._agrees_until = _NEVER
-        if offset >= self._end_offset or self._is_wrong:
-            return
-        recorded, until = self._checkpoint_epoch(offset)
-        if recorded == epoch:
-            self._agrees_until = until
-        elif recorded == _NO_EPOCH and self._entries:
+    def end(self) -> None:
+        if self._suspect is not None:
+            self._report_batch(self._suspect)
+
+    def _judge(self, suspect: _EpochSample, *, is_alone: bool) -> None:
+        """Blames the batch or the file. `is_alone` says that the next batch has the expected epoch again."""
+        if is_alone or suspect.epoch < self._epoch:
+            self._report_batch(suspect)
+        elif (recorded := self.epoch_at(suspect.offset)) is not None:
+            problem = f"it has epoch {recorded} for offset {suspect.offset}, where a batch has epoch {suspect.epoch}"
+            self._report_file(problem, suspect.offset)
+
+    def _report_missing_entry(self, offset: int, epoch: int) -> None:
+        if (earliest := self._epochs.earliest) is not None:
             # The crash that lost the new log start offset may predate the last clean shutdown.
-            self._first_offset = self._agrees_until = until
-            problem = f"it begins at offset {until}, as after a crash that has undone a deletion of earlier records"
+            self._first_offset = start = earliest.start_offset
+            problem = f"it begins at offset {start}, as after a crash that has undone a deletion of earlier records"
             self._findings.add(FindingKind.NOTE, self._path, problem, REMOVE, offset=offset)
         elif self._is_there:
-            tells = "nothing" if recorded == _NO_EPOCH else f"epoch {recorded}"
-            self._report_file(f"it has {tells} for offset {offset}, where a batch has epoch {epoch}", offset)
+            self._report_file(f"it has nothing for offset {offset}, where a batch has epoch {epoch}", offset)
         else:
             self._is_wrong = True
             self._findings.add(FindingKind.REPAIR, self._path, "it is missing; the next start writes it again")
-
-    def _checkpoint_epoch(self, offset: int) -> tuple[int, int]:
-        """Returns the file's epoch for an offset, and the start of the next epoch. Offsets must not decrease."""
-        entries = self._entries
-        while self._slot + 1 < len(entries) and entries[self._slot + 1].start_offset <= offset:
-            self._slot += 1
-        until = entries[self._slot + 1].start_offset if self._slot + 1 < len(entries) else _NEVER
-        return entries[self._slot].epoch if self._slot >= 0 else _NO_EPOCH, until
-
-    def end(self) -> None:
-        """Judges the last batch, if no other has its epoch."""
-        unconfirmed = self._unconfirmed
-        if unconfirmed is None:
-            return
-        recorded, _ = self._checkpoint_epoch(unconfirmed.offset)
-        before = max(self._epoch, recorded)
-        if unconfirmed.epoch < self._epoch or (
-            recorded != unconfirmed.epoch and _NO_EPOCH < before < unconfirmed.epoch - LEAP_MAX
-        ):
-            self._report_batch(unconfirmed)
-        else:
-            self._compare(unconfirmed.offset, unconfirmed.epoch)
 
     def _report_file(self, problem: str, offset: int) -> None:
         self._is_wrong = True
         self._findings.add(FindingKind.DAMAGE, self._path, problem, REMOVE, offset=offset)
 
-    def _report_batch(self, unconfirmed: _EpochSample) -> None:
-        others = "" if self._epoch == _NO_EPOCH else f" among others of epoch {self._epoch}"
-        problem = f"a batch has leader epoch {unconfirmed.epoch}{others}"
+    def _report_batch(self, batch: _EpochSample) -> None:
+        recorded = self.epoch_at(batch.offset)
+        expected = f"after epoch {self._epoch}" if recorded is None else f"where the checkpoint has {recorded}"
+        problem = f"a batch has leader epoch {batch.epoch} {expected}"
         self._findings.add(
-            FindingKind.DAMAGE,
-            unconfirmed.path,
-            problem,
-            COPY_ANEW,
-            position=unconfirmed.position,
-            offset=unconfirmed.offset,
+            FindingKind.DAMAGE, batch.path, problem, SCRUB_OR_REPAIR, position=batch.position, offset=batch.offset
         )

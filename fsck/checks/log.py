@@ -6,6 +6,7 @@ of those segments are checked. Everything below the recovery point was synced an
 
     damaged range before valid batches     damage: readers stop there, or recovery truncates the rest
     damaged range at a segment's end       a torn write, if it is beyond the recovery point
+    unreadable sector                      damage, wherever it is
     missing offsets                        always legal: compaction leaves gaps
 """
 
@@ -18,15 +19,17 @@ from fsck.checks.epochs import LeaderEpochCheck
 from fsck.checks.findings import FindingKind, Findings
 from fsck.checks.layout import SegmentFiles, find_segments
 from fsck.checks.producers import ProducerCheck
-from fsck.checks.remedies import COPY_ANEW, READ_ANEW, REMOVE
+from fsck.checks.remedies import REBUILD_INDEX, REMOVE, SCRUB_OR_REPAIR
 from fsck.checks.segment import SegmentCheck
 from protocol.errors import DecodeError
 from protocol.ids import Uuid
 from protocol.records.batch import RecordBatch
 from storage import transaction_index
 from storage.checkpoints import PARTITION_METADATA, decode_partition_metadata, is_torn_partition_metadata
-from storage.damage.batch_chain import DamagedRange
+from storage.damage.batch_chain import WRONG_EPOCH
+from storage.damage.holes import Defect, Evidence
 from storage.damage.lost_segments import find_lost_segments, find_shortened_segments
+from storage.damage.unreadable import read_whole_file
 from storage.failures import explain
 from storage.files import ReadableFiles
 from storage.leftovers import foreign_among
@@ -68,7 +71,7 @@ class ProducerFiles:
     def _begin_with_snapshot(self) -> None:
         path = self._path(self._snapshots.pop(0))
         try:
-            self._producers.begin_with(self._files.read_bytes(path), self._due)
+            self._producers.begin_with(read_whole_file(self._files, path), self._due)
         except DecodeError as error:
             self._report_worthless(path, error)
         self._next()
@@ -93,7 +96,7 @@ class ProducerFiles:
         while self._due <= next_offset:
             path = self._path(self._snapshots.pop(0))
             try:
-                problem = self._producers.compare(self._files.read_bytes(path), self._due)
+                problem = self._producers.compare(read_whole_file(self._files, path), self._due)
             except DecodeError as error:
                 self._report_worthless(path, error)
             else:
@@ -117,13 +120,13 @@ class ProducerFiles:
         entries: list[transaction_index.AbortedTransaction] = []
         if TRANSACTION_INDEX in segment.names and not is_scanned:
             try:
-                entries = transaction_index.decode(segment.base_offset, self._files.read_bytes(path))
+                entries = transaction_index.decode(segment.base_offset, read_whole_file(self._files, path))
             except CorruptIndexError as error:
                 self._findings.add(FindingKind.REPAIR, path, f"{error}; the next start writes it again")
                 is_scanned = True
         problem = self._producers.compare_aborted(entries)
         if problem is not None and not is_scanned:
-            self._findings.add(FindingKind.DAMAGE, path, problem[0], READ_ANEW, offset=problem[1])
+            self._findings.add(FindingKind.DAMAGE, path, problem[0], REBUILD_INDEX, offset=problem[1])
 
 
 class LogState(NamedTuple):
@@ -187,7 +190,7 @@ class LogCheck:
                     f"{directory}/{base_offset:020d}{LOG}",
                     "it ends before the last batch that its index names",
                 )
-                findings.add(FindingKind.DAMAGE, path, problem, COPY_ANEW, offset=base_offset)
+                findings.add(FindingKind.DAMAGE, path, problem, SCRUB_OR_REPAIR, offset=base_offset)
         foreign = foreign_among(names)
         if foreign:
             problem = f"Apache Kafka does not start with files of such names: {', '.join(foreign[:_NAMED_MAX])}"
@@ -274,7 +277,7 @@ class LogCheck:
             is_completed=self._state.completes_all_indexes
             or (not self._state.is_clean and self._number == self._scanned_from - 1),
         )
-        next_offset = check.run(self, self._on_progress)
+        next_offset = check.run(self, self._epochs.epoch_at, self._on_progress)
         self._next_offset = max(self._next_offset, next_offset)
         self._producers.end_of_segment(segment, is_scanned=is_scanned)
         if following is not None and not self._is_cut:
@@ -295,7 +298,7 @@ class LogCheck:
             path, offset = beyond
             if self._state.recovery_point <= self._next_offset:  # Otherwise the checkpoint reveals the same.
                 problem = f"the log ends at {self._next_offset}, before this snapshot was taken"
-                self._findings.add(FindingKind.DAMAGE, path, problem, COPY_ANEW, offset=offset)
+                self._findings.add(FindingKind.DAMAGE, path, problem, SCRUB_OR_REPAIR, offset=offset)
                 self._is_end_reported = True
 
     def _check_seam(self, segment: SegmentFiles, following: SegmentFiles) -> None:
@@ -312,7 +315,7 @@ class LogCheck:
             self._is_cut = True
             self._findings.add(FindingKind.REPAIR, path, f"{problem}; the next start removes it", offset=base_offset)
         else:
-            self._findings.add(FindingKind.DAMAGE, path, problem, COPY_ANEW, offset=base_offset)
+            self._findings.add(FindingKind.DAMAGE, path, problem, SCRUB_OR_REPAIR, offset=base_offset)
 
     def _is_marked_unsealed(self, segment: SegmentFiles) -> bool:
         """Mirrors Segment.is_marked_unsealed."""
@@ -323,14 +326,14 @@ class LogCheck:
         path = f"{self._directory}/{segment.base_offset:020d}{LOG}"
         if self._state.is_clean or segment.base_offset in self._lost:
             problem = "it is missing, though its indexes are there"
-            self._findings.add(FindingKind.DAMAGE, path, problem, COPY_ANEW, offset=segment.base_offset)
+            self._findings.add(FindingKind.DAMAGE, path, problem, SCRUB_OR_REPAIR, offset=segment.base_offset)
         else:
             problem = "only the indexes of this segment are there; the next start removes them"
             self._findings.add(FindingKind.REPAIR, path, problem, offset=segment.base_offset)
 
     def _check_topic_id(self) -> Uuid | None:
         path = f"{self._directory}/{PARTITION_METADATA}"
-        data = self._files.read_bytes(path) if self._files.exists(path) else b""
+        data = read_whole_file(self._files, path) if self._files.exists(path) else b""
         was_flushed = self._state.is_clean or self._state.recovery_point > 0
         try:
             return decode_partition_metadata(data)
@@ -353,21 +356,22 @@ class LogCheck:
         if self._look_at is not None:
             self._look_at(path, batch)
 
-    def on_break(self, path: str, broken: DamagedRange, following: RecordBatch | None) -> None:
+    def on_break(self, path: str, broken: Defect, following: RecordBatch | None) -> None:
         self._producers.skip()
-        is_synced = self._is_synced(broken.next_offset)
-        kind, problem, remedy = FindingKind.DAMAGE, broken.problem, COPY_ANEW
+        is_torn = broken.evidence is not Evidence.UNREADABLE and broken.problem != WRONG_EPOCH
+        will_be_cut = is_torn and not self._is_synced(broken.start_offset)
+        kind, problem, remedy = FindingKind.DAMAGE, broken.problem, SCRUB_OR_REPAIR
         if following is not None:
             problem += f"; valid ones resume at position {following.position}, offset {following.base_offset}"
-            if not is_synced:
+            if will_be_cut:
                 problem += ", and the next start cuts off all of them"
                 remedy = "if no other replica is in sync, use `barnabas fsck --repair` before the node starts"
-        elif is_synced:
+        elif not will_be_cut:
             self._is_end_reported = self._following is None
         else:
             kind, remedy = FindingKind.REPAIR, ""
-            problem += f"; the next start cuts off the last {broken.end - broken.position} bytes"
+            problem += f"; the next start cuts off the last {broken.end_position - broken.position} bytes"
             if self._following is not None:
                 problem += " and all later segments"
             self._is_cut = True
-        self._findings.add(kind, path, problem, remedy, position=broken.position, offset=broken.next_offset)
+        self._findings.add(kind, path, problem, remedy, position=broken.position, offset=broken.start_offset)

@@ -9,11 +9,13 @@ from itertools import pairwise
 
 from fsck.checks.findings import FindingKind, Findings
 from fsck.checks.log import LogReport
-from fsck.checks.remedies import COPY_ANEW
+from fsck.checks.remedies import SCRUB_OR_REPAIR
+from protocol.errors import DecodeError
 from protocol.ids import TopicPartition
-from storage.checkpoints import CLEAN_SHUTDOWN, decode_clean_shutdown
+from storage.checkpoints import CLEAN_SHUTDOWN, LEADER_EPOCH_CHECKPOINT, decode_clean_shutdown, decode_leader_epochs
 from storage.damage.lost_segments import end_of_file, find_absent_segments, find_shortened_segments
 from storage.files import ReadableFiles
+from storage.leader_epochs import LeaderEpochs
 from storage.leftovers import base_offsets_of
 from storage.manifest import NO_EPOCH, LogManifest, read_manifest
 from storage.segment import LOG, file_name
@@ -39,6 +41,16 @@ def compare_manifest(
     return found
 
 
+def read_proven_epochs(files: ReadableFiles, path: str, name: TopicPartition) -> LeaderEpochs | None:
+    """Returns a log's leader epochs, if they match the checksum that the last clean shutdown has stored."""
+    with suppress(OSError, DecodeError):
+        broker_epoch, manifests = read_manifest(files, path)
+        if name in manifests and broker_epoch == decode_clean_shutdown(files.read_bytes(f"{path}/{CLEAN_SHUTDOWN}")):
+            epochs = LeaderEpochs(decode_leader_epochs(files.read_bytes(f"{path}/{name}/{LEADER_EPOCH_CHECKPOINT}")))
+            return epochs if epochs.checksum() == manifests[name].epochs_checksum else None
+    return None
+
+
 def _compare_log(
     files: ReadableFiles, folder: str, manifest: LogManifest, log: LogReport, findings: Findings
 ) -> LogReport:
@@ -56,5 +68,5 @@ def _compare_log(
             "it is missing or empty, though the node had synced it" if base_offset in lost else "its end is missing"
         )
         path = f"{folder}/{file_name(base_offset, LOG)}"
-        findings.add(FindingKind.DAMAGE, path, problem, COPY_ANEW, offset=base_offset)
+        findings.add(FindingKind.DAMAGE, path, problem, SCRUB_OR_REPAIR, offset=base_offset)
     return log._replace(incomplete=log.incomplete | lost | shortened)

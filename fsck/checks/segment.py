@@ -8,12 +8,14 @@ from typing import Final, Protocol
 from fsck.checks.findings import FindingKind, Findings
 from fsck.checks.indexes import OffsetIndexCheck, TimeIndexCheck, WrongEntries
 from fsck.checks.layout import SegmentFiles
-from fsck.checks.remedies import COPY_ANEW, READ_ANEW
+from fsck.checks.remedies import REBUILD_INDEX, SCRUB_OR_REPAIR
 from protocol.errors import DecodeError
 from protocol.records.batch import CURRENT_MAGIC, RecordBatch
 from protocol.records.compression import DecompressionLimitError
 from protocol.records.walk import decode_records, walk_records
-from storage.damage.batch_chain import BatchChain, DamagedRange
+from storage.damage.batch_chain import BatchChain
+from storage.damage.holes import Defect
+from storage.damage.unreadable import read_whole_file
 from storage.files import ReadableFiles
 from storage.offset_index import RELATIVE_OFFSET_MAX, CorruptIndexError, OffsetIndex
 from storage.segment import INDEX, LOG, TIME_INDEX
@@ -31,7 +33,7 @@ class BatchVisitor(Protocol):
         """Called for each valid batch in order."""
         ...
 
-    def on_break(self, path: str, broken: DamagedRange, following: RecordBatch | None) -> None:
+    def on_break(self, path: str, broken: Defect, following: RecordBatch | None) -> None:
         """Called for each damaged range, with the first valid batch after it."""
         ...
 
@@ -70,22 +72,23 @@ class SegmentCheck:
             self._load_indexes()
         elif not is_scanned and has_entries(files, directory, segment):
             problem = "it is empty, though its indexes are not"
-            findings.add(FindingKind.DAMAGE, self._path, problem, COPY_ANEW, offset=segment.base_offset)
+            findings.add(FindingKind.DAMAGE, self._path, problem, SCRUB_OR_REPAIR, offset=segment.base_offset)
 
-    def run(self, reader: BatchVisitor, on_progress: Callable[[int], None]) -> int:
-        """Scans the segment, and returns the offset after its last valid batch."""
+    def run(
+        self, reader: BatchVisitor, epoch_at: Callable[[int], int | None], on_progress: Callable[[int], None]
+    ) -> int:
+        """Scans the segment, and returns the offset after its last valid batch. The holes are those that a node's
+        scrubber finds. `epoch_at` looks an offset up in the leader epoch checkpoint."""
         file = self._files.open(self._path)
         chain = BatchChain(file, self._size, self._segment.base_offset, self._end_offset)
         offsets, times = self._offsets, self._times
         told = 0
-        broken: DamagedRange | None = None
-        for found in chain:
-            if isinstance(found, DamagedRange):
-                if broken is not None:
-                    reader.on_break(self._path, broken, None)
+        broken: Defect | None = None
+        for found in chain.with_holes(epoch_at=epoch_at, may_overlap=True):
+            if isinstance(found, Defect):
                 broken, times = found, None
                 if offsets is not None:
-                    offsets.skip(found.end)
+                    offsets.skip(found.end_position)
                 continue
             if broken is not None:
                 reader.on_break(self._path, broken, found)
@@ -120,7 +123,7 @@ class SegmentCheck:
         return chain.next_offset
 
     def _report_records(self, batch: RecordBatch, kind: FindingKind, problem: str) -> None:
-        remedy = COPY_ANEW if kind is FindingKind.DAMAGE else ""
+        remedy = SCRUB_OR_REPAIR if kind is FindingKind.DAMAGE else ""
         self._findings.add(kind, self._path, problem, remedy, position=batch.position, offset=batch.base_offset)
 
     def _check_length(self, next_offset: int) -> None:
@@ -156,7 +159,7 @@ class SegmentCheck:
         if name is None:
             self._report_made_anew(suffix, "it is missing")
             return None
-        return self._files.read_bytes(f"{self._directory}/{name}")
+        return read_whole_file(self._files, f"{self._directory}/{name}")
 
     def _index_path(self, suffix: str) -> str:
         return f"{self._directory}/{self._segment.name_of(suffix)}"
@@ -168,7 +171,7 @@ class SegmentCheck:
         if wrong.count:
             path = self._index_path(suffix)
             self._findings.add(
-                FindingKind.DAMAGE, path, str(wrong), READ_ANEW, position=wrong.position, offset=wrong.offset
+                FindingKind.DAMAGE, path, str(wrong), REBUILD_INDEX, position=wrong.position, offset=wrong.offset
             )
 
 

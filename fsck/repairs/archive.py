@@ -11,6 +11,7 @@ from itertools import chain, count
 from typing import Final
 
 from protocol.extensions.files import REPAIR_ARCHIVE_PREFIX
+from storage.damage.unreadable import read_range
 from storage.files import File, Files
 
 SUFFIX: Final = ".tar"
@@ -85,7 +86,7 @@ def copy(source: File, start: int, end: int, target: File, position: int) -> int
     """Copies a range of a file to a position in another, and returns its size. Raises OSError on a short read."""
     for at in range(start, end, CHUNK_BYTES):
         size = min(CHUNK_BYTES, end - at)
-        data = source.pread(size, at)
+        data = read_range(source, size, at)
         if len(data) < size:
             raise OSError(f"a file ends at {at + len(data)}, and was longer a moment ago")
         target.pwritev([data], position + at - start)

@@ -9,6 +9,7 @@ from typing import Final
 from protocol.errors import DecodeError
 from protocol.ids import TopicPartition
 from storage.checkpoints import decode_offsets, encode_offsets
+from storage.damage.unreadable import read_whole_file
 from storage.files import Files, ReadableFiles
 from storage.manifest import forget_logs
 
@@ -19,7 +20,7 @@ def read_offsets(files: ReadableFiles, path: str) -> tuple[dict[TopicPartition, 
     """Returns a checkpoint's offsets and whether it is intact. From a damaged one, every valid line is used."""
     if not files.exists(path):
         return {}, True
-    data = files.read_bytes(path)
+    data = read_whole_file(files, path)
     try:
         return decode_offsets(data), True
     except DecodeError:

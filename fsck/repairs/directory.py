@@ -18,6 +18,7 @@ from typing import Final, NamedTuple
 from fsck.checks.directory import DirectoryReport
 from fsck.checks.findings import Finding, FindingKind
 from fsck.checks.log import LogState, nothing
+from fsck.checks.manifest import read_proven_epochs
 from fsck.repairs.archive import Archive
 from fsck.repairs.checkpoints import read_offsets, write_changed
 from fsck.repairs.identities import Owner, plan_identities
@@ -292,6 +293,7 @@ class _Planner:
                 is_end_exact=report.is_clean,
                 start_offset=state.log_start_offset,
                 incomplete=report.logs[topic_partition].incomplete if topic_partition in report.logs else (),
+                epochs=read_proven_epochs(self._files, directory, topic_partition),
             )
             # After a plain power failure this log start offset is correct; without it, deleted records would reappear.
             if state.log_start_offset > plan.end_offset and (kind is FindingKind.DAMAGE or report.is_clean):

@@ -26,6 +26,7 @@ from storage.checkpoints import (
     RECOVERY_POINT_CHECKPOINT,
     decode_partition_metadata,
 )
+from storage.damage.unreadable import read_whole_file
 from storage.files import Files, make_dirs_durably
 from storage.leftovers import foreign_among, leftovers_among, segment_files, tidy
 from storage.log import Log
@@ -163,7 +164,7 @@ class LogStep:
         path = f"{self.path}/{PARTITION_METADATA}"
         try:
             if self._files.exists(path):
-                decode_partition_metadata(self._files.read_bytes(path))
+                decode_partition_metadata(read_whole_file(self._files, path))
         except DecodeError:
             self._remove([PARTITION_METADATA])
 

@@ -26,7 +26,9 @@ from protocol.records.batch import (
 )
 from protocol.records.crc import crc32c
 from storage.damage.batch_chain import BatchChain, DamagedRange
+from storage.damage.unreadable import read_range
 from storage.files import File, ReadableFiles
+from storage.leader_epochs import LeaderEpochs
 from storage.leftovers import finished_among, leftovers_among
 from storage.segment import LOG, SWAP, file_name
 
@@ -110,11 +112,13 @@ def plan_salvage(
     is_end_exact: bool = False,
     start_offset: int = 0,
     incomplete: Collection[int] = (),
+    epochs: LeaderEpochs | None = None,
 ) -> LogPlan:
     """Plans which batches of a log to keep. `end_offset` is a lower bound of its end, if known, and exact with
-    `is_end_exact`. `start_offset` is the start of a log that has no files left. For `incomplete`, see LogReport."""
+    `is_end_exact`. `start_offset` is the start of a log that has no files left. For `incomplete`, see LogReport.
+    Pass `epochs` only if they are known to be right: batches that contradict them are corrected."""
     return _Salvage(
-        files, directory, end_offset, incomplete, is_end_exact=is_end_exact, start_offset=start_offset
+        files, directory, end_offset, incomplete, epochs, is_end_exact=is_end_exact, start_offset=start_offset
     ).run()
 
 
@@ -125,6 +129,7 @@ class _Salvage:
         directory: str,
         end_offset: int | None,
         incomplete: Collection[int],
+        epochs: LeaderEpochs | None,
         *,
         is_end_exact: bool,
         start_offset: int,
@@ -137,6 +142,7 @@ class _Salvage:
         absent = set(incomplete).difference(each.first_offset for each in sources)
         self._sources = sorted([*sources, *(_Source(each, "") for each in absent)], key=lambda each: each.first_offset)
         self._incomplete = incomplete
+        self._epochs = epochs
         self._next_offset = self._sources[0].first_offset if self._sources else min(start_offset, end_offset or 0)
         """The offset after everything that is kept or known to be lost."""
         self._kept_up_to = self._next_offset
@@ -215,6 +221,10 @@ class _Salvage:
             self._first_offset = batch.base_offset
         self._next_offset = self._kept_up_to = batch.next_offset
         epoch = batch.partition_leader_epoch
+        recorded = None if self._epochs is None else self._epochs.epoch_for_offset(batch.base_offset)
+        if recorded is not None and epoch not in (recorded, _NO_EPOCH):
+            epoch = recorded
+            self._edits[number].append((batch.position + _EPOCH_POSITION, epoch.to_bytes(4, "big")))
         if self._runs and self._runs[-1].epoch == epoch:
             self._runs[-1] = self._runs[-1]._replace(batches=self._runs[-1].batches + 1)
         elif epoch != _NO_EPOCH:
@@ -269,7 +279,7 @@ def _restore_batch(
     size = broken.end - broken.position
     if not HEADER_BYTES <= size <= WHOLE_BATCH_BYTES_MAX:
         return None, True
-    data = bytearray(file.pread(size, broken.position))
+    data = bytearray(read_range(file, size, broken.position))
     data[8:LOG_OVERHEAD_BYTES] = (size - LOG_OVERHEAD_BYTES).to_bytes(4, "big")
     data[16] = CURRENT_MAGIC
     batch = RecordBatch(memoryview(data), broken.position)

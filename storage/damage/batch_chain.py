@@ -37,6 +37,7 @@ from storage.offset_index import RELATIVE_OFFSET_MAX
 
 CHUNK_BYTES: Final = 1 << 20
 TORN_BATCH: Final = "a torn batch"
+WRONG_EPOCH: Final = "a batch has the wrong leader epoch"
 _MAGIC_POSITION: Final = 16
 _PREFIX: Final = Struct(">qiIbI")
 """Base offset, length, the CRC of an old message, magic, the CRC of a batch."""
@@ -88,17 +89,22 @@ class BatchChain:
                 yield found
 
     def with_holes(
-        self, last_epoch: int = -1, epoch_at: Callable[[int], int | None] = lambda offset: None
+        self,
+        last_epoch: int = -1,
+        epoch_at: Callable[[int], int | None] = lambda offset: None,
+        *,
+        may_overlap: bool = False,
     ) -> Iterator[RecordBatch | Defect]:
         """Yields the batches that can be trusted as they are, and the holes between them. No batch has an epoch above
-        `last_epoch`, if that is known. `epoch_at` decides between two batches whose epochs contradict each other."""
+        `last_epoch`, if that is known. `epoch_at` decides between two batches whose epochs contradict each other.
+        With `may_overlap`, batches beyond the end offset are left for the caller to judge."""
         first: DamagedRange | None = None
         epoch, next_offset = -1, self.next_offset
         for found in self:
             if not isinstance(found, DamagedRange):
-                is_within = self._end_offset is None or found.next_offset <= self._end_offset
+                is_within = may_overlap or self._end_offset is None or found.next_offset <= self._end_offset
                 if not (is_within and self._is_epoch_in_order(found, epoch, last_epoch, epoch_at)):
-                    problem = f"offset {found.base_offset} is out of order"
+                    problem = WRONG_EPOCH if is_within else f"offset {found.base_offset} is out of order"
                     found = DamagedRange(found.position, self.position, next_offset, problem)
                     self.next_offset = next_offset
             if isinstance(found, DamagedRange):
@@ -129,7 +135,8 @@ class BatchChain:
     def _is_epoch_in_order(
         self, batch: RecordBatch, before: int, last: int, epoch_at: Callable[[int], int | None]
     ) -> bool:
-        """An epoch that is too high must not discredit all later batches."""
+        """Whether the batch's epoch fits between its neighbours. `before` is the highest epoch so far."""
+        # Accepting an epoch that is too high would put all later batches out of order.
         epoch = batch.partition_leader_epoch
         if epoch in (before, -1) or epoch == epoch_at(batch.base_offset):
             return True

@@ -9,7 +9,7 @@ import pytest
 from crc32c import crc32c
 
 from fsck.checks.findings import FindingKind
-from fsck.checks.remedies import READ_ANEW, REMOVE
+from fsck.checks.remedies import REBUILD_INDEX, REMOVE
 from protocol.records.batch import ATTRIBUTES_POSITION, CRC_POSITION, HEADER_BYTES
 from storage.checkpoints import CLEAN_SHUTDOWN, encode_leader_epochs, encode_offsets
 from storage.checkpoints import EpochEntry as Epoch
@@ -375,7 +375,7 @@ def test_a_repair_or_a_remedy_helps(case: Case) -> None:
     (finding,) = findings_in(files)
     if finding.remedy == REMOVE:
         files.remove(finding.path)
-    elif finding.remedy == READ_ANEW:
+    elif finding.remedy == REBUILD_INDEX:
         files.remove(f"{DATA}/{CLEAN_SHUTDOWN}")
         files.remove(f"{DATA}/{RECOVERY_POINTS}")
     elif finding.kind is not REPAIR:
