@@ -29,6 +29,7 @@ from raft.quorum_state import FILE_NAME as QUORUM_STATE
 from raft.records import ControlRecord, control_records, data_records
 from raft.snapshots import SUFFIX, LoadedSnapshot, SnapshotError, file_name, parse_file_name
 from storage.checkpoints import PARTITION_METADATA
+from storage.damage.unreadable import read_whole_file
 from storage.files import ReadableFiles
 
 FROM_OTHERS: Final = (
@@ -150,7 +151,7 @@ class _MetadataCheck:
         self._names.clear()
         self._replicas.clear()
         try:
-            snapshot = LoadedSnapshot(snapshot_id, self._files.read_bytes(path))
+            snapshot = LoadedSnapshot(snapshot_id, read_whole_file(self._files, path))
             for records in snapshot.batches:
                 self._replay(message for message, _ in records)
         except (SnapshotError, OSError) as error:
@@ -174,7 +175,7 @@ class _MetadataCheck:
         if not self._files.exists(path):
             return  # The node has not taken part in an election yet.
         try:
-            state, _ = decode_quorum_state(self._files.read_bytes(path))
+            state, _ = decode_quorum_state(read_whole_file(self._files, path))
         except (DecodeError, OSError) as error:
             problem = f"{error}; a node that has forgotten its vote does not start"
             self._findings.add(FindingKind.DAMAGE, path, problem, FROM_OTHERS)
@@ -188,7 +189,7 @@ class _MetadataCheck:
         if not self._files.exists(path):
             return
         try:
-            decode_bootstrap(self._files.read_bytes(path), BOOTSTRAP_CHECKPOINT)
+            decode_bootstrap(read_whole_file(self._files, path), BOOTSTRAP_CHECKPOINT)
         except (DecodeError, OSError) as error:
             remedy = "remove the file: only the first start of a cluster needs it"
             self._findings.add(FindingKind.DAMAGE, path, str(error), remedy)

@@ -50,6 +50,7 @@ from storage.checkpoints import (
     decode_leader_epochs,
     decode_partition_metadata,
 )
+from storage.damage.unreadable import read_whole_file
 from storage.files import Files, ReadableFiles
 from storage.leftovers import segment_files
 from storage.log_setup import remote_end_offset
@@ -300,7 +301,7 @@ class _Planner:
     def _votes_by_directory(self) -> bool:
         """Whether the quorum uses kraft.version 1, which keeps the voters only in the log."""
         try:
-            _, version = decode_quorum_state(self._files.read_bytes(f"{self._path}/{QUORUM_STATE}"))
+            _, version = decode_quorum_state(read_whole_file(self._files, f"{self._path}/{QUORUM_STATE}"))
         except (DecodeError, OSError):
             return False
         return version > 0
@@ -413,7 +414,7 @@ class _Removal:
 def _voters_in(files: ReadableFiles, path: str) -> frozenset[int]:
     """Returns the voters in the quorum-state file, which lists them before kraft.version 1."""
     try:
-        state, _ = decode_quorum_state(files.read_bytes(path))
+        state, _ = decode_quorum_state(read_whole_file(files, path))
     except (DecodeError, OSError):
         return frozenset()
     return frozenset(voter.voter_id for voter in state.current_voters or ())
@@ -421,14 +422,14 @@ def _voters_in(files: ReadableFiles, path: str) -> frozenset[int]:
 
 def _topic_id(files: ReadableFiles, path: str) -> Uuid | None:
     try:
-        return decode_partition_metadata(files.read_bytes(f"{path}/{PARTITION_METADATA}"))
+        return decode_partition_metadata(read_whole_file(files, f"{path}/{PARTITION_METADATA}"))
     except (DecodeError, OSError):
         return None
 
 
 def _latest_epoch(files: ReadableFiles, path: str) -> int:
     try:
-        entries = decode_leader_epochs(files.read_bytes(f"{path}/{LEADER_EPOCH_CHECKPOINT}"))
+        entries = decode_leader_epochs(read_whole_file(files, f"{path}/{LEADER_EPOCH_CHECKPOINT}"))
     except (DecodeError, OSError):
         return 0
     return max((each.epoch for each in entries), default=0)

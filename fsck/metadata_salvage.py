@@ -23,6 +23,7 @@ from raft.records import control_records, data_records
 from raft.snapshots import SUFFIX, LoadedSnapshot, SnapshotError, file_name, parse_file_name
 from raft.voters import VoterSet
 from storage.damage.batch_chain import BatchChain, DamagedRange
+from storage.damage.unreadable import read_whole_file
 from storage.files import ReadableFiles
 from storage.leftovers import base_offsets_of
 from storage.segment import LOG
@@ -71,7 +72,7 @@ class SalvagedMetadata:
 
     def _is_whole(self, snapshot_id: OffsetAndEpoch) -> bool:
         try:
-            snapshot = LoadedSnapshot(snapshot_id, self._files.read_bytes(self._path(snapshot_id)))
+            snapshot = LoadedSnapshot(snapshot_id, read_whole_file(self._files, self._path(snapshot_id)))
             for _ in snapshot.batches:
                 pass
             is_whole = isinstance(snapshot.control_records[-1].message, SnapshotFooterRecord)
@@ -147,6 +148,8 @@ class SalvagedMetadata:
                 self.epoch = max(self.epoch, found.partition_leader_epoch)
         if broken is not None:
             self._lose(base_offset, broken.next_offset, following or broken.next_offset + 1, start)
+            # A read error is no torn write, so those records may have been committed.
+            self.lacks_committed_end |= following is None and chain.is_unreadable(broken.position, chain.position)
 
     def _lose(self, segment: int, first_offset: int, end_offset: int, start: int) -> None:
         if segment not in self.damaged_segments:

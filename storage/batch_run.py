@@ -17,6 +17,7 @@ from protocol.native import native as _native
 from protocol.records.batch import LOG_OVERHEAD_BYTES, RecordBatch
 from protocol.records.record import NO_TIMESTAMP
 from storage.batch_search import SCAN_BYTES, batches_of
+from storage.damage.unreadable import read_range
 from storage.files import File
 from storage.offset_index import OffsetIndex
 from storage.time_index import TimeIndex
@@ -90,7 +91,7 @@ def scan_run(data: memoryview, start: RunStart, indexes: IndexState) -> BatchRun
 def read_producer_batches(file: File, base_offset: int, position: int, end: int, name: str) -> Iterator[RecordBatch]:
     """Like `batches_of`, but yields only batches that can affect the producer state."""
     while position < end:
-        data = memoryview(file.pread(min(SCAN_BYTES, end - position), position))
+        data = memoryview(read_range(file, min(SCAN_BYTES, end - position), position))
         chunk_end = position + len(data)
         while run := scan_run(data, RunStart(base_offset, base_offset, 0, _first_epoch(data), True), _NO_INDEXES):
             yield from run.producer_batches(data)

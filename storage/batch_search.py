@@ -17,6 +17,7 @@ from protocol.records.batch import (
     RecordBatch,
     read_batch,
 )
+from storage.damage.unreadable import read_range
 from storage.files import File
 
 _BATCH_PREFIX: Final = Struct(">qiiBIhi")
@@ -43,7 +44,7 @@ def find_batch(file: File, position: int, end: int, offset: int, wait: bool, nam
     """
     while position < end:
         size = min(_SEARCH_BYTES, end - position)
-        data = file.pread(size, position) if wait else file.pread_nowait(size, position)
+        data = read_range(file, size, position) if wait else file.pread_nowait(size, position)
         if data is None:
             raise BlockingIOError
         if len(data) < _BATCH_PREFIX.size:
@@ -57,6 +58,8 @@ def find_batch(file: File, position: int, end: int, offset: int, wait: bool, nam
             if length < MESSAGE_BYTES_MIN or magic > CURRENT_MAGIC:
                 raise _corrupt(name, position + start, f"length {length}, magic {magic}")
             last_offset = base_offset + delta if magic == CURRENT_MAGIC else base_offset
+            if not 0 <= base_offset <= last_offset:  # The search would pass this batch, and its reader skip it.
+                raise _corrupt(name, position + start, f"offsets {base_offset} to {last_offset}")
             if position + start + length + LOG_OVERHEAD_BYTES > end:
                 raise _corrupt(name, position + start, "the last batch exceeds the segment")
             if last_offset >= offset:
@@ -70,7 +73,7 @@ def end_of_batches(file: File, position: int, end: int, next_offset: int) -> tup
     """Follows the headers from the batch at `position` up to `end`. Returns the next offset, which is `next_offset` if
     there is no batch, and where the last whole batch ends."""
     while position < end:
-        data = file.pread(min(_SEARCH_BYTES, end - position), position)
+        data = read_range(file, min(_SEARCH_BYTES, end - position), position)
         start = 0
         while len(data) - start >= _BATCH_PREFIX.size:
             base_offset, length, _, magic, _, _, delta = _BATCH_PREFIX.unpack_from(data, start)
@@ -95,7 +98,7 @@ def batches_of(file: File, position: int, end: int, name: str) -> Iterator[Recor
     """
     chunk_bytes = 2 * _SEARCH_BYTES  # Many callers need only the first few batches.
     while position < end:
-        data = memoryview(file.pread(min(chunk_bytes, end - position), position))
+        data = memoryview(read_range(file, min(chunk_bytes, end - position), position))
         start = 0
         try:
             while (batch := read_batch(data, start, len(data))) is not None:

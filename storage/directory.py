@@ -31,6 +31,7 @@ from contextlib import suppress
 from types import MappingProxyType
 
 from protocol.errors import ApiError, DecodeError, StorageError
+from protocol.extensions.files import LEFTOVER_PREFIX
 from protocol.ids import METADATA_TOPIC_NAME, TopicPartition, Uuid
 from storage import checkpoints
 from storage.damage.unreadable import read_whole_file
@@ -108,6 +109,8 @@ class LogDirectories:
         """Logs with the same name as another log but a different topic id. One of the two was in an offline directory
         when its topic was deleted; the metadata will show which."""
         self.stray_directories: list[str] = []
+        self.leftover_files: list[str] = []
+        """Segments that were moved out of their logs; see damage/leftover_segments.py."""
         self.foreign_folders: dict[str, str] = {}
         """Users' folders with the names of partitions, each with a description."""
         self.cordoned: frozenset[str] = frozenset()
@@ -149,6 +152,17 @@ class LogDirectories:
             make_dirs_durably(files, path)
         directory.lock = files.lock(directory.file(checkpoints.LOCK))
         directory.meta_properties = read_meta_properties(files, path)
+        self._remove_stale_marker(directory)
+
+    def _remove_stale_marker(self, directory: LogDirectory) -> None:
+        """Removes the mark of a clean shutdown if the broker has run again since. A copy of a running node over an
+        older copy leaves it, and the logs would open without recovery."""
+        marker = directory.file(checkpoints.CLEAN_SHUTDOWN)
+        if self._files.exists(marker):
+            epoch = checkpoints.decode_clean_shutdown(read_whole_file(self._files, marker))
+            if epoch is not None and 0 <= epoch < read_manifest(self._files, directory.path)[0]:
+                logger.warning("%s is from an earlier run than the logs; they are recovered as after a crash", marker)
+                self._files.remove(marker)
 
     def _check_any_online(self) -> None:
         if not self.online:
@@ -425,6 +439,15 @@ class LogDirectories:
         """Finishes loading, once all jobs of `begin_load` have been through `loaded`."""
         for directory in self.online:
             directory.is_loaded = True
+
+    def find_leftover_files(self) -> None:
+        """Updates `leftover_files`. This blocks on the disk."""
+        found: list[str] = []
+        for directory in self.online:
+            with suppress(OSError):  # The logs report the disk's trouble.
+                names = self._files.list_dir(directory.path)
+                found += (directory.file(each) for each in names if each.startswith(LEFTOVER_PREFIX))
+        self.leftover_files = [each for each in found if not self._files.is_dir(each)]
 
     def load(self, config_of: Callable[[str], LogConfig], now_ms: int) -> None:
         """Loads all logs synchronously."""

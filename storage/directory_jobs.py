@@ -152,10 +152,11 @@ def _manifest_of(log: Log, start_offset: int) -> LogManifest:
         tuple(each.base_offset for each in damaged),
         tuple(each.base_offset for each in damaged if each.holes[-1].end_position == each.size),
         log.replay_offset,
-        log.is_being_merged,
+        log.damage.is_being_merged,
         None if log.active.is_active else log.leader_epochs.checksum(),
         tuple((each.base_offset, each.size) for each in closed),
         log.unconfirmed_tail,
+        log.damage.accepted_start == log.local_start_offset,
     )
 
 

@@ -19,6 +19,7 @@ from typing import Final
 
 from protocol.errors import ApiError
 from storage.batch_search import batches_of
+from storage.damage.unreadable import read_range
 from storage.failures import CorruptLogError, repair_advice
 from storage.files import File, Files, ReadableFiles
 from storage.offset_index import RELATIVE_OFFSET_MAX
@@ -174,7 +175,7 @@ def _split(files: Files, directory: str, base_offset: int) -> list[str]:
         return []
     logger.warning("%s: its offsets are too far apart, splitting it into %d segments", path, len(pieces))
     for piece_offset, start, end in pieces:
-        _copy(files, source, f"{directory}/{file_name(piece_offset, LOG)}{CLEANED}", start, end)
+        copy_range(files, source, f"{directory}/{file_name(piece_offset, LOG)}{CLEANED}", start, end)
     swaps = []
     for piece_offset, _, _ in reversed(pieces):
         name = file_name(piece_offset, LOG)
@@ -198,8 +199,9 @@ def _pieces(source: File, base_offset: int, path: str) -> list[tuple[int, int, i
     return pieces
 
 
-def _copy(files: Files, source: File, path: str, start: int, end: int) -> None:
+def copy_range(files: Files, source: File, path: str, start: int, end: int) -> None:
+    """Writes these bytes of the source into a new file, and syncs it."""
     target = files.open(path, exclusive=True)
     for position in range(start, end, COPIED_BYTES):
-        target.pwritev([source.pread(min(COPIED_BYTES, end - position), position)], position - start)
+        target.pwritev([read_range(source, min(COPIED_BYTES, end - position), position)], position - start)
     target.sync()

@@ -21,6 +21,7 @@ from protocol.errors import ApiError
 from protocol.extensions.files import RUN_STATE
 from storage.batch_search import end_of_batches
 from storage.damage.batch_chain import TORN_BATCH
+from storage.damage.leftover_segments import LeftoverSearch
 from storage.damage.load_damage import DamageSearch
 from storage.damage.lost_segments import mark_lost
 from storage.damage.unconfirmed_tail import UnconfirmedTail
@@ -158,6 +159,9 @@ class LogLoader:
 
     def _tidy(self) -> list[str]:
         names = self._files.list_dir(self._directory)
+        if self._is_partition:
+            clean_end = self._recovery_point if self._clean_shutdown else None
+            names = LeftoverSearch(self._files, self._directory, self._manifest).run(names, clean_end)
         self._damage.inspect_files(names, self._synced, is_clean=self._clean_shutdown)
         return tidy(self._files, self._directory, names)
 

@@ -7,11 +7,12 @@ belongs on an executor. Kafka's counterpart: FileRecords.slice in a FetchDataInf
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
+from protocol.errors import StorageError
 from protocol.wire import Buffer
-from storage.failures import storage_error
+from storage.failures import UNREADABLE, TransientStorageError, storage_error
 from storage.files import File
 
 if TYPE_CHECKING:
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
 
 
 class LogSlice:
-    __slots__ = ("directory", "file", "first_offset", "number", "position", "segments", "size")
+    __slots__ = ("directory", "file", "first_offset", "number", "position", "segments", "size", "suspect")
 
     def __init__(
         self,
@@ -31,10 +32,11 @@ class LogSlice:
         segments: Sequence[Segment],
         number: int,
         directory: str,
+        suspect: Callable[[int], None] | None = None,
     ) -> None:
         """`first_offset` is the base offset of the first batch. For an empty slice it is the requested offset, or the
         end of the requested range if the log has no batch in it. The slice is in the segment with the given index in
-        `segments`, the log's segments at the time of the read."""
+        `segments`, the log's segments at the time of the read. `suspect` is `ReadableLog.suspect`."""
         self.file = file
         self.position = position
         self.size = size
@@ -42,6 +44,7 @@ class LogSlice:
         self.segments = segments
         self.number = number
         self.directory = directory
+        self.suspect = suspect
 
     def read_nowait(self) -> Buffer | None:
         """Returns the bytes, or None if that would have to wait for the disk."""
@@ -50,7 +53,7 @@ class LogSlice:
         try:
             return self.file.pread_nowait(self.size, self.position)
         except OSError as e:
-            raise storage_error(self.directory, e, "reading a segment") from e
+            raise self._on_read_error(e) from e
 
     def read(self) -> Buffer:
         if self.file is None or not self.size:
@@ -58,7 +61,15 @@ class LogSlice:
         try:
             return self.file.pread(self.size, self.position)
         except OSError as e:
-            raise storage_error(self.directory, e, "reading a segment") from e
+            raise self._on_read_error(e) from e
+
+    def _on_read_error(self, error: OSError) -> StorageError:
+        """Leaves it to the segment's check whether a sector has failed, or the whole disk."""
+        if error.errno not in UNREADABLE or self.suspect is None:
+            return storage_error(self.directory, error, "reading a segment")
+        segment = self.segments[self.number]
+        self.suspect(segment.base_offset)
+        return TransientStorageError(self.directory, f"reading {segment.path()}: {error}")
 
     def __len__(self) -> int:
         return self.size

@@ -44,12 +44,14 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The segments with a hole that their bytes do not show."""
     replay_offset: int | None = None
     is_being_merged: bool = False
-    """See `Log` for these two."""
+    """See `Log` and `DamageState` for these two."""
     epochs_checksum: int | None = None
     """Of the leader epochs when the log was closed."""
     sizes: tuple[tuple[int, int], ...] = ()
     """The closed and synced segments, each with its size in bytes."""
     unconfirmed_tail: UnconfirmedTail | None = None
+    lacks_first_segments: bool = False
+    """Whether the log has given up its first segments. If their files are put back, they are no leftovers."""
 
     def without_deleted(self, names: Collection[str]) -> LogManifest:
         """Drops the segments that the node itself was deleting or replacing. `names` are those in the log's folder."""

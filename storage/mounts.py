@@ -26,6 +26,11 @@ def page_cache_id(path: str) -> str | None:
     return mount_id and f"{boot_id} {mount_id} {status.st_ino} {status.st_ctime_ns}"
 
 
+def is_other_file(first_id: str | None, second_id: str | None) -> bool:
+    """Whether two page cache ids have different inode numbers, so that one file is a copy of the other."""
+    return first_id is not None and second_id is not None and first_id.split()[2:3] != second_id.split()[2:3]
+
+
 def _superblock_id(device: int) -> str | None:
     """Each mount of ext4 or XFS creates a sysfs folder with a new inode number. Unlike a mount id, it outlasts the
     bind mounts that containers and systemd make for each start."""

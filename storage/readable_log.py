@@ -26,6 +26,7 @@ from storage import transaction_index
 from storage.batch_search import end_of_batches
 from storage.damage.batch_chain import CHUNK_BYTES, TORN_BATCH
 from storage.damage.holes import Defect, Evidence, HoleError
+from storage.damage.state import DamageState
 from storage.damage.verification import SegmentVerification
 from storage.failures import storage_error
 from storage.files import BytesReader, File, Files
@@ -63,12 +64,7 @@ class ReadableLog:
     first_dirty_offset: int | None
     files: Files
     directory: str
-    missing: Defect | None = None
-    """The last offsets that were found missing, on evidence that is too weak for a hole."""
-    missing_until = 0
-    """That matters until the log start offset has reached this."""
-    shared_gaps: frozenset[int] = frozenset()
-    """The segments before which all replicas skip offsets, as after compaction or an accepted loss."""
+    damage: DamageState
     _last_check = (-1, 0)
     """The offset that `check_last_read` saw last, and how often in a row."""
     last_read_offset: int | None = None
@@ -79,6 +75,10 @@ class ReadableLog:
     @property
     def holes(self) -> list[Defect]:
         return [hole for segment in self.segments for hole in segment.holes]
+
+    @property
+    def missing(self) -> Defect | None:
+        return self.damage.missing
 
     @property
     def may_have_gaps(self) -> bool:
@@ -92,12 +92,11 @@ class ReadableLog:
             self.on_suspicion(self.topic_partition, segments[floor_of(segments, offset)].base_offset)
 
     def note_missing(self, evidence: Evidence, start_offset: int, end_offset: int) -> None:
-        self.missing_until = max(end_offset, self.log_start_offset + 1, self.segments[0].base_offset + 1)
-        self.missing = Defect(evidence, start_offset, end_offset)
+        self.damage.note_missing(Defect(evidence, start_offset, end_offset), self.local_start_offset)
 
     def _note_gap(self, start_offset: int, end_offset: int) -> None:
         is_compacted = self.config.is_compacted or start_offset < (self.first_dirty_offset or 0)
-        if not is_compacted and end_offset not in self.shared_gaps:
+        if not is_compacted and end_offset not in self.damage.shared_gaps:
             self.note_missing(Evidence.GAP, start_offset, end_offset)
             self.suspect(start_offset)
 
@@ -268,6 +267,7 @@ class ReadableLog:
             segments=segments,
             number=number,
             directory=self.log_dir,
+            suspect=None if self.on_suspicion is None else self.suspect,
         )
 
     def _empty_slice(self, offset: int, segments: Sequence[Segment], number: int) -> LogSlice:

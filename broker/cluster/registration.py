@@ -141,6 +141,10 @@ class BrokerLifecycle:
         """The epoch of the last registration; -1 before the first."""
         return self._epoch
 
+    def forget_clean_shutdown(self) -> None:
+        """Makes the broker register as after a crash, because a log has lost records while it was stopped."""
+        self._identity = self._identity._replace(previous_epoch=NO_EPOCH)
+
     def start(self, intact_logs: IntactLogs | None = None) -> None:
         self._intact_logs = intact_logs
         self._state = BrokerState.STARTING

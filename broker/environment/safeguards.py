@@ -12,7 +12,7 @@ from typing import Final
 
 import msgspec
 
-from protocol.extensions.safeguards import Reason, Safeguard
+from protocol.extensions.safeguards import Blockage, Reason, Safeguard
 
 logger = logging.getLogger(__name__)
 
@@ -28,6 +28,7 @@ class Safeguards:
 
     def __init__(self) -> None:
         self._active: dict[Reason, dict[str, str]] = {reason: {} for reason in Reason}
+        self._blockages: dict[Reason, Mapping[str, Blockage]] = {}
 
     def update(self, reason: Reason, subject: str, detail: str | None) -> None:
         """Activates the safeguard, or ends it if `detail` is None."""
@@ -40,12 +41,17 @@ class Safeguards:
             logger.warning("Safeguard %s is active for %s: %s", reason, subject, detail)
         active[subject] = detail
 
-    def replace(self, reason: Reason, details: Mapping[str, str]) -> None:
-        """Sets all subjects of a reason."""
+    def replace(
+        self, reason: Reason, details: Mapping[str, str], blockages: Mapping[str, Blockage] | None = None
+    ) -> None:
+        """Sets all subjects of a reason. The subjects with a blockage are listed first."""
         for subject in [each for each in self._active[reason] if each not in details]:
             self.update(reason, subject, None)
         for subject, detail in details.items():
             self.update(reason, subject, detail)
+        self._blockages[reason] = blockages or {}
+        if blockages:
+            self._active[reason] = dict(sorted(self._active[reason].items(), key=lambda each: each[0] not in blockages))
 
     def count(self, reason: Reason) -> int:
         return len(self._active[reason])
@@ -64,6 +70,7 @@ class Safeguards:
                 reason=reason.value,
                 subject=subject[:characters_max],
                 detail=detail[:characters_max],
+                blockage=self._blockages.get(reason, {}).get(subject),
                 others=max(len(active) - count, 0),
             )
             for reason, active in self._active.items()

@@ -8,7 +8,8 @@
 | anywhere else, with other voters              | the log is set aside and fetched again; its old end is stored |
 | anywhere else, on the only voter              | the node does not start                                       |
 
-No write below the stored bound of the committed offset (`committed_end.py`) can be torn.
+No write below the stored bound of the committed offset (`committed_end.py`) can be torn. Neither can a sector
+that the disk fails to read.
 
 A voter that has lost records has still acknowledged them. Until it has them again, it votes as if its log had the old
 end, and does not stand for election. Apache Kafka cuts the log at the damage, and votes at once.
@@ -36,7 +37,9 @@ from raft.snapshots import SUFFIX, SnapshotError, file_name, parse_file_name, re
 from storage import segment
 from storage.checkpoints import LEADER_EPOCH_CHECKPOINT
 from storage.damage.batch_chain import BatchChain
+from storage.damage.holes import Evidence
 from storage.damage.lost_segments import find_lost_segments
+from storage.damage.unreadable import read_whole_file
 from storage.damage.verification import SegmentVerification
 from storage.failures import CorruptLogError, repair_advice
 from storage.files import Files
@@ -54,7 +57,7 @@ _UNWRITTEN: Final = bytes(24)
 def read_intact_snapshot(files: Files, directory: str, snapshot_id: OffsetAndEpoch) -> list[ControlRecord] | None:
     """Returns its control records, or None if it is damaged."""
     with suppress(SnapshotError):
-        records = read_control_records(snapshot_id, files.read_bytes(f"{directory}/{file_name(snapshot_id)}"))
+        records = read_control_records(snapshot_id, read_whole_file(files, f"{directory}/{file_name(snapshot_id)}"))
         if isinstance(records[-1].message, SnapshotFooterRecord):
             return records
     return None
@@ -72,7 +75,7 @@ def set_damage_aside(
 
 def _read_lost_end(files: Files, log_dir: str) -> OffsetAndEpoch | None:
     try:
-        offset, epoch = map(int, files.read_bytes(f"{log_dir}/{LOST_METADATA_END}").split())
+        offset, epoch = map(int, read_whole_file(files, f"{log_dir}/{LOST_METADATA_END}").split())
     except FileNotFoundError:
         return None
     except ValueError:
@@ -116,6 +119,8 @@ class _MetadataFiles:
         self._bases = base_offsets_of(self._names)
         parsed = filter(None, map(parse_file_name, self._names))
         self._snapshots = sorted(each.snapshot_id for each in parsed if each.suffix == SUFFIX)
+        self._is_unreadable = False
+        """Whether the first damage that `_find_intact_end` has found is a bad sector."""
         self._unconfirmed_epoch = -1
         """The epoch of the last batch, if the batch before it has another."""
 
@@ -134,6 +139,7 @@ class _MetadataFiles:
             is_intact = read_intact_snapshot(files, self._directory, BOOTSTRAP_SNAPSHOT_ID) is not None
             self._set_aside([] if is_intact else [file_name(BOOTSTRAP_SNAPSHOT_ID)])
         needed = self._bases[sum(each <= start_offset for each in self._bases[1:]) :]
+        self._check_redundant_segments(needed)
         intact_end, is_broken, is_unwritten = self._find_intact_end(needed, start_offset)
         lost = find_lost_segments(files, self._directory, self._names, start_offset, is_clean=True)
         is_end_lost = any(each >= max(self._bases, default=0) for each in lost)
@@ -156,7 +162,7 @@ class _MetadataFiles:
         if lacks_committed and has_other_voters:
             self._store_lost_end(committed)
             self._set_aside([COMMITTED_METADATA_END])
-        if lacks_committed and (later or not has_other_voters):
+        if self._is_unreadable or (lacks_committed and (later or not has_other_voters)):
             is_torn = False
         is_redundant = all(0 < each.offset <= intact_end for each in damaged)
         if is_torn and is_redundant and not (is_end_lost and has_other_voters):
@@ -171,9 +177,22 @@ class _MetadataFiles:
             problem = f"the metadata log is damaged at offset {intact_end}, and no other controller has it"
             raise CorruptLogError(self._directory, f"{problem}. {repair_advice(self._directory)}")
 
+    def _check_redundant_segments(self, needed: list[int]) -> None:
+        """Sets the segments before the needed ones aside, unless they are intact and lead up to those. The snapshot
+        has their records, but recovery may read them, and would end the log at their damage."""
+        redundant = self._bases[: -len(needed)]
+        if not redundant:
+            return
+        end_offset, is_broken, _ = self._find_intact_end(redundant, redundant[0])
+        if is_broken or end_offset != needed[0]:
+            self._set_aside([segment.file_name(base, each) for base in redundant for each in segment.SUFFIXES[::-1]])
+            self._bases = needed
+
     def _find_intact_end(self, bases: list[int], start_offset: int) -> tuple[int, bool, bool]:
         """Returns the offset of the first missing record, whether anything follows, and whether a power failure could
         have left that."""
+        self._is_unreadable = False
+        self._unconfirmed_epoch = -1
         offset = min((start_offset, *bases[:1]))
         for base_offset, following in zip_longest(bases, bases[1:]):
             if base_offset != offset:
@@ -183,6 +202,9 @@ class _MetadataFiles:
                 file, file.size(), base_offset, following, LeaderEpochs(), is_compacted=False
             ).run()
             for hole in (*check.holes, *check.doubts):
+                if hole.evidence is Evidence.UNREADABLE:
+                    self._is_unreadable = True
+                    return hole.start_offset, True, False
                 data = file.pread(min(hole.end_position - hole.position, 1 << 20), hole.position)
                 return hole.start_offset, True, _UNWRITTEN in data or hole.end_position == file.size()
             offset = check.next_offset
@@ -192,7 +214,7 @@ class _MetadataFiles:
 
     def _read_election(self) -> quorum_state.ElectionState | None:
         with suppress(FileNotFoundError, quorum_state.QuorumStateError):
-            return quorum_state.decode(self._files.read_bytes(f"{self._directory}/{quorum_state.FILE_NAME}"))
+            return quorum_state.decode(read_whole_file(self._files, f"{self._directory}/{quorum_state.FILE_NAME}"))
         return None
 
     def _read_intact_batches(self, bases: list[int], damaged_offset: int) -> _IntactBatches:

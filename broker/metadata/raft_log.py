@@ -115,6 +115,7 @@ class KafkaMetadataLog:
             config.log_config(),
             now_ms=now_ms(),
             recovery_point=recovery_point(files, directory, found),
+            rewrite_from=read_committed_end(files, directory).offset,
             topic_id=METADATA_TOPIC_ID,
         )
         _complete_old_indexes(log)

@@ -48,6 +48,7 @@ from broker.node.node_logs import NodeLogs, is_disk_failure
 from broker.node.node_security import NodeSecurity
 from broker.node.quorum_member import QuorumMember
 from broker.node.wait_reporter import A_LEADER, WaitReporter
+from broker.repair.single_replicas import accept_lost_ends, find_lost_ends, select_acceptable
 from common.host_name import own_host_name
 from config.authorizer import allows_without_acl, has_authorizer, super_users
 from config.listeners import SECURITY_PROTOCOLS, Endpoint
@@ -63,6 +64,7 @@ from raft.snapshots import SnapshotError
 from raft.voters import ReplicaKey
 from storage.directory import DirectoryError
 from storage.failures import explain
+from storage.log import Log
 
 if TYPE_CHECKING:
     from broker.security.authorizer import Authorizer
@@ -271,14 +273,11 @@ class Node:
     async def _start_broker(self, incarnation: Uuid) -> None:
         needs_recovery = self._loading is None
         if self._loading is None:
-            await self._unless_failed(self._until_replayed())
-            self.dynamic_config.take(self.quorum.loader.image)
-            self.broker.replica_publisher.foresee(self.quorum.loader.image)
+            await self._read_settings()
             self._loading = asyncio.ensure_future(self._load_logs())
         await self._unless_failed(self._loading)
         run_state, loader = self.broker.run_state, self.quorum.loader
-        self.broker.lifecycle.start(await run_state.find_intact_logs(loader.image) if needs_recovery else None)
-        await self._unless_failed(self._until_registered(incarnation))
+        await self._register(incarnation, is_clean=not needs_recovery)
         own = loader.broker(self._config.node_id)
         assert own is not None
         await run_state.begin(own.epoch)
@@ -299,6 +298,34 @@ class Node:
         # The controller's response may arrive before its record does.
         await self._unless_failed(self._until_loaded(lambda: self.quorum.cache.is_alive(self._config.node_id)))
         self.broker.server.serve_clients()
+
+    async def _read_settings(self) -> None:
+        """Replays the metadata, for the steps of a start that need the topics' settings before they are published."""
+        await self._unless_failed(self._until_replayed())
+        self.dynamic_config.take(self.quorum.loader.image)
+        self.broker.replica_publisher.foresee(self.quorum.loader.image)
+
+    async def _register(self, incarnation: Uuid, *, is_clean: bool) -> None:
+        """Registers the broker with what its logs provably have kept. Single replicas then give up their lost ends."""
+        broker = self.broker
+        loader = self.quorum.loader
+        executor = self._environment.executor
+
+        def select(found: dict[Log, range]) -> dict[Log, range]:
+            return select_acceptable(found, loader.image, self._config.node_id, broker.replica_publisher.is_tiered)
+
+        lost_ends = await executor.run(find_lost_ends, self.directories)
+        if lost_ends and is_clean:
+            await self._read_settings()
+        lost_ends = select(lost_ends)
+        intact = None
+        if lost_ends or not is_clean:
+            broker.lifecycle.forget_clean_shutdown()
+            intact = await broker.run_state.find_intact_logs(loader.image, {each.topic_partition for each in lost_ends})
+        broker.lifecycle.start(intact)
+        await self._unless_failed(self._until_registered(incarnation))
+        if lost_ends := select(lost_ends):  # The metadata may have been behind.
+            await executor.run(accept_lost_ends, self.directories, lost_ends, self._environment.clock.wall_ms())
 
     async def _until_registered(self, incarnation: Uuid) -> None:
         """Waits until the metadata has this incarnation's registration.

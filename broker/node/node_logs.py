@@ -112,6 +112,7 @@ class NodeLogs:
             )
         )
         self.has_load_failure = any(is_disk_failure(job.failure) for job in jobs)
+        await executor.run(directories.find_leftover_files)
         if self._open_segments.is_given_up:
             return
         for job in jobs:

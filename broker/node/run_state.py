@@ -39,6 +39,7 @@ from protocol.extensions.log_recovery import IntactLogs
 from protocol.ids import TopicPartition, Uuid
 from storage.checkpoints import META_PROPERTIES
 from storage.directory import LogDirectory
+from storage.mounts import is_other_file
 
 logger = logging.getLogger(__name__)
 
@@ -116,6 +117,7 @@ class RunStateFile:
             return RunState(clean_epoch, pending.page_cache_id, SyncedTopics(by_default=True), pending=pending)
 
         await self._executor.run(self._write_states, after_clean_stop, False)
+        await self._executor.run(self._read_previous)  # It applies if the load finds that a log has lost its end.
 
     def _read_previous(self) -> None:
         for directory in self._directories.online:
@@ -123,27 +125,32 @@ class RunStateFile:
                 data = self._files.read_bytes(directory.file(RUN_STATE))
                 self._previous[directory.path] = msgspec.json.decode(data, type=RunState)
 
-    async def find_intact_logs(self, image: MetadataImage) -> IntactLogs | None:
-        """Verifies the proof once the logs are recovered, and stores what remains of it for the next start."""
+    async def find_intact_logs(self, image: MetadataImage, shortened: set[TopicPartition]) -> IntactLogs | None:
+        """Verifies the proof once the logs are recovered, and stores what remains of it for the next start.
+        The caller already knows that the `shortened` logs have lost records."""
         # The file is rewritten only after a topic's setting has changed, so the setting must agree with it.
         synced = set(filter(self._is_synced, image.topics.by_name))
         try:
-            return await self._executor.run(self._find_intact_logs, image, synced)
+            return await self._executor.run(self._find_intact_logs, image, synced, shortened)
         except OSError:
             await self.withdraw()
             return None
 
-    def _find_intact_logs(self, image: MetadataImage, synced: set[str]) -> IntactLogs | None:
+    def _find_intact_logs(
+        self, image: MetadataImage, synced: set[str], shortened: set[TopicPartition]
+    ) -> IntactLogs | None:
         online = self._directories.online
         registration = image.cluster.brokers.get(self._node_id)
         states = [_resolve_registration(self._previous.get(each.path, _NO_PROOF), registration) for each in online]
-        if self._directories.offline or len({each.broker_epoch for each in states}) != 1:
+        # The files of a copy may be from different instants, however well the original was synced.
+        is_copy = any(map(is_other_file, (each.page_cache_id for each in states), map(self._page_cache_id, online)))
+        if is_copy or self._directories.offline or len({each.broker_epoch for each in states}) != 1:
             states = [_NO_PROOF for _ in online]
         has_page_cache = all(
             state.page_cache_id is not None and state.page_cache_id == self._page_cache_id(directory)
             for state, directory in zip(states, online, strict=True)
         )
-        damaged = self._find_shortened_logs().union(*(each.damaged for each in states))
+        damaged = self._find_shortened_logs().union(shortened, *(each.damaged for each in states))
         if has_page_cache:
             damaged |= {name for name, log in self._directories.logs.items() if log.has_cut_whole_batches}
         self._pass_on(dict(zip(online, states, strict=True)), damaged)

@@ -30,6 +30,8 @@ class History(msgspec.Struct):
     position: tuple[str, int, int] | None = None
     """The topic, partition and offset at which an unfinished pass continues."""
     repairs: list[Repair] = []
+    skipped: dict[str, str] = {}
+    """The logs that the scrubber could not read completely when it last tried, each with the cause."""
 
     def recent_repairs(self, now_ms: int) -> list[Repair]:
         return [each for each in self.repairs if abs(now_ms - each.time_ms) < DAY_MS]

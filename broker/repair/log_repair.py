@@ -20,9 +20,9 @@ from broker.replication.directories.flusher import sync_replicas
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
 from protocol.records.batch import CURRENT_MAGIC, RecordBatch
-from storage.damage.holes import Defect, Evidence
+from storage.damage.holes import Defect, Evidence, Verdict
 from storage.damage.log_verification import LogVerifier, SegmentReport, shows_compaction, widen_gaps
-from storage.damage.lost_segments import mark_lost
+from storage.damage.lost_ends import accept_lost_start, count_lost_first_segments
 from storage.damage.segment_copy import SegmentCopy
 from storage.damage.segment_merge import SegmentMerge, find_dependent_offsets
 from storage.failures import TransientStorageError
@@ -70,6 +70,8 @@ class LogRepair:
         return segments[number + 1].base_offset if number + 1 < len(segments) else log.log_end_offset
 
     async def _change(self, segment: Segment, work: Callable[[], T]) -> T:
+        """Changes the log between two appends. Raises LogChangedError if the segment is no longer part of it."""
+
         def checked() -> T:
             self._end_of(segment)
             return work()
@@ -77,7 +79,7 @@ class LogRepair:
         return await self._replica.change_log(checked)
 
     async def _change_on_thread(self, segment: Segment, work: Callable[[], None]) -> None:
-        """Appends wait meanwhile."""
+        """Like `_change`, for work that blocks on the disk. Appends wait meanwhile."""
         done: asyncio.Future[Exception | None] = asyncio.get_running_loop().create_future()
 
         def checked() -> None:
@@ -94,6 +96,7 @@ class LogRepair:
     # Checking.
 
     async def verify(self, segment: Segment, on_read: OnRead | None = None) -> SegmentReport:
+        """Reads the segment from the disk, and changes nothing. `on_read` gets the byte counts, and may pause."""
         size, end_offset = await self._change(segment, lambda: (segment.size, self._end_of(segment)))
         steps = self._verifier.steps(segment, size, end_offset)
         try:
@@ -140,21 +143,17 @@ class LogRepair:
             raise LogChangedError
 
     def _set_holes(self, segment: Segment, holes: Sequence[Defect]) -> None:
+        """Records the holes, and replaces a vanished segment with an empty one."""
         log = self._log
-        if holes and holes[0].evidence is Evidence.LOST_SEGMENT:
-            if log.files.exists(segment.path()):
-                raise LogChangedError  # It was being renamed.
-            mark_lost(
-                log.files, log.directory, segment.base_offset, segment.max_timestamp or self._manager.clock.wall_ms()
-            )
-            old, segment = segment, log.segment_at(segment.base_offset, 0)
-            segment.aborted, segment.holes = old.aborted, tuple(holes)
-            log.segments = [segment if each is old else each for each in log.segments]
-            old.close()
-        segment.holes = tuple(holes)
+        if not holes or holes[0].evidence is not Evidence.LOST_SEGMENT:
+            log.set_holes(segment, holes)
+        elif log.files.exists(segment.path()):
+            raise LogChangedError  # It was being renamed.
+        else:
+            log.replace_lost_segment(segment, holes[0], self._manager.clock.wall_ms())
 
     async def rebuild_epochs(self) -> None:
-        """Leaves out the epochs that the partition has not reached."""
+        """Rebuilds the leader epochs from the batches, without the epochs that the partition has not reached."""
         log, epoch_max = self._log, self._replica.state.leader_epoch
 
         def rebuild() -> None:
@@ -166,42 +165,45 @@ class LogRepair:
         logger.warning("%s: rebuilt the leader epochs, which went beyond the leader's", log.topic_partition)
 
     async def compare_gap(self, peers: Peers) -> None:
-        """A new replica does not know that its topic was once compacted."""
+        """Stops reporting a gap if other replicas have it too. Earlier compaction may have left it."""
         log, gap = self._log, self._log.missing
-        if gap is None or gap.evidence is not Evidence.GAP or not peers.ids:
+        if gap is None or gap.verdict is not Verdict.COMPARE or not peers.ids:
             return
         if (await peers.count_skipping(gap) or 0) >= (1 if log.may_have_gaps else len(peers.ids)):
-            log.shared_gaps = frozenset(
-                each for each in (*log.shared_gaps, gap.end_offset) if each > log.log_start_offset
-            )
-            if log.missing == gap:
-                log.missing = None
+            log.damage.confirm_gap(gap, log.log_start_offset)
+
+    async def accept_lost_start(self) -> None:
+        """Lets the log start after its first segments, if their files are gone."""
+        log = self._log
+        if count_lost_first_segments(log) and log.segments_owner is None:
+            await self._change(log.segments[0], lambda: accept_lost_start(log, self._manager.clock.wall_ms()))
+            self._replica.wake_idle()
+            await self._store_manifest()
 
     # Filling.
 
     async def fill_holes(self, peers: Peers) -> str:
-        """Returns why a hole is left, if one is."""
+        """Fills the log's holes from other replicas. Returns why a hole is left, or an empty string."""
         log, problem = self._log, ""
         for segment in [each for each in log.segments if each.holes]:
             if segment is log.segments[0] and not segment.size and self._end_of(segment) <= log.tiered_end_offset:
-                await self._change(segment, self._drop_first_segment)
-            elif not log.is_being_merged or not peers.ids:
+                # Its records are read from remote storage from now on.
+                await self._change(segment, lambda: log.drop_lost_segments(1, self._manager.clock.wall_ms()))
+            elif not log.damage.is_being_merged or not peers.ids:
                 problem = await self._fill(segment, segment.holes, peers) or problem
         if log.holes and log.may_have_gaps and peers.in_sync:
             try:
                 await self._merge(peers)
             except NoSourceError as error:
                 problem = str(error)
-        return problem or peers.problem * bool(log.holes)
-
-    def _drop_first_segment(self) -> None:
-        """Its records are read from remote storage from now on."""
-        lost, *self._log.segments = self._log.segments
-        self._log.set_aside([lost], self._manager.clock.wall_ms())
+        if log.holes and not problem:
+            return peers.problem
+        return problem
 
     async def _fetch(self, defect: Defect, peers: Peers, copy: SegmentCopy | None) -> None:
-        """Raises NoSourceError unless other replicas have what belongs in the place of the defect. Of a hole in a log
-        that is not compacted, a part is enough."""
+        """Fetches the batches that belong in the place of the defect, and appends them to `copy`, if one is given.
+
+        Raises NoSourceError if other replicas lack them. Unless the log is compacted, a part of a hole is enough."""
         log, size = self._log, 0
         start_offset = max(defect.start_offset, log.log_start_offset)
         if start_offset >= defect.end_offset:
@@ -225,18 +227,20 @@ class LogRepair:
             raise NoSourceError(problem)
 
     def _correct_epochs(self, batches: Sequence[RecordBatch]) -> None:
-        """If the first batch of an epoch was damaged, recovery has let the epoch begin after it."""
+        """Moves the start of an epoch back to a fetched batch. If the epoch's first batch was damaged, recovery has let
+        it begin too late."""
         for each in batches:
             self._log.leader_epochs.lower_start(each.partition_leader_epoch, each.base_offset)
 
     def _has_expected_epoch(self, batch: RecordBatch) -> bool:
-        """A batch that would raise the same doubt repairs nothing."""
+        """Whether a fetched batch agrees with this log's leader epochs. Otherwise it would raise the same doubt."""
         epochs = self._log.leader_epochs
         return batch.magic < CURRENT_MAGIC or not epochs.contradict(batch.last_offset, batch.partition_leader_epoch)
 
     @property
     def _is_in_sync(self) -> bool:
-        """Compaction hides where epochs began, so only this shows that two compacted logs have not diverged."""
+        """Whether this replica is in the ISR. Nothing else shows that two compacted logs have not diverged, because
+        compaction hides where their epochs began."""
         return self._replica.state.is_leader or self._replica.state.is_follower_in_isr
 
     async def _fill(self, segment: Segment, defects: Sequence[Defect], peers: Peers) -> str:
@@ -262,22 +266,25 @@ class LogRepair:
             await self._lane.run(copy.keep, position, segment.size)
         self._report(segment, fillable, peers)
         if gaps:
-            log.missing = None
+            log.damage.clear_missing()
             await self._change(copy.new, lambda: log.distrust_producers(gaps[0].start_offset))
         return problem
 
     async def _may_be_compaction(self, segment: Segment, gaps: Sequence[Defect], peers: Peers) -> bool:
-        """A replica that was added after its topic was last compacted has copied the gaps. Filling them from a less
+        """Whether compaction may have left the gaps, although the topic is no longer compacted.
+
+        A replica that was added after its topic was last compacted has copied the gaps. Filling them from a less
         compacted one could bring values back without their tombstones."""
         log = self._log
         if await self._lane.run(shows_compaction, log.segments):
-            log.first_dirty_offset = log.first_dirty_offset or log.log_start_offset
+            log.note_compacted()
             return True
         # A lost file leaves a gap between segments, so one inside a segment was copied or accepted.
         inside = [each for each in gaps if each.position < segment.size]
         return bool(inside) and await peers.count_skipping(inside[0]) != 0
 
     async def _merge(self, peers: Peers) -> None:
+        """Repairs a compacted log: rewrites its closed segments with the batches of the best in-sync replicas."""
         log, holes, clean_end = self._log, self._log.holes, self._log.first_dirty_offset or 0
         if not self._is_in_sync:
             raise NoSourceError("this replica is not in sync yet")
@@ -286,12 +293,11 @@ class LogRepair:
         sources = await rank_sources(peers, log, self._end_of(segments[-1]))
         for segment in segments:
             await self.check(segment)
-        if log.holes != holes:
+        if log.holes != holes or not log.may_have_gaps:
             raise LogChangedError
         dependent = await self._lane.run(find_dependent_offsets, log, sources[0].compacted_holes)
         start_offset = min((holes[0].start_offset, *dependent[:1]))
-        log.is_being_merged, log.first_dirty_offset = True, log.log_start_offset
-        await self._change(segments[0], lambda: log.distrust_producers(log.log_start_offset))
+        await self._change(segments[0], log.begin_merge)
         await self._store_manifest()
         # A tombstone is added before its value, and removed after it. A hole stays to the end, so that an interrupted
         # repair begins again.
@@ -306,24 +312,26 @@ class LogRepair:
                 await self._lane.run(merge.finish, end)
             if segment.holes:
                 self._report(segment, segment.holes, peers)
-        log.is_being_merged = False
+        log.end_merge()
 
     def _report(self, segment: Segment, defects: Sequence[Defect], peers: Peers) -> None:
         sources = "".join(f" from broker {each}" for each in sorted(peers.sources)[:1])
-        more = f", and {len(defects) - 1} more ranges" * (len(defects) > 1)
+        more = f", and {len(defects) - 1} more ranges" if len(defects) > 1 else ""
         logger.warning("%s: repaired%s %s%s", self._log.topic_partition, sources, defects[0], more)
         self._on_repair(self._replica, segment, defects[0].is_disk_fault)
 
     @asynccontextmanager
     async def _replacing(self, segment: Segment) -> AsyncIterator[SegmentCopy]:
+        """Yields an empty copy of the segment for the caller to fill, and then verifies it and swaps it in."""
         log, clock = self._log, self._manager.clock
         await self._close(segment)
-        while log.is_being_compacted and log.needs_repair:  # Such a pass ends within a second.
+        while log.segments_owner is not None and log.needs_repair:  # Such a pass ends within a second.
             await asyncio.sleep(PAUSE_S)
         copy = SegmentCopy(log, segment, self._end_of(segment))
-        if log.is_being_compacted or log.replacement is not None:
+        if log.segments_owner is not None or log.replacement is not None:
             raise LogChangedError
-        log.is_being_compacted, swap = True, None
+        log.claim_segments(self)
+        swap = None
         try:
             await self._lane.run(remove_cleaned, log.files, log.directory)
             await self._lane.run(copy.create)
@@ -337,7 +345,7 @@ class LogRepair:
                 except TransientStorageError:
                     await asyncio.sleep(PAUSE_S)
         finally:
-            log.is_being_compacted = False
+            log.release_segments(self)
             if swap is None and log.replacement is None:
                 copy.new.close()
                 await self._lane.run(remove_cleaned, log.files, log.directory)

@@ -1,6 +1,7 @@
 """Reads all segments of this broker in turn, at a limited rate, and hands those that look wrong to the repair service.
 
-Internal topics come first. A pass continues after a restart.
+Internal topics come first. A pass continues after a restart. A segment that cannot be read is skipped, and its log is
+reported until a later pass has read all of it.
 """
 
 from __future__ import annotations
@@ -16,8 +17,10 @@ from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
 from config.node_config import NodeConfig
 from protocol.errors import ApiError, StorageError
+from protocol.extensions.safeguards import Reason
 from protocol.extensions.scrub_status import ScrubStatus
 from protocol.internal_topics import INTERNAL_TOPICS
+from storage.failures import UNREADABLE
 from storage.readable_log import floor_of
 
 logger = logging.getLogger(__name__)
@@ -78,7 +81,8 @@ class Scrubber:
         )
 
     def follow_schedule(self) -> None:
-        """Call this periodically."""
+        """Starts or ends a pass as the settings require. Call this periodically."""
+        self._report_skipped()
         history, interval_ms = self._history.content, self._config().barnabas_scrub_interval_ms
         if interval_ms < 0:
             if self._task is not None and self._requested_rate is None:
@@ -91,12 +95,13 @@ class Scrubber:
                 self.start(None)
 
     def start(self, bytes_per_second: int | None) -> None:
-        """With a rate, or 0 for no limit, a new pass replaces the current one."""
+        """Starts a new pass at this rate; 0 means no limit. None continues the scheduled pass instead."""
         history = self._history.content
         if self._task is not None:
             self._task.cancel()
         if bytes_per_second is not None or history.position is None:
-            history.started_ms, history.position = self._clock.wall_ms(), None
+            history.started_ms = self._clock.wall_ms()
+            history.position = None
         self._requested_rate = bytes_per_second
         self._read_bytes = self._total_bytes = self._unchecked = 0
         self._task = asyncio.get_running_loop().create_task(self._run(), name="scrubber")
@@ -118,32 +123,58 @@ class Scrubber:
                 self._unchecked += not await self._scrub(replica, offset)
                 await asyncio.sleep(0)
         self._unchecked += await self._repairs.wait_for_attempts() + self._manager.offline_count
-        history.finished_ms, history.position = self._clock.wall_ms(), None
+        history.finished_ms = self._clock.wall_ms()
+        history.position = None
+        self._report_skipped()
         await self._history.store()
         logger.info("The scrubber has read %d bytes; %d holes are left", self._read_bytes, self._repairs.holes)
 
     async def _scrub(self, replica: Replica, offset: int) -> bool:
-        """Returns whether the log was read to its end."""
+        """Checks the segments from this offset on. Returns whether all of them were read."""
         from broker.repair.log_repair import LogChangedError, LogRepair  # Most test nodes never need it.
 
-        end_offset, problem = replica.log.log_end_offset, ""
-        for _ in range(ATTEMPTS_MAX):
-            log, repair = replica.log, LogRepair(self._manager, replica, self._repairs.note_repair)
+        name = str(replica.topic_partition)
+        skipped = self._history.content.skipped
+        problem = skipped.get(name) if offset else None
+        end_offset = replica.log.log_end_offset
+        repair = LogRepair(self._manager, replica, self._repairs.note_repair)
+        is_complete = problem is None
+        attempts = 0
+        while offset < end_offset and not replica.is_stopped:
+            await self._note_position(replica, offset)
+            segments = replica.log.segments
+            number = floor_of(segments, offset)
+            segment = segments[number]
             try:
-                while offset < end_offset and not replica.is_stopped:
-                    segments = log.segments
-                    number = floor_of(segments, offset)
-                    segment = segments[number]
-                    await self._note_position(replica, offset)
-                    report = await repair.verify(segment, self._on_read)
-                    if report.holes or report.doubts or report.has_wrong_indexes or segment.holes:
-                        self._repairs.request(replica, segment.base_offset)
-                    offset = segments[number + 1].base_offset if number + 1 < len(segments) else end_offset
-                return True
+                report = await repair.verify(segment, self._on_read)
+                if report.holes or report.doubts or report.has_wrong_indexes or segment.holes:
+                    self._repairs.request(replica, segment.base_offset)
             except (LogChangedError, OSError, ApiError, StorageError) as error:
-                problem = str(error) or "it keeps changing"
-        logger.info("%s could not be scrubbed: %s", replica.topic_partition, problem)
-        return False
+                attempts += 1
+                is_disk_failing = isinstance(error, OSError) and error.errno in UNREADABLE
+                if is_disk_failing:
+                    self._repairs.request(replica, segment.base_offset)  # It takes the directory offline.
+                elif attempts < ATTEMPTS_MAX:
+                    repair = LogRepair(self._manager, replica, self._repairs.note_repair)
+                    continue
+                # A segment that is replaced again and again is verified by the compaction that does it.
+                if not isinstance(error, LogChangedError):
+                    problem = problem or f"the scrubber could not check {segment.path()}: {error}"
+                    skipped[name] = problem
+                is_complete = False
+            attempts = 0
+            offset = segments[number + 1].base_offset if number + 1 < len(segments) else end_offset
+        if problem is None:
+            skipped.pop(name, None)
+        return is_complete
+
+    def _report_skipped(self) -> None:
+        history = self._history.content
+        for name in list(history.skipped):
+            topic, _, partition = name.rpartition("-")
+            if self._manager.find(topic, int(partition)) is None:
+                del history.skipped[name]
+        self._manager.safeguards.replace(Reason.SCRUB_INCOMPLETE, history.skipped)
 
     async def _note_position(self, replica: Replica, offset: int) -> None:
         self._history.content.position = (*replica.topic_partition, offset)

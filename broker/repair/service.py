@@ -16,15 +16,18 @@ from broker.environment.time_slicing import TimeSlicer
 from broker.metadata.registrations import LOST_DIRECTORY
 from broker.repair.history import HistoryFile, Repair
 from broker.repair.offline_leaders import OfflineLeaders, has_successor
+from broker.repair.single_replicas import may_accept_loss
 from broker.replication.publisher import AssignDirectory
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
 from common.backoff import exponential_delay
 from protocol.errors import ApiError, StorageError
-from protocol.extensions.safeguards import Reason
+from protocol.extensions.safeguards import Blockage, Reason
 from protocol.ids import TopicPartition
-from storage.damage.holes import Evidence
+from protocol.internal_topics import INTERNAL_TOPICS
+from storage.damage.holes import Verdict
 from storage.failures import TransientStorageError, storage_error
+from storage.log import Log
 from storage.segment import Segment
 
 logger = logging.getLogger(__name__)
@@ -52,8 +55,23 @@ class _Case:
 
 
 def _has_impossible_epoch(replica: Replica) -> bool:
-    """No checksum covers leader epochs after a crash, and a leader refuses the fetches of such a follower."""
+    """Whether a follower's log has a later epoch than its leader, which then refuses its fetches. That takes a damaged
+    batch or checkpoint: no checksum covers leader epochs after a crash."""
     return 0 <= replica.state.leader_epoch < replica.log.leader_epochs.latest and not replica.state.is_leader
+
+
+def _describe_accepted(log: Log) -> str:
+    """Describes the losses that the log has accepted, until retention has passed them."""
+    losses = [each for each in log.damage.accepted if log.log_start_offset <= each.end_offset]
+    return "; ".join(f"the partition continues without {each}" for each in losses)
+
+
+def _describe_blockage(replica: Replica) -> Blockage:
+    log = replica.log
+    end_offset = log.holes[-1].end_offset
+    is_state = log.config.is_compacted or log.topic_partition.topic in INTERNAL_TOPICS
+    can_trim = not (is_state or log.config.is_start_frozen) and end_offset <= log.high_watermark
+    return Blockage(is_only_replica=len(replica.state.replicas) == 1, trim_offset=end_offset if can_trim else None)
 
 
 class RepairService:
@@ -111,7 +129,7 @@ class RepairService:
             case.attempt = self._loop.create_task(self._attempt(replica, case))
 
     async def wait_for_attempts(self) -> int:
-        """Returns the number of replicas whose checks have failed."""
+        """Waits until each requested check has been tried. Returns the number of replicas whose checks have failed."""
         while attempts := [
             each.attempt for each in self._cases.values() if each.attempt is not None and not each.failures
         ]:
@@ -127,20 +145,27 @@ class RepairService:
         now_s, slicer = manager.clock.monotonic(), TimeSlicer(manager.clock)
         self._checked_until_s = {key: until_s for key, until_s in self._checked_until_s.items() if until_s > now_s}
         self._offline_leaders.hand_over()
-        while manager.directories.damaged:
-            if (replica := manager.find(*manager.directories.damaged.pop())) is not None:
+        directories = manager.directories
+        damaged = directories.damaged
+        directories.damaged = []
+        for name in damaged:
+            if (replica := manager.find(*name)) is not None:
                 self.request(replica)
+            elif name in directories.logs:
+                directories.damaged.append(name)  # The first metadata image is still being applied.
         for replica in list(manager):
             log, name = replica.log, replica.topic_partition
-            if log.missing is not None and log.log_start_offset < log.missing_until:
-                is_comparable = log.missing.evidence is Evidence.GAP and not replica.state.is_single
+            if (defect := log.damage.find_missing(log.log_start_offset)) is not None:
+                is_comparable = defect.verdict is Verdict.COMPARE and not replica.state.is_single
                 if is_comparable:
-                    gaps.add((name, log.missing.end_offset))
+                    gaps.add((name, defect.end_offset))
                     if replica not in self._cases:
                         self.request(replica)
                 # A gap is reported if the other replicas have not confirmed it since the last survey.
-                if not is_comparable or (name, log.missing.end_offset) in self._gaps or str(name) in self._missing:
-                    missing[str(name)] = f"this replica lacks {log.missing}"
+                if not is_comparable or (name, defect.end_offset) in self._gaps or str(name) in self._missing:
+                    missing[str(name)] = f"this replica lacks {defect}"
+            if log.damage.accepted and (accepted := _describe_accepted(log)):
+                missing[str(name)] = accepted
             if _has_impossible_epoch(replica):
                 self.request(replica, *(each.base_offset for each in log.segments))
             if log.last_read_offset is not None:
@@ -165,6 +190,7 @@ class RepairService:
     # Repairing.
 
     async def _attempt(self, replica: Replica, case: _Case) -> None:
+        """Runs one repair, and then closes the case or schedules the next attempt."""
         async with self._slots:
             case.is_local_problem = False
             try:
@@ -206,6 +232,10 @@ class RepairService:
                 for segment in [each for each in log.segments if each.base_offset == base_offset]:
                     await repair.check(segment)
                 case.suspects.discard(base_offset)
+            if log.holes and self._may_accept_loss(replica):
+                await repair.accept_lost_start()
+                if accepted := _describe_accepted(log):
+                    self._missing[str(log.topic_partition)] = accepted
             if log.holes and self._is_failing(log.log_dir):
                 case.problem, case.is_local_problem = "the disk keeps failing", True
                 return
@@ -226,6 +256,11 @@ class RepairService:
             self._add_to_history(replica, damaged[0] if damaged else log.active, is_disk_fault=True)
         if self.repairs != before:
             await self._history.store()
+
+    def _may_accept_loss(self, replica: Replica) -> bool:
+        topic = replica.topic_partition.topic
+        own_id = self._manager.fetchers.settings.broker_id
+        return may_accept_loss(topic, tuple(replica.state.replicas), own_id, is_tiered=replica.log.config.is_tiered)
 
     def note_repair(self, replica: Replica, segment: Segment, is_disk_fault: bool) -> None:
         self.repairs += 1
@@ -256,20 +291,27 @@ class RepairService:
             self._assign_directory(replica.topic_id, replica.topic_partition.partition, directory_id)
 
     def _report(self) -> None:
+        """Updates the safeguards for holes that stay, missing records, and failing disks."""
         manager = self._manager
         details = {Reason.RECORDS_MISSING: dict(self._missing), Reason.SEGMENT_DAMAGED: {}}
+        blockages: dict[Reason, dict[str, Blockage]] = {reason: {} for reason in details}
         for replica, case in self._cases.items():
             # Other replicas get a moment to start, or to learn the high watermark.
             if case.failures > (0 if replica.state.is_single else 2) and (holes := replica.log.holes):
                 reason = Reason.SEGMENT_DAMAGED if holes[0].is_disk_fault else Reason.RECORDS_MISSING
-                more = f", and {len(holes) - 1} more ranges" * (len(holes) > 1)
-                details[reason][str(replica.topic_partition)] = (
-                    f"readers of this replica stop at {holes[0]}{more}. "
-                    f"It is not repaired ({case.problem or 'no other replica is in sync'})"
+                name = str(replica.topic_partition)
+                blockage = _describe_blockage(replica)
+                more = f", and {len(holes) - 1} more ranges" if len(holes) > 1 else ""
+                writes = " It takes no writes." if replica.log.is_end_unknown else ""
+                cause = "it has no other replica" if blockage.is_only_replica else case.problem
+                blockages[reason][name] = blockage
+                details[reason][name] = (
+                    f"readers of this replica stop at {holes[0]}{more}.{writes} "
+                    f"It is not repaired ({cause or 'no other replica is in sync'})"
                 )
         details[Reason.DISK_FAILING] = dict.fromkeys(
             filter(self._is_failing, manager.directories.directories),
             "its segments were damaged again and again within a day, and are no longer repaired",
         )
         for reason, active in details.items():
-            manager.safeguards.replace(reason, active)
+            manager.safeguards.replace(reason, active, blockages.get(reason))

@@ -252,6 +252,9 @@ class ReplicaPublisher:
     def is_synced(self, topic: str) -> bool:
         return self._settings_of(topic).is_synced
 
+    def is_tiered(self, topic: str) -> bool:
+        return self._settings_of(topic).log_config.is_tiered
+
     def _set_image(self, image: MetadataImage) -> None:
         self._image = image
         synced = always_synced_topics(self._layers.effective, image)
@@ -297,7 +300,7 @@ class ReplicaPublisher:
             replica.become_follower(registration)
             missing = replica.log.missing
             if missing is not None and registration.has_leader and replica.log.log_end_offset < missing.end_offset:
-                replica.log.missing = None  # It copies its lost end from the leader.
+                replica.log.damage.clear_missing()  # It copies its lost end from the leader.
             fetchers.follow(replica)
 
     def _host_existing(self, wanted: _LocalPartition) -> bool:
@@ -398,7 +401,7 @@ class ReplicaPublisher:
         directory = self._directories.of(partition_log)
         synced_offset = directory.missing_after_crash.pop(wanted.topic_partition, 0)
         if not _is_needed(wanted.registration, self._node_id):
-            partition_log.missing = None  # It copies a lost end from the leader.
+            partition_log.damage.clear_missing()  # It copies a lost end from the leader.
         elif partition_log.log_end_offset < synced_offset:
             partition_log.note_missing(Evidence.LOST_FOLDER, 0, synced_offset)
         # A clean shutdown leaves the leader epochs beginning at the log start.

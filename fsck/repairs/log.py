@@ -18,8 +18,7 @@ from fsck.repairs.salvage import LogPlan, SegmentPlan, damaged_swaps, plan_salva
 from fsck.repairs.steps import LostRecords
 from protocol.errors import DecodeError
 from protocol.ids import TopicPartition, Uuid
-from protocol.records.batch import NO_PARTITION_LEADER_EPOCH, NO_PRODUCER_ID
-from protocol.records.builder import COVERED, seal
+from protocol.records.builder import build_empty_batch
 from storage.checkpoints import (
     LEADER_EPOCH_CHECKPOINT,
     PARTITION_METADATA,
@@ -35,7 +34,6 @@ from storage.log_setup import remote_end_offset
 from storage.manifest import forget_logs
 from storage.producer_snapshot import SUFFIX as SNAPSHOT
 from storage.segment import INDEX, LOG, SWAP, TIME_INDEX, TRANSACTION_INDEX, file_name
-from storage.time_index import NO_TIMESTAMP
 
 _BESIDE: Final = (INDEX, TIME_INDEX, TRANSACTION_INDEX, SNAPSHOT)
 _UNFINISHED: Final = ".tmp"
@@ -193,7 +191,7 @@ class LogStep:
         if plan.kept_up_to < plan.end_offset:
             name = file_name(plan.kept_up_to, LOG)
             new_names.add(name)
-            files.write_atomically(f"{path}/{name}", _empty_batch(plan.kept_up_to, plan.end_offset - 1))
+            files.write_atomically(f"{path}/{name}", build_empty_batch(plan.kept_up_to, plan.end_offset - 1))
         old_names = [*(segment.name for segment in plan.segments), *(name for name, _ in plan.removed)]
         there = set(files.list_dir(path))
         self._remove(name for name in old_names if name not in new_names and name in there)
@@ -224,13 +222,6 @@ class LogStep:
             position += end - start
         new.sync()
         new.close()
-
-
-def _empty_batch(first_offset: int, last_offset: int) -> bytes:
-    """Returns an empty batch, like those that compaction leaves. Consumers skip its offsets; without it, a consumer at
-    the end of the log would wait there for the next record."""
-    covered = COVERED.pack(0, last_offset - first_offset, NO_TIMESTAMP, NO_TIMESTAMP, NO_PRODUCER_ID, -1, -1, 0)
-    return seal(first_offset, NO_PARTITION_LEADER_EPOCH, covered, b"") + covered
 
 
 def _out_of_the_way(files: Files, path: str, segments: Sequence[SegmentPlan]) -> list[SegmentPlan]:

@@ -31,6 +31,8 @@ class Reason(StrEnum):
     TIERED_STORE_REPLACED = "tiered-store-replaced"
     CLOCK_STEPPED = "clock-stepped"
     SEGMENT_DAMAGED = "segment-damaged"
+    LEFTOVER_SEGMENT = "leftover-segment"
+    SCRUB_INCOMPLETE = "scrub-incomplete"
     DISK_FAILING = "disk-failing"
     TOMBSTONES_KEPT = "tombstones-kept"
     REMOTE_COPY_UNREADABLE = "remote-copy-unreadable"
@@ -40,6 +42,14 @@ class Reason(StrEnum):
     REMOTE_SEGMENTS_SHARED = "remote-segments-shared"
 
 
+class Blockage(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """Says that a hole stops a partition's readers or writers, and which remedies apply."""
+
+    is_only_replica: bool = False
+    trim_offset: int | None = None
+    """Deleting the records before this offset removes the holes. None if the topic must not be trimmed."""
+
+
 class Safeguard(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     reason: str
     """A `Reason`, possibly of a later release."""
@@ -47,5 +57,6 @@ class Safeguard(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The partition, folder or setting that it concerns. A place in a partition is `TOPIC-PARTITION@OFFSET`."""
     detail: str
     """What is missing or contradictory, and which activity has stopped."""
+    blockage: Blockage | None = None
     others: int = 0
     """The number of further subjects with this reason that the list omits."""

@@ -222,3 +222,10 @@ def build_end_transaction_marker(
 @lru_cache(maxsize=256)
 def _marker_record(marker: EndTransactionMarker) -> bytes:
     return encode_record(0, 0, *encode_end_transaction_marker(marker), [])
+
+
+def build_empty_batch(first_offset: int, last_offset: int) -> bytes:
+    """Returns an empty batch, like those that compaction leaves. Consumers skip its offsets; without it, a consumer at
+    the end of the log would wait there for the next record."""
+    covered = COVERED.pack(0, last_offset - first_offset, NO_TIMESTAMP, NO_TIMESTAMP, NO_PRODUCER_ID, -1, -1, 0)
+    return seal(first_offset, NO_PARTITION_LEADER_EPOCH, covered, b"") + covered

@@ -117,6 +117,10 @@ class BatchChain:
         if first is not None:
             yield self._describe_hole(first, max(self._end_offset or 0, next_offset), self._size)
 
+    def is_unreadable(self, position: int, end: int) -> bool:
+        """Whether the scan has met a bad sector in this range."""
+        return self._file.is_unreadable(position, end)
+
     def _describe_hole(self, first: DamagedRange, end_offset: int, end_position: int) -> Defect:
         place = first.next_offset, end_offset, first.position, end_position
         if self._file.is_unreadable(first.position, end_position):

@@ -6,6 +6,7 @@ because compaction and `fsck --repair` leave gaps too.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
@@ -22,6 +23,8 @@ class Evidence(Enum):
     EARLIER_EPOCHS = "its first segments were gone when the node started"
     LATER_CHECKPOINT = "they were synced before the node crashed"
     LOST_FOLDER = "its folder was gone after the node crashed"
+    LOST_START = "its first segments are gone, and it has no other replica"
+    LOST_END = "its last segments are gone, and it has no other replica"
 
 
 class Verdict(Enum):
@@ -44,7 +47,11 @@ VERDICTS: Final = {
     Evidence.EARLIER_EPOCHS: Verdict.REPORT,
     Evidence.LATER_CHECKPOINT: Verdict.REPORT,
     Evidence.LOST_FOLDER: Verdict.REPORT,
+    # The only replica has given these up (lost_ends.py).
+    Evidence.LOST_START: Verdict.REPORT,
+    Evidence.LOST_END: Verdict.REPORT,
 }
+assert VERDICTS.keys() == set(Evidence)
 
 
 class Defect(NamedTuple):
@@ -75,6 +82,18 @@ class Defect(NamedTuple):
         if self.start_offset == self.end_offset:
             return f"the bytes before offset {self.end_offset}: {problem}"
         return f"the offsets {self.start_offset} to {self.end_offset - 1}: {problem}"
+
+
+def check_holes(holes: Iterable[Defect], base_offset: int, size: int) -> None:
+    """Asserts that the holes of a segment are in order, disjoint, and within it."""
+    offset = base_offset
+    position = 0
+    for hole in holes:
+        assert hole.is_hole, hole
+        assert offset <= hole.start_offset <= hole.end_offset, (offset, hole)
+        assert position <= hole.position <= hole.end_position <= size, (position, hole, size)
+        offset = hole.end_offset
+        position = hole.end_position
 
 
 class HoleError(ApiError):

@@ -19,7 +19,8 @@ class DamageSearch:
     def __init__(
         self, files: Files, directory: str, manifest: LogManifest | None, epochs: LeaderEpochs, *, is_compacted: bool
     ) -> None:
-        """Without a manifest, not even an empty one, nobody will fill holes: they raise CorruptLogError."""
+        """`manifest` is None for a log that no repair service looks after, such as the metadata log. Damage then raises
+        CorruptLogError instead of becoming a hole."""
         self._files = files
         self._directory = directory
         self._manifest = manifest
@@ -33,7 +34,7 @@ class DamageSearch:
             raise CorruptLogError(self._directory, f"{problem}. {repair_advice(self._directory)}")
 
     def inspect_files(self, names: Sequence[str], synced: range, *, is_clean: bool) -> None:
-        """`names` is the folder's content before any cleanup."""
+        """Finds the lost and shortened segments. `names` is the folder's content before any cleanup."""
         self.lost = find_lost_segments(self._files, self._directory, names, synced.start, is_clean=is_clean)
         for each in self.lost:
             name = file_name(each, LOG)
@@ -59,10 +60,12 @@ class DamageSearch:
         self.lost += absent
 
     def _is_marked(self, base_offset: int) -> bool:
+        """Whether an earlier start has already left the placeholder for this lost segment."""
         log, index = (f"{self._directory}/{file_name(base_offset, suffix)}" for suffix in (LOG, INDEX))
         return self._files.exists(log) and self._files.exists(index) and not self._files.file_size(index)
 
     def is_suspect(self, segment: Segment, suffixes: set[str]) -> bool:
+        """Whether the load has to read this segment for holes. `suffixes` are those of its files."""
         known = () if self._manifest is None else self._manifest.with_holes
         return segment.base_offset in (*self.lost, *self._shortened, *known) or not {INDEX, TIME_INDEX} <= suffixes
 
@@ -78,7 +81,7 @@ class DamageSearch:
         for gap in check.doubts if end_offset is None and not check.holes else ():
             # Nothing follows that could confirm an offset beyond the synced ones.
             if gap.start_offset < synced_end < gap.end_offset and gap.evidence is Evidence.GAP:
-                segment.holes = (Defect(Evidence.DAMAGED_BYTES, gap.start_offset, synced_end, gap.position, size),)
+                segment.set_holes([Defect(Evidence.DAMAGED_BYTES, gap.start_offset, synced_end, gap.position, size)])
                 return
         holes, end_offset = check.holes, end_offset or synced_end
         if holes and holes[-1].end_position == size:
@@ -88,4 +91,4 @@ class DamageSearch:
             if is_short or was_short or base_offset in (*self.lost, *self._shortened):
                 evidence = Evidence.SHORTENED_SEGMENT if size else Evidence.LOST_SEGMENT
                 holes.append(Defect(evidence, check.next_offset, end_offset, size, size))
-        segment.holes = tuple(each for each in holes if each.start_offset < synced_end)
+        segment.set_holes(each for each in holes if each.start_offset < synced_end)

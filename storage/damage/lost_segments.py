@@ -24,8 +24,8 @@ from storage.leftovers import base_offsets_of, segment_files
 from storage.segment import DELETED, INDEX, LOG, SWAP, TIME_INDEX, file_name
 from storage.time_index import TimeIndex
 
-_INDEX_ENTRY: Final = Struct(">ii")
-_TIME_INDEX_ENTRY: Final = Struct(">qi")
+INDEX_ENTRY: Final = Struct(">ii")
+TIME_INDEX_ENTRY: Final = Struct(">qi")
 
 
 def find_lost_segments(
@@ -109,7 +109,8 @@ def find_shortened_segments(
 def _is_shortened(
     files: ReadableFiles, directory: str, base_offset: int, following: int, stored_size: int | None
 ) -> bool:
-    """An index has no checksum, so both fields of its last entry must be beyond the batches."""
+    """Whether an index or the manifest names a batch beyond the end of the file. An index has no checksum, so both
+    fields of its last entry must agree on that."""
     prefix = f"{directory}/{file_name(base_offset, '')}"
     path = prefix + LOG
     size = files.file_size(path)
@@ -119,20 +120,20 @@ def _is_shortened(
     def is_missing(offset: int, search_from: int = 0) -> bool:
         return end_of_batches(files.open(path), search_from, size, base_offset)[0] <= offset < following
 
-    relative_offset, position = _read_last_entry(files, prefix + INDEX, _INDEX_ENTRY)
+    relative_offset, position = read_last_entry(files, prefix + INDEX, INDEX_ENTRY)
     if position >= size and is_missing(base_offset + relative_offset):
         return True
     if stored_size is not None:
         return size < stored_size and is_missing(following - 1)
     # The offset index leaves out the last few kilobytes. They usually have the newest timestamp.
-    timestamp, relative_offset = _read_last_entry(files, prefix + TIME_INDEX, _TIME_INDEX_ENTRY)
+    timestamp, relative_offset = read_last_entry(files, prefix + TIME_INDEX, TIME_INDEX_ENTRY)
     if all(is_missing(base_offset + relative_offset, each) for each in (max(position, 0), 0)):
         with suppress(ApiError):  # Damaged bytes are evidence of their own.
             return all(batch.max_timestamp < timestamp for batch in batches_of(files.open(path), 0, size, path))
     return False
 
 
-def _read_last_entry(files: ReadableFiles, path: str, entry: Struct) -> tuple[int, ...]:
+def read_last_entry(files: ReadableFiles, path: str, entry: Struct) -> tuple[int, ...]:
     """Returns the last entry of an index, or zeros if it has no usable one."""
     with suppress(FileNotFoundError):
         size = files.file_size(path)

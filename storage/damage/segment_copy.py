@@ -75,7 +75,7 @@ class SegmentCopy:
         position = self.new.size
         self.keep(defect.position, defect.end_position)
         if defect.is_hole:
-            self.new.holes += (defect._replace(position=position, end_position=self.new.size),)
+            self.new.set_holes([*self.new.holes, defect._replace(position=position, end_position=self.new.size)])
 
     def keep_part(self, hole: Defect, offsets: range) -> None:
         """Leaves a smaller hole. Only damaged bytes tell it from a gap: those of the old hole, or else a header
@@ -87,7 +87,7 @@ class SegmentCopy:
         if new.size == position:
             length = HEADER_BYTES - LOG_OVERHEAD_BYTES
             self.append(offsets.start.to_bytes(8) + length.to_bytes(4) + b"\x7f" * length)
-        new.holes += (Defect(Evidence.DAMAGED_BYTES, offsets.start, offsets.stop, position, new.size),)
+        new.set_holes([*new.holes, Defect(Evidence.DAMAGED_BYTES, offsets.start, offsets.stop, position, new.size)])
 
     def finish(self) -> None:
         """Syncs the copy, reads it back from the disk, and writes its indexes."""
@@ -102,7 +102,7 @@ class SegmentCopy:
                 raise BadCopyError(f"the repaired copy was read back with damage in {hole}")
         if new.holes and not verifier.report.holes:
             raise BadCopyError("the repaired copy would hide the rest of the damage")
-        new.holes = tuple(verifier.report.holes)
+        new.set_holes(verifier.report.holes)
         if not new.holes:
             new.aborted = verifier.report.aborted
         new.seal(sync=True)

@@ -17,7 +17,7 @@ from protocol.native import native as _native
 from protocol.records.batch import CURRENT_MAGIC, RecordBatch
 from protocol.records.control import ControlRecordType, decode_control_key
 from storage.damage.batch_chain import CHUNK_BYTES, BatchChain
-from storage.damage.holes import Defect, Evidence
+from storage.damage.holes import Defect, Evidence, Verdict
 from storage.files import PositionalReader
 from storage.leader_epochs import LeaderEpochs
 from storage.offset_index import RELATIVE_OFFSET_MAX, OffsetIndex
@@ -68,7 +68,8 @@ class SegmentVerification:
     def expect_transactions(
         self, open_at_start: dict[int, int], stored: Sequence[AbortedTransaction], may_be_removed: Callable[[int], bool]
     ) -> None:
-        """A stored entry is believed if the batch at its first offset may have been removed."""
+        """Sets the transactions that are open at the segment's start, and the entries of its transaction index. An
+        entry may begin before the first batch that the scan finds, if retention or compaction has removed that."""
         self.open_transactions = dict(open_at_start)
         self._stored_aborted = {each.last_offset: each for each in stored}
         self._may_be_removed = may_be_removed
@@ -86,11 +87,11 @@ class SegmentVerification:
         batches, expected, reported = self._chain, self._base_offset, 0
         for found in batches.with_holes(epoch_at=self._epochs.epoch_for_offset):
             if isinstance(found, Defect):
-                self.holes.append(found)
+                self._note(found)
                 expected = found.end_offset
                 continue
             if found.magic == CURRENT_MAGIC:  # A compressed message of an old format shows only its last offset.
-                self._doubt(Defect(Evidence.GAP, expected, found.base_offset, found.position, found.position))
+                self._note(Defect(Evidence.GAP, expected, found.base_offset, found.position, found.position))
             self._add(found)
             if _native is not None and found.magic == CURRENT_MAGIC:
                 self._take_fast_path(found)
@@ -98,22 +99,26 @@ class SegmentVerification:
             if batches.position - reported >= CHUNK_BYTES // 2:
                 yield batches.position - reported
                 reported = batches.position
-        self._doubt(Defect(Evidence.GAP, expected, self._end_offset or 0, batches.position, batches.position))
+        self._note(Defect(Evidence.GAP, expected, self._end_offset or 0, batches.position, batches.position))
         if len(self.doubts) > DOUBTS_MAX:
             self.doubts = []
         self.has_wrong_entries |= self._offset_slot < len(self._offset_index) or self._time_slot < len(self._time_index)
         self.has_wrong_entries |= bool(self._offset_index) and self._offset_index.last_offset >= batches.next_offset
         yield batches.position - reported
 
-    def _doubt(self, defect: Defect) -> None:
-        is_expected = self._is_compacted and defect.evidence is Evidence.GAP
-        if defect.start_offset < defect.end_offset and not is_expected and len(self.doubts) <= DOUBTS_MAX:
-            self.doubts.append(defect)
+    def _note(self, defect: Defect) -> None:
+        """Files the defect under its verdict."""
+        if defect.verdict is Verdict.HOLE:
+            self.holes.append(defect)
+        elif defect.verdict is Verdict.COMPARE:
+            is_expected = self._is_compacted and defect.evidence is Evidence.GAP
+            if defect.start_offset < defect.end_offset and not is_expected and len(self.doubts) <= DOUBTS_MAX:
+                self.doubts.append(defect)
 
     def _add(self, batch: RecordBatch) -> None:
         position, offsets, times = batch.position, self._offset_index, self._time_index
         if self._epochs.contradict(batch.base_offset, batch.partition_leader_epoch):
-            self._doubt(
+            self._note(
                 Defect(Evidence.OTHER_EPOCH, batch.base_offset, batch.next_offset, position, position + batch.size)
             )
         if (start := self.last_epoch_start) is None or start.partition_leader_epoch != batch.partition_leader_epoch:

@@ -10,10 +10,13 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
+from admin.backup_status import STATUS_KEYS
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.snapshot import Snapshot
-from protocol.extensions.safeguards import Reason, Safeguard
+from protocol.extensions.safeguards import Blockage, Reason, Safeguard
 
 
 class Case(NamedTuple):
@@ -22,6 +25,7 @@ class Case(NamedTuple):
     snapshot: Snapshot
     broker: int
     subject: str
+    blockage: Blockage | None = None
 
     def command(self, *words: str, names: tuple[str, ...] = ()) -> str:
         return suggest_command(self.snapshot, *words, names=names)
@@ -96,16 +100,45 @@ def _return_tiered_store(case: Case) -> str:
     )
 
 
+def _read_from_backup(case: Case) -> str:
+    if any(key in broker.configs for broker in case.snapshot.brokers for key in STATUS_KEYS):
+        return " A copy of the backup may still have the records: barnabas restore URL --read-only."
+    return ""
+
+
 def _repair_segment(case: Case) -> str:
-    return (
-        "start the other replicas, and free disk space if that is the cause: the repair then continues. If no replica "
-        "has the records, read them from a copy of the backup (barnabas restore URL --read-only). To accept the loss, "
-        f"stop broker {case.broker}, and run: barnabas fsck --repair --only-replica LOG_DIR..."
+    blockage = case.blockage or Blockage()
+    if blockage.is_only_replica:
+        remedy = f"if you have an intact copy of the file, put it back while broker {case.broker} is stopped."
+    else:
+        remedy = "start the other replicas, and free disk space if that is the cause: the repair then continues."
+    remedy += _read_from_backup(case)
+    remedy += (
+        f" To accept the loss, stop broker {case.broker}, and run: barnabas fsck --repair --only-replica LOG_DIR..."
     )
+    if blockage.trim_offset is not None:
+        trim = _trim(case._replace(subject=f"{case.subject}@{blockage.trim_offset}"))
+        remedy += f" Or, without a stop, give up all earlier records too: {trim}"
+    return remedy
 
 
 def _recover_records(case: Case) -> str:
-    return f"{_repair_segment(case)} If readers skip a gap that such a repair or earlier compaction left, do nothing"
+    if case.blockage is not None:
+        return _repair_segment(case)
+    return (
+        f"find out what removed the files, and never delete segments by hand.{_read_from_backup(case)} If the "
+        "directory is a copy of a running node, copy it again after that node has stopped. If the gap is from a repair "
+        "or from earlier compaction, do nothing"
+    )
+
+
+def _remove_leftover(case: Case) -> str:
+    return f"once you have checked the topic, delete it on broker {case.broker}: rm {shlex.quote(case.subject)}"
+
+
+def _scrub_again(case: Case) -> str:
+    scrub = case.command("cluster", "scrub", names=(str(case.broker),))
+    return f"on broker {case.broker}, check the file's owner and permissions, and the disk (dmesg). Then: {scrub}"
 
 
 def _replace_disk(case: Case) -> str:
@@ -163,6 +196,8 @@ _REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
     Reason.TIERED_STORE_REPLACED: (Severity.CRITICAL, _return_tiered_store),
     Reason.CLOCK_STEPPED: (Severity.WARNING, _correct_clock),
     Reason.SEGMENT_DAMAGED: (Severity.CRITICAL, _repair_segment),
+    Reason.LEFTOVER_SEGMENT: (Severity.NOTE, _remove_leftover),
+    Reason.SCRUB_INCOMPLETE: (Severity.WARNING, _scrub_again),
     Reason.DISK_FAILING: (Severity.CRITICAL, _replace_disk),
     Reason.TOMBSTONES_KEPT: (Severity.WARNING, _return_replica),
     Reason.REMOTE_COPY_UNREADABLE: (Severity.WARNING, _repair_copy),
@@ -172,16 +207,22 @@ _REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
     Reason.REMOTE_SEGMENTS_SHARED: (Severity.WARNING, _end_sharing),
 }
 assert _REMEDIES.keys() == set(Reason)
+_BLOCKED_IN_0_3: Final = "readers of this replica stop at"
+"""Brokers of release 0.3 show a blockage only by this text."""
 _OF_LATER_RELEASE: Final = (Severity.WARNING, lambda case: f"search the log of broker {case.broker} for 'Safeguard'")
 
 
 def find(snapshot: Snapshot) -> Iterator[Finding]:
-    by_reason: defaultdict[str, list[tuple[int, Safeguard]]] = defaultdict(list)
+    by_reason: defaultdict[tuple[str, bool], list[tuple[int, Safeguard]]] = defaultdict(list)
     for broker in snapshot.brokers:
         for each in broker.safeguards:
-            by_reason[each.reason].append((broker.id, each))
-    for reason, active in by_reason.items():
+            if each.blockage is None and each.detail.startswith(_BLOCKED_IN_0_3):
+                each = replace(each, blockage=Blockage())
+            by_reason[each.reason, each.blockage is not None].append((broker.id, each))
+    for (reason, blocks_clients), active in by_reason.items():
         severity, remedy = _REMEDIES.get(reason, _OF_LATER_RELEASE)
+        if blocks_clients:
+            severity = Severity.CRITICAL
         broker_id, first = active[0]
         brokers = dict.fromkeys(number for number, each in active if each.subject == first.subject)
         differs = any(each.subject == first.subject and each.detail != first.detail for _, each in active)
@@ -189,4 +230,4 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
         if others := dict.fromkeys(each.subject for _, each in active if each.subject != first.subject):
             more = ", and further ones" if any(each.others for _, each in active) else ""
             text += f". The same applies to {some(others)}{more}"
-        yield Finding(reason, severity, text, remedy(Case(snapshot, broker_id, first.subject)))
+        yield Finding(reason, severity, text, remedy(Case(snapshot, broker_id, first.subject, first.blockage)))

@@ -105,14 +105,14 @@ class CleanerPass:
                 if result is None:
                     await self._tidy_up()
             finally:
-                self._log.is_being_compacted = False  # Only now may a repair write `.cleaned` files.
+                self._log.release_segments(self)  # Only now may a repair write `.cleaned` files.
         return result
 
     def _claim_segments(self) -> list[Segment]:
         """Protects the segments from retention until the pass ends. Returns none if the pass is no longer needed."""
-        if not self._is_wanted:
+        if not self._is_wanted or self._log.segments_owner is not None:
             return []
-        self._log.is_being_compacted = True
+        self._log.claim_segments(self)
         return [each for each in self._log.segments if each.base_offset < self.cleanable.end_offset]
 
     async def _run(

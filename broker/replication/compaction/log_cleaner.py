@@ -386,7 +386,7 @@ class LogCleaner:
         """Starts a pass. Returns False if its input has changed since the inspection, by another pass or a
         truncation."""
         log, found = replica.log, looked.cleanable
-        if not looked.is_still_there(log) or log.replacement is not None or log.is_being_compacted or log.needs_repair:
+        if not looked.is_still_there(log) or log.replacement is not None or log.segments_owner or log.needs_repair:
             return False
         if found.is_reset:
             if log.first_dirty_offset is not None and log.first_dirty_offset > log.log_end_offset:

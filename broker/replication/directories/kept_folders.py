@@ -1,6 +1,6 @@
-"""Reports the folders that the node keeps without using them: foreign folders, and stray logs.
+"""Reports what the node keeps without using it: foreign folders, stray logs, and leftover segments.
 
-The operator resolves both by moving or removing the folder, so the node checks periodically whether they are still
+The operator resolves each by moving or removing it, so the node checks periodically whether they are still
 there.
 """
 
@@ -15,15 +15,19 @@ from storage.directory import LogDirectories
 
 KEPT_FOLDERS_CHECK_S: Final = 10.0
 _STRAY: Final = "the metadata assigns this log to no partition of this broker, so it is neither served nor deleted"
+_LEFTOVER: Final = "an earlier copy had left this segment in the log's folder; it is neither served nor deleted"
 
 
 def report_kept_folders(directories: LogDirectories, safeguards: Safeguards) -> None:
     foreign = {path: f"{why}, so the node leaves it alone" for path, why in directories.foreign_folders.items()}
     safeguards.replace(Reason.FOREIGN_FOLDER, foreign)
     safeguards.replace(Reason.STRAY_LOG, dict.fromkeys(directories.stray_directories, _STRAY))
+    safeguards.replace(Reason.LEFTOVER_SEGMENT, dict.fromkeys(directories.leftover_files, _LEFTOVER))
 
 
 async def check_kept_folders(directories: LogDirectories, safeguards: Safeguards, executor: Executor) -> None:
+    if directories.leftover_files:
+        await executor.run(directories.find_leftover_files)
     if paths := [*directories.foreign_folders, *directories.stray_directories]:
         directories.forget_folders(await executor.run(directories.find_resolved, paths))
     report_kept_folders(directories, safeguards)

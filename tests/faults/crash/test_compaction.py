@@ -104,7 +104,7 @@ async def _compacted(life: Life) -> None:
     replica = life.node.broker.replicas.find("table", 0)
     assert replica is not None
     log = replica.log
-    await until(lambda: log.first_dirty_offset == log.active.base_offset and not log.is_being_compacted)
+    await until(lambda: log.first_dirty_offset == log.active.base_offset and not log.segments_owner)
 
 
 def crash_at(step: int, fate: str) -> bool:

@@ -245,7 +245,7 @@ async def test_a_new_replica_of_a_formerly_compacted_topic_reports_no_gap(cluste
     for offset in list(range(60)) * 2:
         await cluster.fetch(offset)
         await asyncio.sleep(0.3)
-    assert cluster.log(1).shared_gaps and "records-missing" not in caplog.text
+    assert cluster.log(1).damage.shared_gaps and "records-missing" not in caplog.text
 
 
 @pytest.mark.parametrize("place", ["checkpoint", "last batch"])

@@ -51,33 +51,32 @@ async def test_a_hole_shrinks_to_the_batches_that_no_replica_has(cluster, policy
 @pytest.mark.parametrize("state", ["running", "killed", "stopped"])
 @pytest.mark.parametrize("ending", ["fsck", "retention", "the file returns"])
 @on_cluster(1)
-async def test_a_lost_first_segment_is_never_skipped(cluster, state, ending):
+async def test_a_lost_middle_segment_is_never_skipped(cluster, state, ending):
     await cluster.fill()
     folder = cluster.folder(1)
-    first = folder.content()[:2000]
-    await cluster.damage(state, lambda: folder.delete(0))
+    second = folder.content()[2000:4000]
+    await cluster.damage(state, lambda: folder.delete(1))
     await cluster.scrub()
     for again in ("killed", "stopped"):
         await cluster.damage(again, lambda: None)
-        assert await cluster.fetch(0) == STORAGE_ERROR
+        assert await cluster.fetch(8) == STORAGE_ERROR
         await cluster.until(lambda: cluster.safeguards(1) == {"records-missing"}, 5)
     if ending == "retention":
         await cluster.set({"retention.bytes": 3000})
     elif ending == "fsck":
         await cluster.damage("stopped", lambda: repair(cluster.nodes[1], random.Random(0), 0))
-        await cluster.damage("stopped", lambda: None)  # The first start reports the new beginning.
     else:
-        await cluster.damage("stopped", lambda: folder.change(0, lambda _: first))
+        await cluster.damage("stopped", lambda: folder.change(1, lambda _: second))
     await cluster.until(lambda: not cluster.log(1).holes, 10)
-    assert await cluster.read() == VALUES[{"retention": 16, "fsck": 8}.get(ending, 0) :]
     await asyncio.sleep(6)
     assert not cluster.safeguards(1)
+    assert await cluster.read() == {"retention": VALUES[16:], "fsck": VALUES[:8] + VALUES[16:]}.get(ending, VALUES)
 
 
 @on_cluster(1, DURABLE)
 async def test_a_replica_whose_end_is_unknown_takes_no_appends(cluster):
     await cluster.fill()
-    await cluster.damage("killed", lambda: cluster.folder(1).change(-1, lambda data: data[:700]))
+    await cluster.damage("killed", lambda: cluster.folder(1).change(-1, lambda data: data[:700] + bytes(800)))
     for state in ("running", "stopped", "killed"):
         await cluster.damage(state, lambda: None)
         assert await cluster.put(None, b"later") == ErrorCode.KAFKA_STORAGE_ERROR

@@ -131,6 +131,10 @@ POWER: Final = range(8_000_000, 9_000_000)
 """These seeds have no `Plan`: see power_world.py."""
 REPAIRS: Final = range(9_000_000, 10_000_000)
 """These seeds are like COMBINED, but always have replicas, and nobody runs `fsck`."""
+BAD_DISKS: Final = range(10_000_000, 11_000_000)
+"""Syncs fail as on Linux. Odd seeds have a cluster like those of REPAIRS, in which sectors become unreadable too."""
+SYNC_FAULTS: Final = (*("fail_sync",) * 5, "kill_leader", "isolate")
+SECTOR_FAULTS: Final = (*("break_sectors",) * 4, "break_voter_sector", "fail_sync", "fail_sync", "trim", "kill_leader")
 REPAIR_FAULTS: Final = (*("damage_replicas",) * 8, "damage_voter", "damage_voter", "trim", "kill_leader", "isolate")
 POWER_FLOOR: Final = {"acknowledged": 25, "faults": 4, "commits": 10}
 COMBINED_FLOOR: Final = {"acknowledged": 100, "faults": 3}
@@ -183,6 +187,10 @@ _ANSWER_S = 0.01
 
 def plan_of(seed: int, rng: random.Random) -> Plan:
     plan = draw_plan(rng)
+    if seed in BAD_DISKS and seed % 2:
+        return replace(_with_repairs(combine_features(plan, rng), rng), kinds=SECTOR_FAULTS)
+    if seed in BAD_DISKS:
+        return replace(combine_features(plan, rng), kinds=SYNC_FAULTS)
     if seed in REPAIRS:
         return _with_repairs(combine_features(plan, rng), rng)
     if seed in COMBINED:
@@ -310,7 +318,7 @@ def counts_for(seed: int) -> dict[str, int]:
         return POWER_FLOOR
     if seed in BACKUPS:
         return BACKUP_FLOOR
-    if seed in COMBINED or seed in REPAIRS:
+    if seed in COMBINED or seed in REPAIRS or seed in BAD_DISKS:
         return COMBINED_FLOOR
     return {name: least for name, least in FLOOR.items() if name not in _left_out(seed)}
 

@@ -16,7 +16,7 @@ SEGMENT_DAMAGE = ("flip", "flip", "flip", "zeros", "cut", "delete", "delete with
 
 
 class RepairFaults(DamageFaults):
-    async def _damage_replicas(self):
+    async def _damage_replicas(self, damage=None):
         rng, world = self._rng, self._world
         if not await self._settle():
             return None
@@ -39,7 +39,7 @@ class RepairFaults(DamageFaults):
                 segment, taken = rng.choice(places)
                 stored, _ = read_offsets(machine.disk, f"{log.log_dir}/{RECOVERY_POINT_CHECKPOINT}")
                 state = await self._while_in_any_state(
-                    machine, self._damage_segment, log, segment, may_stop=not damaged
+                    machine, damage or self._damage_segment, log, segment, may_stop=not damaged
                 )
                 if state == "killed" and taken.stop > stored.get(name, 0):
                     taken = range(taken.start, ends[-1])  # Recovery takes it for a torn write, and cuts the log there.
@@ -102,12 +102,14 @@ class RepairFaults(DamageFaults):
         """A segment is listed with the first checkpoint after its sync, as docs/repair.md says."""
         return read_manifest(disk, log.log_dir)[1].get(log.topic_partition, LogManifest())
 
-    async def _damage_voter(self):
+    async def _damage_voter(self, damage=None):
         """Afterwards the leader of the quorum may die, so that the damaged voter's vote is needed."""
         if not await self._settle():
             return None
         machine = self._rng.choice(self._world.brokers)
-        await self._while_in_any_state(machine, self._damage_metadata, f"{machine.directories[0]}/{DIRECTORY_NAME}")
+        await self._while_in_any_state(
+            machine, damage or self._damage_metadata, f"{machine.directories[0]}/{DIRECTORY_NAME}"
+        )
         if self._rng.random() < 0.5:
             self._kill_controller()
         await self._scrub([machine])

@@ -47,6 +47,7 @@ from tests.faults.simulation.clients import TOPIC, Client, Consumer, PipeliningP
 from tests.faults.simulation.committer import Committer
 from tests.faults.simulation.consumer_members import ConsumerMember
 from tests.faults.simulation.copiers import COPIES, CopierLineage
+from tests.faults.simulation.disk_faults import DiskFaults
 from tests.faults.simulation.group_member import SESSION_S, GroupMember
 from tests.faults.simulation.loop import StuckError, VirtualLoop
 from tests.faults.simulation.machine import Machine, MachineRandom
@@ -57,7 +58,6 @@ from tests.faults.simulation.plan import BACKUP_PREFIX, FOCUSED, STORE_PREFIX, P
 from tests.faults.simulation.queue_history import QueueHistory
 from tests.faults.simulation.recreator import PipeliningRecreator, Recreator
 from tests.faults.simulation.register import Register, Violation
-from tests.faults.simulation.repair_faults import RepairFaults
 from tests.faults.simulation.resumer import Resumer
 from tests.faults.simulation.stable_reads import StableReader
 from tests.faults.simulation.table_history import TableHistory
@@ -231,7 +231,7 @@ class World:
             self.checks.append(self.proven_check)
             self.store.lasting_prefix = BACKUP_PREFIX if self.plan.is_backup_damage_lasting else None
         self.health = HealthCheck(self)
-        self.faults = RepairFaults(self)
+        self.faults = DiskFaults(self)
         self.loop.set_exception_handler(self._on_loop_error)
 
     # Events.

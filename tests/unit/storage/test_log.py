@@ -259,7 +259,7 @@ class TestRead:
         log = self.filled()
         files = log.files
         assert isinstance(files, MemoryFiles)
-        files.fail("read")
+        files.fail("read", errno.ENXIO)
         with pytest.raises(StorageError):
             log.read(0, 100, max_offset=FAR)
 

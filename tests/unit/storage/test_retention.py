@@ -70,7 +70,7 @@ def test_records_above_the_high_watermark_stay():
         assert starts_after(log, verified_end=3) == expected
 
 
-@pytest.mark.parametrize("attribute", ["is_being_compacted", "replacement"])
+@pytest.mark.parametrize("attribute", ["segments_owner", "replacement"])
 def test_retention_waits_for_compaction(attribute):
     log = four_segments(retention_ms=0)
     setattr(log, attribute, True)

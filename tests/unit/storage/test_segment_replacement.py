@@ -294,9 +294,10 @@ def test_retention_waits_for_the_replacement() -> None:
     assert not log.has_old_segments(NOW) and log.delete_old_segments(NOW) == 0
     for _ in under_way:
         pass
-    log.is_being_compacted = True
+    log.claim_segments(owner := object())
+    log.release_segments(object())
     assert log.delete_old_segments(NOW) == 0
-    log.is_being_compacted = False
+    log.release_segments(owner)
     assert log.delete_old_segments(NOW) > 0
 
 

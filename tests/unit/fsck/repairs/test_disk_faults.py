@@ -3,6 +3,7 @@
 import pytest
 
 from fsck.checks.findings import FindingKind
+from fsck.repairs.directory import ClusterInfo
 from tests.unit.fsck.checks.written import DATA, ORDERS, ExpectedFinding, batches_of, found_in, segments_of, write
 from tests.unit.fsck.repairs.repaired import crashed, records_in, repair, settled, stopped
 from tests.unit.storage.logs import NOW, flip
@@ -29,7 +30,7 @@ def test_an_unreadable_sector_costs_only_its_batches(left_by, segment, lost):
     name = segments_of(files)[segment]
     files.make_unreadable(f"{DATA}/{name}", 0)
     assert found_in(files) == [ExpectedFinding(FindingKind.DAMAGE, name, 0, lost.start)]
-    assert len(repair(files)) == 1
+    assert len(repair(files, cluster=ClusterInfo(node_id=1, is_alone=True))) == 1
     assert list(records_in(files)[ORDERS]) == [each for each in records_in(left_by())[ORDERS] if each not in lost]
 
 

@@ -244,7 +244,7 @@ async def test_records_are_deleted_meanwhile(cleans: Cleaning, node: MiniNode, c
     assert answer.topics[0].partitions[0].error_code == ErrorCode.NONE
     cleans.go_on()
     log = replica_of(node, "t").log
-    await until(lambda: log.segments[0].base_offset > 0 and not log.is_being_compacted)
+    await until(lambda: log.segments[0].base_offset > 0 and not log.segments_owner)
     assert await read(client, "t", 37) == expected
     await fill(client, "t")
     await until(lambda: (log.first_dirty_offset or 0) > 40)
@@ -334,7 +334,7 @@ async def test_a_stop_leaves_nothing_half_done(tmp_path: Path) -> None:
             await cleans.hold()
             await cleans.cleaner.stop()
             assert not leftovers(cleans.node) and not cleans.compactors.alive
-            assert not replica_of(cleans.node, "t").log.is_being_compacted
+            assert not replica_of(cleans.node, "t").log.segments_owner
             assert await latest(client, "t") == before
 
 

@@ -1,0 +1,56 @@
+"""Decides which logs continue by themselves without their first or last segments (storage/damage/lost_ends.py).
+
+A lost end is given up only while the node starts. The broker first registers without a proof for that log, so the
+controller stores a loss, and the coordinators adjust transactions and offsets as after a power failure.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable, Mapping
+
+from broker.metadata.image import MetadataImage
+from protocol.internal_topics import INTERNAL_TOPICS
+from storage.damage.lost_ends import accept_lost_end, find_lost_end
+from storage.directory import LogDirectories
+from storage.log import Log
+
+logger = logging.getLogger(__name__)
+
+
+def may_accept_loss(topic: str, replicas: tuple[int, ...], node_id: int, *, is_tiered: bool) -> bool:
+    """`replicas` are the assigned ones: a replica that is down or out of sync may still have the records. So may tiered
+    storage. An internal topic has state that the cluster must not forget without the operator's consent."""
+    return replicas == (node_id,) and not is_tiered and topic not in INTERNAL_TOPICS
+
+
+def find_lost_ends(directories: LogDirectories) -> dict[Log, range]:
+    """Returns the loaded logs that lack their last segments, with the lost offsets. This blocks on the disk."""
+    found = {}
+    for directory in directories.online:
+        high_watermarks = directories.read_high_watermarks(directory)
+        for name, log in directories.logs.items():
+            if log.log_dir == directory.path and (lost := find_lost_end(log, high_watermarks.get(name, 0))):
+                found[log] = lost
+    return found
+
+
+def select_acceptable(
+    lost_ends: Mapping[Log, range], image: MetadataImage, node_id: int, is_tiered: Callable[[str], bool]
+) -> dict[Log, range]:
+    """Returns those of the lost ends that their logs may give up."""
+    selected = {}
+    for log, lost in lost_ends.items():
+        topic, index = log.topic_partition
+        partition = None if log.topic_id is None else image.topics.partition(log.topic_id, index)
+        if partition is not None and may_accept_loss(topic, partition.replicas, node_id, is_tiered=is_tiered(topic)):
+            selected[log] = lost
+    return selected
+
+
+def accept_lost_ends(directories: LogDirectories, lost_ends: Mapping[Log, range], now_ms: int) -> None:
+    """Continues the logs after their lost ends. This blocks on the disk, and no replica may use the logs yet."""
+    for log, lost in lost_ends.items():
+        accept_lost_end(log, lost, now_ms)
+        directories.note(log)
+        logger.warning("%s lacks its last segments, and continues at offset %d", log.topic_partition, lost.stop)

@@ -1,0 +1,187 @@
+"""Moves segments out of a log's folder that an earlier copy has left there.
+
+A second `rsync` without `--delete` keeps the files that retention or compaction has removed since the first. They would
+bring deleted records back, or overlap the segment that replaced them. A segment is such a leftover only if
+
+- the manifest of a clean shutdown omits it, and the folder has the whole log that this manifest describes; or
+- the segment before it covers its offsets.
+
+Leftovers are never deleted. They become plain files in the log directory, which Apache Kafka ignores.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Sequence
+from contextlib import suppress
+from itertools import count, pairwise
+from typing import Final
+
+from protocol.errors import ApiError, DecodeError
+from protocol.extensions.files import LEFTOVER_PREFIX
+from protocol.records.batch import RecordBatch
+from storage.batch_search import end_of_batches
+from storage.damage.batch_chain import BatchChain
+from storage.damage.holes import Defect
+from storage.damage.lost_segments import INDEX_ENTRY, TIME_INDEX_ENTRY, read_last_entry
+from storage.files import Files
+from storage.leftovers import copy_range, leftovers_among, segment_files
+from storage.manifest import LogManifest
+from storage.segment import CLEANED, INDEX, LOG, SUFFIXES, SWAP, TIME_INDEX, TRANSACTION_INDEX, file_name
+
+logger = logging.getLogger(__name__)
+
+_FOLDER_CHARACTERS_MAX: Final = 200
+"""A file name has at most 255."""
+
+
+class LeftoverSearch:
+    def __init__(self, files: Files, directory: str, manifest: LogManifest) -> None:
+        self._files = files
+        self._directory = directory
+        self._manifest = manifest
+
+    def run(self, names: list[str], clean_end: int | None) -> list[str]:
+        """Returns the names that stay in the folder. `clean_end` is the log's end at a clean shutdown."""
+        if clean_end is not None and (omitted := self._find_omitted(names, clean_end)):
+            self._set_aside(omitted, "the node did not have it when it stopped")
+            names = self._files.list_dir(self._directory)
+        return self._files.list_dir(self._directory) if self._set_covered_aside(names) else names
+
+    def _find_omitted(self, names: Sequence[str], clean_end: int) -> list[str]:
+        manifest = self._manifest
+        if manifest.epochs_checksum is None:
+            return []  # The log was still open when this manifest was written.
+        closed = dict(manifest.sizes)
+        active = max(set(manifest.segments).difference(closed), default=clean_end)
+        known = {*closed, active}
+        omitted = [each for each in leftovers_among(self._files, self._directory, names) if each.endswith(SWAP)]
+        for base_offset, suffix in segment_files(names):
+            if base_offset in known:
+                is_omitted = suffix == TRANSACTION_INDEX and base_offset not in manifest.with_aborts
+            else:
+                has_returned = manifest.lacks_first_segments and base_offset < min(known)
+                is_omitted = suffix in SUFFIXES and not has_returned
+            if is_omitted:
+                omitted.append(file_name(base_offset, suffix))
+        return omitted if omitted and self._is_whole(closed, active, clean_end) else []
+
+    def _is_whole(self, closed: dict[int, int], active: int, clean_end: int) -> bool:
+        """Whether the folder has the manifest's log. One from another instant or broker needs its other segments."""
+        return (
+            all(self._size(base_offset) == size for base_offset, size in closed.items())
+            and self._files.exists(self._path(active))
+            and self._read_end(active) == clean_end
+        )
+
+    def _set_covered_aside(self, names: Sequence[str]) -> bool:
+        """Returns whether any segment was covered."""
+        bases = sorted({base_offset for base_offset, suffix in segment_files(names) if suffix in (LOG, TIME_INDEX)})
+        sizes = dict(self._manifest.sizes)
+        neighbours = set(pairwise(self._manifest.segments))
+        has_changed = False
+        previous = min(bases, default=0)
+        for base_offset in bases[1:]:
+            is_as_listed = (previous, base_offset) in neighbours and sizes.get(previous) == self._size(previous)
+            end_offset = None if is_as_listed else self._find_covered_end(previous, base_offset)
+            if end_offset is None:
+                previous = base_offset
+                continue
+            reason = f"{file_name(previous, LOG)} covers its offsets"
+            if self._keep_uncovered(base_offset, end_offset):
+                previous = end_offset
+            self._set_aside([name for each in SUFFIXES if (name := file_name(base_offset, each)) in names], reason)
+            has_changed = True
+        return has_changed
+
+    def _find_covered_end(self, previous: int, base_offset: int) -> int | None:
+        """Returns the end of the previous segment, if its intact batches reach into this one with the same records.
+
+        Segments also overlap if a bit of an offset has flipped, or if a crash has undone a truncation."""
+        newest_ms, newest_delta = read_last_entry(self._files, self._path(previous, TIME_INDEX), TIME_INDEX_ENTRY)
+        if not newest_ms or self._read_end(previous) <= base_offset:
+            return None  # Without a time index it was never sealed, so compaction has not written it.
+        first: RecordBatch | None = None
+        is_offset_confirmed = previous + newest_delta >= base_offset
+        end_offset = previous
+        for found in self._scan(previous).with_holes():
+            if isinstance(found, Defect):
+                return None
+            if found.next_offset > base_offset:
+                is_offset_confirmed |= first is not None or found.base_offset == end_offset
+                first = first or found
+            end_offset = found.next_offset
+        assert first is not None
+        for other in self._scan(base_offset) if self._size(base_offset) else ():
+            if isinstance(other, RecordBatch) and other.next_offset > first.base_offset:
+                if other.base_offset < first.next_offset:
+                    return end_offset if _is_compacted_from(first, other) else None
+                break
+        return end_offset if is_offset_confirmed else None
+
+    def _keep_uncovered(self, base_offset: int, end_offset: int) -> bool:
+        """Copies what the segment has from `end_offset` on into a new segment. Returns whether there is anything."""
+        size = self._size(base_offset)
+        start = 0
+        for found in self._scan(base_offset) if size else ():
+            if isinstance(found, RecordBatch) and found.base_offset < end_offset:
+                start = found.position + found.size
+        path = self._path(end_offset)
+        if start == size or self._files.exists(path):
+            return False
+        with suppress(FileNotFoundError):
+            self._files.remove(path + CLEANED)
+        copy_range(self._files, self._files.open(self._path(base_offset)), path + CLEANED, start, size)
+        self._files.rename(path + CLEANED, path)
+        self._files.sync_dir(self._directory)
+        return True
+
+    def _set_aside(self, names: Sequence[str], reason: str) -> None:
+        """Moves the files with records, and removes the indexes, which alone would look like a lost segment."""
+        files = self._files
+        log_dir, _, folder = self._directory.rpartition("/")
+        for name in sorted(names, key=lambda each: LOG in each):
+            path = f"{self._directory}/{name}"
+            if LOG not in name:
+                files.remove(path)
+                continue
+            stem = f"{log_dir}/{LEFTOVER_PREFIX}{folder[-_FOLDER_CHARACTERS_MAX:]}-{name}"
+            candidates = (f"{stem}.{number}" if number else stem for number in count())
+            kept = next(each for each in candidates if not files.exists(each))
+            logger.warning("%s is moved to %s, because %s", path, kept, reason)
+            files.rename(path, kept)
+        files.sync_dir(log_dir)
+        files.sync_dir(self._directory)
+
+    def _path(self, base_offset: int, suffix: str = LOG) -> str:
+        return f"{self._directory}/{file_name(base_offset, suffix)}"
+
+    def _size(self, base_offset: int) -> int:
+        with suppress(FileNotFoundError):
+            return self._files.file_size(self._path(base_offset))
+        return 0
+
+    def _scan(self, base_offset: int) -> BatchChain:
+        return BatchChain(self._files.open(self._path(base_offset)), self._size(base_offset), base_offset, None)
+
+    def _read_end(self, base_offset: int) -> int:
+        """Returns the offset after a segment's last whole batch. With a right index, this reads a few kilobytes."""
+        size = self._size(base_offset)
+        if not size:
+            return base_offset
+        file = self._files.open(self._path(base_offset))
+        _, position = read_last_entry(self._files, self._path(base_offset, INDEX), INDEX_ENTRY)
+        end_offset, valid_bytes = end_of_batches(file, position, size, base_offset)
+        return end_offset if position < valid_bytes == size else end_of_batches(file, 0, size, base_offset)[0]
+
+
+def _is_compacted_from(batch: RecordBatch, original: RecordBatch) -> bool:
+    """Whether the batch is the original, perhaps without some of its records."""
+
+    def list_records(of: RecordBatch) -> set[tuple[object, ...]]:
+        return {(each.offset, each.timestamp, each.key, each.value) for each in of.records()}
+
+    with suppress(ApiError, DecodeError):
+        is_same_epoch = batch.partition_leader_epoch == original.partition_leader_epoch
+        return is_same_epoch and list_records(batch) <= list_records(original)
+    return False

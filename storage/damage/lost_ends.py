@@ -1,0 +1,92 @@
+"""Lets the only replica of a partition continue without its first or last segments.
+
+People delete old segments to free space, and a copy of a running node lacks the newest ones. No other replica can fill
+such a hole, and waiting would block all new consumers, or all producers. So the log gives these offsets up:
+
+    first segments    the log starts after them, as if retention had deleted them
+    last segments     an empty batch takes their offsets, so that none is assigned twice
+
+Only absent files and absent ends of files count. Damaged or unreadable bytes may still be saved, and remain a hole.
+`broker/repair/single_replicas.py` decides which logs may do this. Everything here blocks on the disk.
+"""
+
+from __future__ import annotations
+
+from itertools import pairwise
+
+from protocol.records.batch import ATTRIBUTES_POSITION, HEADER_BYTES, RecordBatch
+from protocol.records.builder import build_empty_batch
+from protocol.records.crc import crc32c
+from storage.damage.batch_chain import TORN_BATCH
+from storage.damage.holes import Defect, Evidence
+from storage.log import Log
+from storage.offset_index import RELATIVE_OFFSET_MAX
+from storage.segment import Segment
+
+
+def count_lost_first_segments(log: Log) -> int:
+    """Returns how many segments at the start of the log are placeholders for lost files."""
+    count = 0
+    for segment, _ in pairwise(log.segments):
+        if segment.size or not segment.holes:
+            break
+        count += 1
+    return count
+
+
+def accept_lost_start(log: Log, now_ms: int) -> None:
+    if count := count_lost_first_segments(log):
+        start_offset = log.log_start_offset
+        log.drop_lost_segments(count, now_ms)
+        if log.advance_log_start_offset(log.local_start_offset):
+            log.damage.accept(Defect(Evidence.LOST_START, start_offset, log.log_start_offset))
+
+
+def find_lost_end(log: Log, high_watermark: int) -> range:
+    """Returns the offsets from the end of the surviving batches to the highest recorded end, for a log that has just
+    been loaded. `high_watermark` is that of the checkpoint.
+
+    A high watermark beyond the log's end is not enough: an ordinary power failure leaves that too."""
+    start_offset = log.log_end_offset
+    holes = [(each, hole) for each in log.segments for hole in each.holes]
+    for segment, hole in reversed(holes):
+        if hole.end_offset < start_offset:
+            break
+        if hole.is_disk_fault and not _is_incomplete_batch(segment, hole):
+            return range(0)
+        start_offset = hole.start_offset
+    lacks_synced_records = start_offset < log.log_end_offset or log.missing is not None
+    if not (lacks_synced_records or log.damage.has_lost_active_segment):
+        return range(0)
+    ends = (log.log_end_offset, log.damage.recorded_end, high_watermark)
+    # A checkpoint has no checksum, and a batch cannot span more offsets than this.
+    return range(start_offset, max((each for each in ends if each - start_offset <= RELATIVE_OFFSET_MAX), default=0))
+
+
+def _is_incomplete_batch(segment: Segment, hole: Defect) -> bool:
+    """Whether the file ends within the next batch, as it does if it was copied during a write. A batch with a damaged
+    length looks the same, but still matches its checksum."""
+    if not hole.problem.startswith(TORN_BATCH):
+        return False
+    data = memoryview(segment.file().pread(hole.end_position - hole.position, hole.position))
+    if len(data) < HEADER_BYTES:
+        return True
+    batch = RecordBatch(data, hole.position)
+    return batch.base_offset == hole.start_offset and crc32c(data[ATTRIBUTES_POSITION:]) != batch.crc
+
+
+def accept_lost_end(log: Log, lost: range, now_ms: int) -> None:
+    """Continues the log after the result of `find_lost_end`. The producer state is that of the surviving batches.
+
+    The checkpoints are not lowered first, unlike for other truncations: after a crash, they show the loss again."""
+    assert lost.start <= log.log_end_offset <= lost.stop, (lost, log)
+    log_start_offset = log.log_start_offset
+    log.truncate_to(lost.start, now_ms)
+    # A node has to start even if its disk takes no more records.
+    log.space.allowance = max(log.space.allowance, HEADER_BYTES)
+    log.append_as_follower(build_empty_batch(lost.start, lost.stop - 1), leader_epoch=0, now_ms=now_ms)
+    log.flush(now_ms)
+    log.advance_high_watermark(log_start_offset)
+    log.advance_log_start_offset(log_start_offset)  # The truncation may have lowered it.
+    log.damage.clear_missing()
+    log.damage.accept(Defect(Evidence.LOST_END, lost.start, lost.stop))

@@ -1,0 +1,55 @@
+"""What a log knows about its damage, apart from the holes, which belong to its segments."""
+
+from __future__ import annotations
+
+from storage.damage.holes import Defect, Evidence, Verdict
+
+
+class DamageState:
+    """Only its methods and `Log` change it. The defaults are class attributes, since nearly all logs keep them."""
+
+    missing: Defect | None = None
+    """The last offsets that were found missing, on evidence that is too weak for a hole. Readers skip them."""
+    _missing_until = 0
+    shared_gaps: frozenset[int] = frozenset()
+    """The segments before which all replicas skip offsets, as after compaction or an accepted loss."""
+    is_being_merged = False
+    """Whether a repair has begun to merge the compacted segments with those of another replica."""
+    accepted: tuple[Defect, ...] = ()
+    """The offsets that the only replica has given up since the node started; see lost_ends.py."""
+    accepted_start: int | None = None
+    """The log start offset that resulted from giving up the first segments."""
+    recorded_end = 0
+    """The highest offset that the recovery point, a producer snapshot or a leader epoch named before the load."""
+    has_lost_active_segment = False
+    """Whether the manifest showed at the load that another segment had followed the last one."""
+
+    def note_missing(self, defect: Defect, local_start_offset: int) -> None:
+        assert defect.verdict is not Verdict.HOLE, defect
+        self._missing_until = max(defect.end_offset, local_start_offset + 1)
+        self.missing = defect
+
+    def find_missing(self, log_start_offset: int) -> Defect | None:
+        """Returns `missing`, unless retention would have deleted those offsets by now."""
+        return self.missing if log_start_offset < self._missing_until else None
+
+    def clear_missing(self) -> None:
+        """Ends the report, because the offsets are copied from another replica, or given up."""
+        self.missing = None
+
+    def confirm_gap(self, gap: Defect, log_start_offset: int) -> None:
+        """Ends the report of a gap that the other replicas have too."""
+        assert gap.verdict is Verdict.COMPARE, gap
+        self.shared_gaps = frozenset(each for each in (*self.shared_gaps, gap.end_offset) if each > log_start_offset)
+        if self.missing == gap:
+            self.missing = None
+
+    def accept(self, loss: Defect) -> None:
+        """Records that the log continues without these offsets."""
+        assert loss.verdict is Verdict.REPORT and loss.start_offset < loss.end_offset, loss
+        for earlier in self.accepted:
+            if earlier.evidence is loss.evidence and earlier.end_offset == loss.start_offset:
+                loss = loss._replace(start_offset=earlier.start_offset)
+        self.accepted = (*(each for each in self.accepted if each.evidence is not loss.evidence), loss)
+        if loss.evidence is Evidence.LOST_START:
+            self.accepted_start = loss.end_offset
