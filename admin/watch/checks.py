@@ -10,7 +10,8 @@ from admin.diagnosis.finding import NOT_CHECKED, Finding, FindingKey, Severity, 
 from admin.diagnosis.findings import disk_forecast, findings, lag
 from admin.diagnosis.snapshot import Snapshot
 
-WATCHED_NOTES: Final = frozenset({NOT_CHECKED, lag.STUCK, lag.NEAR_RETENTION, disk_forecast.FILLING})
+URGENT_NOTES: Final = frozenset({lag.STUCK, lag.NEAR_RETENTION, disk_forecast.FILLING})
+WATCHED_NOTES: Final = URGENT_NOTES | {NOT_CHECKED}
 """These kinds are problems for the watcher. Plain `doctor` has them as notes, because scripts rely on its exit code."""
 
 

@@ -69,7 +69,7 @@ class Position(msgspec.Struct, eq=False, gc=False):
             self.skipped_to = min(self.skipped_to, end)
             waited_s = self.history.measure_wait(self.next_offset, now_s).seconds
             stalled_s = self.stalled_s + thresholds.interval_s * self.has_members
-            self.stalled_s = min(stalled_s, waited_s, now_s - self.moved_s)
+            self.stalled_s = min(self._limit_stall(stalled_s, waited_s), now_s - self.moved_s)
             return
         # The lag is compared just after commits, because it always grows between them.
         if end is not None and now_s - self.trend_s > TREND_INTERVALS * thresholds.interval_s:
@@ -78,6 +78,11 @@ class Position(msgspec.Struct, eq=False, gc=False):
                 self.trend = Progress.CATCHING_UP if lag < self.trend_lag else Progress.FALLING_BEHIND
             self.trend_s = now_s
             self.trend_lag = lag
+
+    def _limit_stall(self, stalled_s: float, waited_s: float) -> float:
+        """A stall is no older than the oldest unread record, unless retention keeps deleting unread ones."""
+        loses_records = self.committed < self.history.start and (self.is_readable or not self.skipped_to)
+        return stalled_s if waited_s and loses_records else min(stalled_s, waited_s)
 
     def move(self, committed: int, now_s: float) -> None:
         self.committed = committed
@@ -115,7 +120,7 @@ class Position(msgspec.Struct, eq=False, gc=False):
             return Progress.NO_MEMBERS
         if waited is None:
             return Progress.UNKNOWN
-        stalled_s = min(self.stalled_s, waited.seconds)
+        stalled_s = self._limit_stall(self.stalled_s, waited.seconds)
         if stalled_s >= thresholds.stuck_s:
             return Progress.STUCK if self.is_readable else Progress.UNKNOWN
         tolerated_s = KEEPING_UP_INTERVALS * thresholds.interval_s

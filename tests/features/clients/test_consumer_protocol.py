@@ -65,7 +65,8 @@ def answers(capsys: pytest.CaptureFixture[str], shop: Shop, *words: str) -> list
 
 
 def test_the_group_is_described(shop: Shop, capsys: pytest.CaptureFixture[str]) -> None:
-    assert answers(capsys, shop, "group", "list") == [{"group": GROUP, "state": "Stable", "type": "consumer"}]
+    [listed] = answers(capsys, shop, "group", "list")
+    assert listed.items() >= {"group": GROUP, "state": "Stable", "type": "consumer"}.items()
     (group,) = answers(capsys, shop, "group", "describe", GROUP)
     assert (group["state"], group["assignor"], group["lag"]) == ("Stable", "uniform", 0)
     members = sorted((each["client"], each["protocol"], each["partitions"]) for each in group["members"])

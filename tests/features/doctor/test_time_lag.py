@@ -109,6 +109,7 @@ def test_a_stuck_group_in_every_command(cluster, run, join):
     assert "its oldest unread record has waited" in run("explain group orders --table")
     doctor = "doctor --ignore internal-topic-replicas --ignore disk-*"
     assert '"kind": "group-stuck", "severity": "note"' in run(doctor)
+    assert "Nothing else is wrong" in run(f"{doctor} --table")
     assert "group-near-retention" not in run(doctor)
     run("config set topic orders retention.ms=1000")
     wait_until(lambda: '"kind": "group-near-retention", "severity": "note"' in run(doctor))

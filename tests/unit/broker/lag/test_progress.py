@@ -10,16 +10,17 @@ DEFAULTS = Thresholds(10, 900)
 DAY_S = 86_400
 
 
-def follow(end_at, committed_at, has_members=lambda _: True, seconds=3000):
+def follow(end_at, committed_at, has_members=lambda _: True, start_at=lambda _: 0):
     """Returns the progress at each sample, by its time. An end of None is a sample that has failed."""
     history = EndOffsetHistory()
     position = Position(history, committed_at(0), 0)
     found = {}
-    for now_s in range(0, seconds, 10):
+    for now_s in range(0, 3000, 10):
         if (end := end_at(now_s)) is None:
             history.failures += 1
         else:
             history.add(end, now_s)
+        history.start = start_at(now_s)
         history.forget_before(committed_at(now_s))
         position.has_members = has_members(now_s)
         position.sample(committed_at(now_s), now_s, DEFAULTS)
@@ -61,6 +62,11 @@ def test_progress(end_at, committed_at, expected):
 )
 def test_only_the_time_in_which_members_could_read_counts_towards_stuck(end_at, has_members, stuck_s):
     assert min(at for at, each in follow(end_at, lambda t: 0, has_members).items() if each == "stuck") == stuck_s
+
+
+def test_a_group_is_stuck_although_retention_deletes_its_records_sooner():
+    found = follow(lambda t: 10 * t + 500, lambda t: 0, start_at=lambda t: max(0, 10 * t - 1200))
+    assert [at for at, each in found.items() if each == "stuck"] == list(range(900, 3000, 10))
 
 
 def test_a_week_of_samples_is_bounded_and_loses_under_a_tenth_of_a_wait():
