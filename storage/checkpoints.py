@@ -63,7 +63,7 @@ def decode_offsets(data: bytes) -> dict[TopicPartition, int]:
     return offsets
 
 
-def encode_leader_epochs(entries: Iterable[EpochEntry]) -> bytes:
+def encode_leader_epochs(entries: Iterable[tuple[int, int]]) -> bytes:
     return _encode_lines(f"{epoch} {start_offset}" for epoch, start_offset in entries)
 
 

@@ -189,17 +189,14 @@ class UnsyncedChanges:
         active, epochs = segments[-1], self._leader_epochs
         first = floor_of(segments, recovery_point)
         unsynced = [segment for segment in segments[first:] if segment.base_offset < offset]
-        rolled = []
-        if self.rolled_segments:
-            others = set(segments).difference(unsynced)
-            rolled = [segment for segment in self.rolled_segments if segment in others]
+        rolled = [each for each in self.rolled_segments if _is_among(each, segments) and not _is_among(each, unsynced)]
         job = FlushJob(
             self._files,
             directory,
             log_dir,
             offset,
             [(segment, segment is not active) for segment in (*rolled, *unsynced)],
-            leader_epochs=encode_leader_epochs(epochs.entries) if epochs.dirty else None,
+            leader_epochs=encode_leader_epochs(epochs.snapshot()) if epochs.dirty else None,
             snapshots=self._snapshots.take_unsynced(),
             sync_removals=self.names_removed,
             sync_directory=self.names_changed,
@@ -224,8 +221,8 @@ class UnsyncedChanges:
                 self._open_segments.use(segment)
         self.is_parent_synced = self._is_topic_id_synced = True
         # Segments that were rolled since still await their seal, and until then recovery has to look at them.
-        awaiting = {each for each in self.rolled_segments if each.awaits_seal}
-        return min((job.offset, *(each.base_offset for each in awaiting.intersection(segments))))
+        awaiting = (each for each in self.rolled_segments if each.awaits_seal and _is_among(each, segments))
+        return min((job.offset, *(each.base_offset for each in awaiting)))
 
     def leave_out(self, segments: Iterable[Segment]) -> None:
         """Forgets these deleted segments, and keeps the job in progress from writing their indexes."""
@@ -261,7 +258,7 @@ class UnsyncedChanges:
         batches. The next start relies on them."""
         active = segments[-1]
         for segment in self.rolled_segments:
-            if segment in segments:
+            if _is_among(segment, segments):
                 segment.seal()
                 segment.sync_indexes()
         self.rolled_segments = []
@@ -278,6 +275,11 @@ class UnsyncedChanges:
             data = encode_leader_epochs(self._leader_epochs.entries)
             self._files.write_atomically(f"{directory}/{LEADER_EPOCH_CHECKPOINT}", data)
             self._leader_epochs.dirty = False
+
+
+def _is_among(segment: Segment, segments: Sequence[Segment]) -> bool:
+    """Like `in`, by binary search."""
+    return bool(segments) and segments[floor_of(segments, segment.base_offset)] is segment
 
 
 def _sync_batches(segment: Segment) -> None:

@@ -12,7 +12,8 @@ thread that appends.
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from operator import itemgetter
 from typing import Final
 
 from protocol.ids import OffsetAndEpoch
@@ -24,11 +25,13 @@ UNDEFINED_OFFSET: Final = -1
 
 
 class LeaderEpochs:
-    __slots__ = ("_epochs", "_start_offsets", "dirty", "latest")
+    __slots__ = ("_changes", "_epochs", "_snapshot", "_start_offsets", "dirty", "latest")
 
     def __init__(self, entries: Iterable[EpochEntry] = ()) -> None:
         self._epochs: list[int] = []
         self._start_offsets: list[int] = []
+        self._changes = 0
+        self._snapshot: tuple[int, Sequence[tuple[int, int]]] = (-1, ())
         self.latest: int = UNDEFINED_EPOCH
         """The last epoch, or -1 if there is none. Every append compares its own with it."""
         for epoch, start_offset in entries:
@@ -39,9 +42,20 @@ class LeaderEpochs:
     def entries(self) -> list[EpochEntry]:
         return [EpochEntry(*entry) for entry in zip(self._epochs, self._start_offsets, strict=True)]
 
-    def snapshot(self) -> list[tuple[int, int]]:
-        """Like `entries`, but faster, and safe while another thread changes the epochs."""
-        return list(zip(self._epochs, self._start_offsets, strict=False))
+    def snapshot(self) -> Sequence[tuple[int, int]]:
+        """Like `entries`, but built only once after each change, and safe while another thread makes one."""
+        changes = self._changes
+        built_at, entries = self._snapshot
+        if built_at != changes:
+            entries = list(zip(self._epochs, self._start_offsets, strict=False))
+            self._snapshot = changes, entries
+        return entries
+
+    def copy_range(self, start_offset: int, end_offset: int) -> LeaderEpochs:
+        """Returns a copy of the epochs of these offsets, and of the one before and after. Safe on any thread."""
+        entries = self.snapshot()
+        first, stop = (bisect_right(entries, offset, key=itemgetter(1)) for offset in (start_offset, end_offset))
+        return LeaderEpochs(EpochEntry(*each) for each in entries[max(first - 2, 0) : stop + 1])
 
     def checksum(self) -> int:
         return crc32c(encode_leader_epochs(self.entries))
@@ -124,6 +138,7 @@ class LeaderEpochs:
     def _on_change(self) -> None:
         self.latest = self._epochs[-1] if self._epochs else UNDEFINED_EPOCH
         self.dirty = True
+        self._changes += 1
 
     def __len__(self) -> int:
         return len(self._epochs)

@@ -46,6 +46,7 @@ from storage.segment import (
     TRANSACTION_INDEX,
     Segment,
 )
+from storage.transaction_index import AbortedTransaction
 
 logger = logging.getLogger(__name__)
 
@@ -245,15 +246,16 @@ class LogLoader:
             state.snapshots.offsets = [offset for offset in state.snapshots.offsets if offset <= segment.base_offset]
             state.truncate_and_reload(-1, segment.base_offset, self._now_ms)
             self._replay_offsets.append(replay_segments(state, segments, segment.base_offset))
-        segment.aborted = []
+        aborted: list[AbortedTransaction] = []
         first_offset = min((segment.base_offset, *state.undecided().values()))
         try:
             for batch in segment.batches(0):
                 if batch.is_transactional:
-                    replay_batch(state, batch, segment.aborted)
+                    replay_batch(state, batch, aborted)
                 state.map_end_offset = batch.next_offset
         except ApiError:
             self._replay_offsets.append(first_offset)
+        segment.aborted = aborted
 
     def _delete_all(self, segments: list[Segment], log_end_offset: int) -> None:
         logger.warning(

@@ -116,10 +116,10 @@ class OffsetIndex:
         """Returns an index of the entries below `offset`."""
         return self.part(0, bisect_left(self.relative_offsets, offset - self.base_offset))
 
-    def part(self, start: int, stop: int) -> OffsetIndex:
+    def part(self, start: int, stop: int, step: int = 1) -> OffsetIndex:
         index = OffsetIndex(self.base_offset)
-        index.relative_offsets = self.relative_offsets[start:stop]
-        index.positions = self.positions[start:stop]
+        index.relative_offsets = self.relative_offsets[start:stop:step]
+        index.positions = self.positions[start:stop:step]
         return index
 
     @property

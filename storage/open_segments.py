@@ -37,6 +37,8 @@ class OpenSegments:
         self._active_max = active_max
         self._segments_max = segments_max
         self._on_scarce: Callable[[int], None] | None = None
+        self.aborts_version = object()
+        """Replaced whenever a segment gains its first aborted transaction, so that logs can cache which have some."""
         self.is_given_up = False
         """Whether the node is stopping during startup. Log recovery can then be aborted, because the next start repeats
         it."""

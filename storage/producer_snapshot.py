@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_left, insort
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from struct import Struct
 from typing import Final
 
@@ -53,7 +53,7 @@ def encode_snapshot(entries: Iterable[ProducerStateEntry]) -> bytes:
     return _HEADER.pack(_VERSION, crc32c(body)) + body
 
 
-def decode_snapshot(data: bytes) -> list[ProducerStateEntry]:
+def decode_snapshot(data: bytes, keep: Callable[[ProducerStateEntry], bool] | None = None) -> list[ProducerStateEntry]:
     """Decodes a snapshot. Raises DecodeError if it is torn, damaged or of another version."""
     start = _HEADER.size + _COUNT.size
     if len(data) < start:
@@ -66,7 +66,7 @@ def decode_snapshot(data: bytes) -> list[ProducerStateEntry]:
     (count,) = _COUNT.unpack_from(data, _HEADER.size)
     if len(data) - start != count * _ENTRY.size:
         raise DecodeError(f"a producer snapshot of {count} entries in {len(data)} bytes")
-    return [_entry(*fields) for fields in _ENTRY.iter_unpack(memoryview(data)[start:])]
+    return list(filter(keep, (_entry(*fields) for fields in _ENTRY.iter_unpack(memoryview(data)[start:]))))
 
 
 def _entry(
@@ -124,8 +124,9 @@ class ProducerSnapshots:
     def oldest(self) -> int | None:
         return self.offsets[0] if self.offsets else None
 
-    def read(self, offset: int) -> list[ProducerStateEntry]:
-        return decode_snapshot(read_whole_file(self._files, self.path(offset)))
+    def read(self, offset: int, keep: Callable[[ProducerStateEntry], bool] | None = None) -> list[ProducerStateEntry]:
+        """Entries that `keep` refuses are dropped one by one, so that they never take memory together."""
+        return decode_snapshot(read_whole_file(self._files, self.path(offset)), keep)
 
     def write(self, offset: int, entries: Iterable[ProducerStateEntry], *, sync: bool) -> str:
         """Writes a snapshot, and returns its path. A crash may tear the file as long as it is not synced, and its

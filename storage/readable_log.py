@@ -41,7 +41,6 @@ from storage.transaction_index import AbortedTransaction
 
 NO_TIMESTAMP: Final = -1
 _BASE_OFFSET: Final = attrgetter("base_offset")
-_ABORTED: Final = attrgetter("aborted")
 
 
 class RemoteOffsetError(ApiError):
@@ -71,6 +70,8 @@ class ReadableLog:
     """Where a reader last began that is behind the latest appends. It may have stopped at a wrong checksum."""
     on_suspicion: Callable[[TopicPartition, int], None] | None = None
     _open_segments: OpenSegments
+    _with_aborts: tuple[object, object, Sequence[Segment]] = (None, None, ())
+    """The segments that have aborted transactions, after the list and the `aborts_version` that they are valid for."""
 
     @property
     def holes(self) -> list[Defect]:
@@ -312,14 +313,24 @@ class ReadableLog:
     def aborted_transactions(self, start_offset: int, upper_bound_offset: int) -> list[AbortedTransaction]:
         """Returns the aborted transactions with records in [start_offset, upper_bound_offset), in the order of their
         markers."""
-        return _collect_aborted(self.segments, start_offset, upper_bound_offset)
+        return _collect_aborted(self._find_segments_with_aborts(self.segments), start_offset, upper_bound_offset)
+
+    def _find_segments_with_aborts(self, segments: Sequence[Segment]) -> Sequence[Segment]:
+        """The marker of a transaction may be in any later segment, and a read must not visit them all."""
+        version = self._open_segments.aborts_version
+        known_segments, known_version, found = self._with_aborts
+        if known_segments is not segments or known_version is not version:
+            found = [each for each in segments if each.aborted]
+            self._with_aborts = segments, version, found
+        return found
 
     def aborted_in(self, log_slice: LogSlice, start_offset: int, *, wait: bool = True) -> list[AbortedTransaction]:
         """Returns the aborted transactions with records in the slice, from `start_offset` on. They are looked up in the
         segments that the slice was found in: where compaction has replaced those since, the new ones know nothing of
         the aborted records that the slice still has. `wait` is as for `read`."""
         segments, number = log_slice.segments, log_slice.number
-        if not any(map(_ABORTED, segments[number:])):
+        with_aborts = self._find_segments_with_aborts(segments)
+        if not with_aborts or with_aborts[-1].base_offset < segments[number].base_offset:
             return []
         try:
             bound = segments[number].offset_index.upper_bound_offset(log_slice.position + log_slice.size, wait)
@@ -328,7 +339,7 @@ class ReadableLog:
             bound = None
         if bound is None:
             bound = segments[number + 1].base_offset if number + 1 < len(segments) else self.log_end_offset
-        return _collect_aborted(segments, start_offset, bound)
+        return _collect_aborted(with_aborts, start_offset, bound)
 
     def offset_for_timestamp(
         self, timestamp: int, *, max_decompressed_bytes: int = DEFAULT_MAX_DECOMPRESSED_BYTES
@@ -398,12 +409,11 @@ def _collect_aborted(
     segments: Sequence[Segment], start_offset: int, upper_bound_offset: int
 ) -> list[AbortedTransaction]:
     found: list[AbortedTransaction] = []
-    for segment in segments[floor_of(segments, start_offset) :]:
-        if segment.aborted:
-            entries, complete = transaction_index.collect(segment.aborted, start_offset, upper_bound_offset)
-            found += entries
-            if complete:
-                break
+    for number in range(floor_of(segments, start_offset) if segments else 0, len(segments)):
+        entries, complete = transaction_index.collect(segments[number].aborted, start_offset, upper_bound_offset)
+        found += entries
+        if complete:
+            break
     return found
 
 

@@ -36,13 +36,15 @@ def count_deletable(
     now_ms: int,
     is_disk_full: bool = False,
     tiered_end_offset: int | None = None,
+    most: int | None = None,
 ) -> int:
     """Returns how many of the first segments may be deleted. This may read time indexes, and works on any thread.
 
-    With `tiered_end_offset`, local retention applies, up to that offset."""
+    With `tiered_end_offset`, local retention applies, up to that offset. Counting stops at `most`."""
 
     def count_prefix(rest: Sequence[Segment], rule: Rule) -> int:
-        return _count_prefix(rest, rule, high_watermark, log_end_offset)
+        left = len(rest) if most is None else most - (len(segments) - len(rest))
+        return _count_prefix(rest, rule, high_watermark, log_end_offset, left)
 
     count = count_prefix(
         segments, _below_log_start(log_start_offset, is_disk_full and log_start_offset >= log_end_offset)
@@ -71,13 +73,13 @@ def expiry_period(segment: Segment, config: LogConfig) -> int:
     return segment.largest_timestamp() // max(1, config.retention_ms // EXPIRY_PERIODS)
 
 
-def _count_prefix(segments: Sequence[Segment], rule: Rule, high_watermark: int, log_end_offset: int) -> int:
-    for count, segment in enumerate(segments):
+def _count_prefix(segments: Sequence[Segment], rule: Rule, high_watermark: int, log_end_offset: int, most: int) -> int:
+    for count, segment in enumerate(segments[:most]):
         following = segments[count + 1] if count + 1 < len(segments) else None
         upper_bound = log_end_offset if following is None else following.base_offset
         if high_watermark < upper_bound or (following is None and segment.size == 0) or not rule(segment, following):
             return count
-    return len(segments)
+    return min(len(segments), most)
 
 
 def _below_log_start(log_start_offset: int, includes_active: bool) -> Rule:

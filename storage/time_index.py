@@ -97,10 +97,10 @@ class TimeIndex:
         """Returns an index of the entries whose offset is below `offset`."""
         return self.part(0, bisect_left(self.relative_offsets, offset - self.base_offset))
 
-    def part(self, start: int, stop: int) -> TimeIndex:
+    def part(self, start: int, stop: int, step: int = 1) -> TimeIndex:
         index = TimeIndex(self.base_offset)
-        index.timestamps = self.timestamps[start:stop]
-        index.relative_offsets = self.relative_offsets[start:stop]
+        index.timestamps = self.timestamps[start:stop:step]
+        index.relative_offsets = self.relative_offsets[start:stop:step]
         return index
 
     @property

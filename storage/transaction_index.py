@@ -13,10 +13,10 @@ TransactionIndex, AbortedTxn; KIP-98.
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from operator import attrgetter
 from struct import Struct
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, overload
 
 from storage.offset_index import CorruptIndexError
 
@@ -42,12 +42,49 @@ class AbortedTransaction(NamedTuple):
         return ENTRY.pack(VERSION, *self)
 
 
-def decode(base_offset: int, data: bytes) -> list[AbortedTransaction]:
+class TransactionIndex(Sequence[AbortedTransaction]):
+    """Keeps entries as their file does, which takes a sixth of the memory of a list. Other threads may read it while
+    the owner appends."""
+
+    __slots__ = ("_data",)
+
+    def __init__(self, entries: Iterable[AbortedTransaction] = ()) -> None:
+        self._data = bytearray()
+        for entry in entries:
+            self.append(entry)
+
+    def append(self, entry: AbortedTransaction) -> None:
+        self._data += entry.encode()
+
+    def __len__(self) -> int:
+        return len(self._data) // ENTRY_BYTES
+
+    @overload
+    def __getitem__(self, number: int) -> AbortedTransaction: ...
+    @overload
+    def __getitem__(self, number: slice) -> list[AbortedTransaction]: ...
+    def __getitem__(self, number: int | slice) -> AbortedTransaction | list[AbortedTransaction]:
+        if isinstance(number, slice):
+            return [self[each] for each in range(len(self))[number]]
+        position = range(0, len(self._data), ENTRY_BYTES)[number]
+        return AbortedTransaction(*ENTRY.unpack(self._data[position : position + ENTRY_BYTES])[1:])
+
+    def __iter__(self) -> Iterator[AbortedTransaction]:
+        return (AbortedTransaction(*fields[1:]) for fields in ENTRY.iter_unpack(bytes(self._data)))
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Sequence) and list(self) == list(other)
+
+    def __repr__(self) -> str:
+        return f"TransactionIndex({list(self)})"
+
+
+def decode(base_offset: int, data: bytes) -> TransactionIndex:
     """Reads the entries of the index of the segment at `base_offset`. Raises CorruptIndexError if they cannot be
     that."""
     if len(data) % ENTRY_BYTES:
         raise CorruptIndexError(f"{len(data)} bytes are not a whole number of entries")
-    entries = []
+    entries = TransactionIndex()
     last_offset = base_offset - 1
     for version, *fields in ENTRY.iter_unpack(data):
         entry = AbortedTransaction(*fields)

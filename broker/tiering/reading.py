@@ -202,7 +202,7 @@ class RemoteLogReader:
             common_end = lineage.common_end(segment)
             if common_end <= max(start_offset, segment.start_offset):
                 continue
-            entries = []
+            entries: Sequence[AbortedTransaction] = ()
             with self._skipping_replaced(replica, segment, damaged):
                 entries = await self._storage.aborted_transactions(segment)
             # The segment diverges from the log, and the markers beyond that point were discarded.

@@ -25,6 +25,7 @@ from storage.time_lookup import TimestampAndOffset, first_in_batch, largest_in_b
 _HEADER: Final = Struct(">qi4xB6xi8xq")
 """Base offset, length, magic, last offset delta and largest timestamp. The last two exist only in format 2."""
 _SEARCH_BYTES: Final = 4096
+_SKIP_BYTES: Final = 32_768
 
 
 class RemoteSlice(NamedTuple):
@@ -105,7 +106,7 @@ class SegmentReader:
                 found = await self._executor.run(_search, data, timestamp, start_offset, max_decompressed_bytes)
                 if found is not None:
                     return found
-            position = batch.end
+            position = await self._skip(batch, self._blocks.size, self._segment.end_offset, timestamp)
         return None
 
     async def largest_timestamp(self, start_offset: int, end_offset: int, max_decompressed_bytes: int) -> int:
@@ -132,8 +133,28 @@ class SegmentReader:
             batch = await self._batch_at(position)
             if batch.last_offset >= offset:
                 return batch
-            position = batch.end
+            position = await self._skip(batch, self._blocks.size, offset)
         return None
+
+    async def _skip(self, batch: _Batch, limit: int, offset: int, timestamp: int = 2**63) -> int:
+        """The fast path for the many small batches between two index entries. Returns where a search goes on after
+        `batch`: at its end, or at a later batch that, like all before it, is below the three bounds."""
+        block_bytes = self._blocks.block_bytes
+        end = min(batch.end + _SKIP_BYTES, batch.position - batch.position % block_bytes + block_bytes, limit)
+        if batch.end - batch.position > _SEARCH_BYTES or end <= batch.end:
+            return batch.end
+        data, size = await self._read(batch.end, end), end - batch.end
+        skipped = start = 0
+        while start <= len(data) - _HEADER.size:
+            base_offset, length, magic, delta, max_timestamp = _HEADER.unpack_from(data, start)
+            following = start + LOG_OVERHEAD_BYTES + length
+            if magic != CURRENT_MAGIC or length < MESSAGE_BYTES_MIN or following > size:
+                break
+            if not batch.last_offset < base_offset + delta < offset or max_timestamp >= timestamp:
+                break
+            skipped = start
+            start = following
+        return batch.end + skipped
 
     async def _search_start(self, offset: int) -> int:
         """Returns the position from the index, unless a wrong index would make the search skip the offset."""
@@ -153,7 +174,7 @@ class SegmentReader:
     async def _end_of_batches(self, first: _Batch, limit: int, end_offset: int) -> tuple[int, int]:
         """Returns the end of the last batch within `limit` and below `end_offset`, and an offset above its records."""
         positions = self._index.positions
-        # The scan starts at the last index entry within both limits, so it reads only a few headers.
+        # The scan starts at the last index entry within both limits.
         slot = bisect_right(positions, min(limit - _HEADER.size, self._index.lookup(end_offset)))
         position = max(first.end, positions[slot - 1] if slot else 0)
         upper_bound_offset = first.last_offset + 1 if position == first.end else None
@@ -161,7 +182,8 @@ class SegmentReader:
             batch = await self._batch_at(position)
             if batch.end > limit or batch.last_offset >= end_offset:
                 return position, upper_bound_offset or batch.base_offset
-            position, upper_bound_offset = batch.end, batch.last_offset + 1
+            upper_bound_offset = batch.last_offset + 1
+            position = await self._skip(batch, limit, end_offset)
         assert upper_bound_offset is not None
         return position, upper_bound_offset
 

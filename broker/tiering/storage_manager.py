@@ -52,7 +52,7 @@ from storage.remote.segment_metadata import RemoteSegment
 from storage.remote.upload_pacer import LimitUploads
 from storage.time_index import TimeIndex
 from storage.time_lookup import TimestampAndOffset
-from storage.transaction_index import AbortedTransaction
+from storage.transaction_index import AbortedTransaction, TransactionIndex
 
 T = TypeVar("T")
 
@@ -166,11 +166,11 @@ class RemoteStorageManager:
         with suppress(StoreError, ApiError):
             await self.read(segment, segment.start_offset, 0, segment.end_offset + 1)
 
-    async def aborted_transactions(self, segment: RemoteSegment) -> list[AbortedTransaction]:
+    async def aborted_transactions(self, segment: RemoteSegment) -> Sequence[AbortedTransaction]:
         if segment.is_txn_index_empty:
             return []
         entries = (await self._index(segment, "transaction")).entries
-        assert isinstance(entries, list)
+        assert isinstance(entries, TransactionIndex)
         return entries
 
     async def offset_for_timestamp(

@@ -120,7 +120,7 @@ class ProducerFiles:
         entries: list[transaction_index.AbortedTransaction] = []
         if TRANSACTION_INDEX in segment.names and not is_scanned:
             try:
-                entries = transaction_index.decode(segment.base_offset, read_whole_file(self._files, path))
+                entries = list(transaction_index.decode(segment.base_offset, read_whole_file(self._files, path)))
             except CorruptIndexError as error:
                 self._findings.add(FindingKind.REPAIR, path, f"{error}; the next start writes it again")
                 is_scanned = True

@@ -162,7 +162,7 @@ class _Pass:
     def _read_aborted(self, segment: SourceSegment) -> list[AbortedTransaction]:
         path = self._path(segment, TRANSACTION_INDEX)
         try:
-            return transaction_index.decode(segment.base_offset, self._files.read_bytes(path))
+            return list(transaction_index.decode(segment.base_offset, self._files.read_bytes(path)))
         except FileNotFoundError:
             return []
         except CorruptIndexError as error:

@@ -9,12 +9,11 @@ from typing import NamedTuple
 
 from protocol.errors import ApiError, DecodeError
 from storage import transaction_index
-from storage.checkpoints import META_PROPERTIES, EpochEntry
+from storage.checkpoints import META_PROPERTIES
 from storage.damage.holes import Defect, Evidence, HoleError
 from storage.damage.uncached_file import open_uncached
 from storage.damage.unreadable import read_whole_file
 from storage.damage.verification import DOUBTS_MAX, SegmentVerification
-from storage.leader_epochs import LeaderEpochs
 from storage.log import Log
 from storage.offset_index import CorruptIndexError, OffsetIndex
 from storage.readable_log import floor_of
@@ -103,7 +102,9 @@ class LogVerifier:
         # A snapshot names transactions that compaction has removed since, with their markers.
         if not self._log.may_have_gaps:
             with suppress(FileNotFoundError, DecodeError):
-                producers = self._log.producer_state.snapshots.read(segments[number].base_offset)
+                producers = self._log.producer_state.snapshots.read(
+                    segments[number].base_offset, lambda each: each.current_txn_first_offset is not None
+                )
                 firsts = ((each.producer_id, each.current_txn_first_offset) for each in producers)
                 self._open = {producer_id: first for producer_id, first in firsts if first is not None}
                 return True
@@ -120,7 +121,7 @@ class LogVerifier:
         except FileNotFoundError:
             self.report = SegmentReport([Defect(Evidence.LOST_SEGMENT, segment.base_offset, end_offset)], [], False, [])
             return
-        epochs = LeaderEpochs(EpochEntry(*each) for each in log.leader_epochs.snapshot())
+        epochs = log.leader_epochs.copy_range(segment.base_offset, end_offset)
         check = SegmentVerification(file, size, segment.base_offset, end_offset, epochs, is_compacted=log.may_have_gaps)
         check.expect_transactions(known_open or {}, stored, lambda first: known_open is None or self._is_removed(first))
         indexes = self._read_indexes(segment, end_offset)

@@ -42,7 +42,11 @@ from storage.time_index import TimeIndex
 if TYPE_CHECKING:
     from storage.remote.encryption import SegmentCipher
 
-Index: TypeAlias = OffsetIndex | TimeIndex | list[transaction_index.AbortedTransaction]
+INDEX_ENTRIES_MAX: Final = 4096
+"""The node caches only this many entries of an index, evenly spaced. So the default cache holds about a thousand full
+segments instead of sixteen, and a search reads at most 256 KB of a block that the read needs anyway."""
+
+Index: TypeAlias = OffsetIndex | TimeIndex | transaction_index.TransactionIndex
 
 _OFFSET_BYTES: Final = 8
 _MAGIC_POSITION: Final = 16
@@ -188,12 +192,16 @@ class LoadIndex:
         stored = store.get_range(key, *place) if place.size else b""
         data = _decrypt_index(stored, manifest, self.key_pairs, name)
         try:
-            return LoadedIndex(name, manifest, self._decode(data, manifest), len(data))
+            entries = self._decode(data, manifest)
         except CorruptIndexError as error:
             damage = f"the {self.index_name} index in {key} is corrupt: {error}"
             if self.index_name == "transaction":
                 raise CorruptObjectError(damage) from None
             return LoadedIndex(name, manifest, self._decode(b"", manifest), 0, damage)
+        if isinstance(entries, OffsetIndex | TimeIndex):
+            step = len(entries) // INDEX_ENTRIES_MAX + 1
+            return LoadedIndex(name, manifest, entries.part(0, len(entries), step), len(data) // step)
+        return LoadedIndex(name, manifest, entries, len(data))
 
     def _decode(self, data: bytes, manifest: Manifest) -> Index:
         if self.index_name == "offset":

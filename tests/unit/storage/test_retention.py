@@ -119,7 +119,7 @@ def test_the_leader_epochs_must_confirm_the_checkpoint_of_the_start(epochs, star
 
 def test_an_empty_segment_before_the_active_one_does_not_stop_retention():
     sealed, active = (SimpleNamespace(base_offset=offset, size=size) for offset, size in ((0, 0), (5, 10)))
-    assert _count_prefix([sealed, active], lambda *_: True, 6, 6) == 2
+    assert _count_prefix([sealed, active], lambda *_: True, 6, 6, 9) == 2
 
 
 @pytest.mark.parametrize(

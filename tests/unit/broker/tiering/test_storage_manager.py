@@ -216,6 +216,14 @@ async def test_random_reads_return_whole_batches_within_their_limits(setup, seed
             assert count == len(later) or found.upper_bound_offset <= max(later[count][0], offset)
 
 
+async def test_only_some_entries_of_a_long_index_are_cached(setup, monkeypatch):
+    monkeypatch.setattr("storage.remote.segment_jobs.INDEX_ENTRIES_MAX", 3)
+    await test_random_reads_return_whole_batches_within_their_limits(setup, 0)
+    await test_lookups_by_timestamp(setup, 0)
+    cached = [index for manager in setup.managers for index, _ in manager._indexes._entries.values()]
+    assert len(cached) == 4 and all(0 < len(each.entries) <= 3 and each.size <= 36 for each in cached)
+
+
 @pytest.mark.parametrize("compression", [0, 4])
 async def test_lookups_by_timestamp(setup, compression):
     rng, source, manager = random.Random(0), SourceSegment(compression=compression), setup.manager()
