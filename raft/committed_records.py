@@ -3,6 +3,8 @@
 Raft never truncates a committed record, provided that every majority includes a voter that has it. An operator can
 break that by adding empty voters to the configuration, or by putting old copies of several disks back. Only the
 operator knows which history is the right one, so the member stops with its log unchanged. Apache Kafka truncates.
+
+Only a voter stores its committed offset. An observer's log can never lead, so it adopts the leader's after a restart.
 """
 
 from __future__ import annotations
@@ -12,22 +14,27 @@ from raft.quorum_state import FILE_NAME, ElectionState
 from raft.voters import Membership
 
 
-def check_truncation(config: QuorumConfig, leader_id: int | None, offset: int, committed_offset: int) -> None:
+def check_truncation(
+    config: QuorumConfig, leader_id: int | None, offset: int, high_watermark: int, *, is_voter: bool
+) -> None:
     """Raises QuorumInvariantError if the leader would make the log end at an offset below committed records."""
+    committed_offset = max(high_watermark, config.stored_committed_offset)
     if offset >= committed_offset:
         return
+    if not is_voter and offset >= config.stored_committed_offset:
+        raise QuorumInvariantError(
+            f"the leader's log diverges from ours at {offset}, below the high watermark: the quorum has lost metadata "
+            "that this node has applied. Restart the node to adopt the leader's log. If it fails again, start it with "
+            "empty directories"
+        )
     folder = METADATA_TOPIC_PARTITION
-    keep_own = (
-        f"To keep this node's metadata, stop all other nodes, move {folder} out of their log directories, start this "
-        "node, and then the others one at a time"
-        if config.can_become_voter
-        else "To get the lost metadata back, start the controllers on their earlier directories, or restore a backup"
-    )
     raise QuorumInvariantError(
         f"controller {leader_id} leads the quorum, but lacks committed metadata that this node has (offsets {offset} "
-        f"to {committed_offset - 1}). This node stops with its logs unchanged. {keep_own}. To keep the leader's "
-        f"metadata instead, move {config.directory}/{folder} out of the log directory, and start this node again. "
-        'Topics that only the other side knows become stray logs: see "Two histories of metadata" in docs/repair.md'
+        f"to {committed_offset - 1}). This node stops with its logs unchanged. To keep this node's metadata, stop all "
+        f"other nodes, move {folder} out of their log directories, start this node, and then the others one at a time. "
+        f"To keep the leader's instead, move {config.directory}/{folder} out of the log directory, and start this node "
+        'again. Topics that only the other side knows become stray logs: see "Two histories of metadata" in '
+        "the manual"
     )
 
 
@@ -48,7 +55,7 @@ def check_added_voters(config: QuorumConfig, membership: Membership, election: E
     message = (
         f"controller.quorum.voters adds the voters {added} to {former}. The added ones are a majority, so they could "
         f"elect a leader without the metadata, and all topics would be lost. {remedy}, stop the new nodes, and move "
-        'their directories aside. Then follow "From one node to three" in docs/operate.md'
+        'their directories aside. Then follow "From one node to three" in the manual'
     )
     if not config.can_become_voter and membership.kraft_version == 0:
         path = f"{config.directory}/{METADATA_TOPIC_PARTITION}/{FILE_NAME}"

@@ -680,7 +680,7 @@ class RaftDriver:
         """Leaves out the NoOpRecords of an idle quorum of one: losing them changes nothing, and a copy of its running
         directory may well lack the last of them."""
         quorum = self._started
-        if quorum.must_sync_before_fetch and not quorum.installing:
+        if quorum.is_voter and not quorum.installing:
             offset = min(self._committed_offset, quorum.synced_offset, self._syncer.awaited_offset)
             self._log.store_committed_offset(offset)
 

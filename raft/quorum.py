@@ -402,8 +402,9 @@ class Quorum:
             self.on_high_watermark(self.state)
 
     def check_truncation(self, offset: int) -> None:
-        committed_offset = max(self.committed_offset, self.config.stored_committed_offset)
-        committed_records.check_truncation(self.config, self.leader_id, offset, committed_offset)
+        committed_records.check_truncation(
+            self.config, self.leader_id, offset, self.committed_offset, is_voter=self.is_voter
+        )
 
     def truncate_to(self, offset: int) -> None:
         self.check_truncation(offset)

@@ -129,9 +129,10 @@ class _MetadataFiles:
 
     def repair(self, node_id: int, has_other_voters: bool, names_other_controllers: bool) -> None:
         files, damaged, records, start_offset = self._files, [], None, 0
+        start_epoch = 0
         for snapshot_id in reversed(self._snapshots):
             if (records := read_intact_snapshot(files, self._directory, snapshot_id)) is not None:
-                start_offset = snapshot_id.offset
+                start_offset, start_epoch = snapshot_id
                 break
             damaged.append(snapshot_id)
         # Every start also reads the snapshot that formatting wrote.
@@ -149,7 +150,7 @@ class _MetadataFiles:
         committed = read_committed_end(files, self._directory)
         if not (damaged or is_broken or lost or is_end_lost or intact_end < committed.offset):
             return
-        batches = self._read_intact_batches(needed, intact_end)
+        batches = self._read_intact_batches(needed, intact_end, start_epoch)
         later = batches.later
         voters = [each.voters for each in (*(records or ()), *batches.control_records) if each.voters is not None]
         if voters:
@@ -158,10 +159,9 @@ class _MetadataFiles:
             was_follower = election is not None and election.leader_id not in (None, node_id)
             has_other_voters |= names_other_controllers or was_follower
         is_torn = not later or (is_unwritten and not lost and batches.may_be_unsynced(committed, has_other_voters))
-        lacks_committed = lacks_committed_records(OffsetAndEpoch(intact_end, batches.epoch_before), committed)
-        if lacks_committed and has_other_voters:
-            self._store_lost_end(committed)
-            self._set_aside([COMMITTED_METADATA_END])
+        lacks_committed = self._check_bound(
+            OffsetAndEpoch(intact_end, batches.epoch_before), committed, has_other_voters
+        )
         if self._is_unreadable or (lacks_committed and (later or not has_other_voters)):
             is_torn = False
         is_redundant = all(0 < each.offset <= intact_end for each in damaged)
@@ -176,6 +176,18 @@ class _MetadataFiles:
         elif lacks_committed or (not damaged and intact_end >= start_offset):  # Opening the log judges the others.
             problem = f"the metadata log is damaged at offset {intact_end}, and no other controller has it"
             raise CorruptLogError(self._directory, f"{problem}. {repair_advice(self._directory)}")
+
+    def _check_bound(self, intact_end: OffsetAndEpoch, committed: OffsetAndEpoch, has_other_voters: bool) -> bool:
+        """Returns whether committed records are missing. Removes a bound that no longer describes this log, unless the
+        node is the only voter: it then has to refuse every start until `fsck` has run."""
+        if not lacks_committed_records(intact_end, committed):
+            if intact_end.offset < committed.offset:
+                self._set_aside([COMMITTED_METADATA_END])  # Another program has truncated the log.
+            return False
+        if has_other_voters:
+            self._store_lost_end(committed)
+            self._set_aside([COMMITTED_METADATA_END])
+        return True
 
     def _check_redundant_segments(self, needed: list[int]) -> None:
         """Sets the segments before the needed ones aside, unless they are intact and lead up to those. The snapshot
@@ -217,8 +229,8 @@ class _MetadataFiles:
             return quorum_state.decode(read_whole_file(self._files, f"{self._directory}/{quorum_state.FILE_NAME}"))
         return None
 
-    def _read_intact_batches(self, bases: list[int], damaged_offset: int) -> _IntactBatches:
-        epoch_before = 0
+    def _read_intact_batches(self, bases: list[int], damaged_offset: int, start_epoch: int) -> _IntactBatches:
+        epoch_before = start_epoch
         later: list[RecordBatch] = []
         first_change = None
         records: list[ControlRecord] = []

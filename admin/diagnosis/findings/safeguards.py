@@ -60,7 +60,7 @@ def _return_log_directory(case: Case) -> str:
 
 
 def _move_stray_log(case: Case) -> str:
-    recover = 'Otherwise see "Records of a stray log" in docs/repair.md'
+    recover = 'Otherwise see "Records of a stray log" in the manual'
     return f"{_move_folder(case)}. Delete it there if its topic was deleted or reassigned on purpose. {recover}"
 
 

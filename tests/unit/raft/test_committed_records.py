@@ -49,8 +49,12 @@ def test_only_a_broker_of_a_static_quorum_is_told_to_delete_its_state():
     assert "quorum-state" not in refusal("1", "123") + refusal("2", "234", is_controller=False, is_dynamic=True)
 
 
-@pytest.mark.parametrize(("is_controller", "remedy"), [(True, "keep this node's"), (False, "earlier directories")])
-def test_a_log_may_be_truncated_down_to_its_committed_offset(is_controller, remedy):
-    check_truncation(config(is_controller=is_controller), 2, 10, 10)
+@pytest.mark.parametrize(
+    ("is_voter", "high_watermark", "stored", "remedy"),
+    [(True, 10, 0, "To keep"), (True, 0, 10, "To keep"), (False, 0, 10, "To keep"), (False, 10, 0, "Restart the node")],
+)
+def test_a_log_may_be_truncated_down_to_its_committed_offset(is_voter, high_watermark, stored, remedy):
+    settings = QuorumConfig(1, bytes(16), "cluster", stored_committed_offset=stored)
+    check_truncation(settings, 2, 10, high_watermark, is_voter=is_voter)
     with pytest.raises(QuorumInvariantError, match=remedy):
-        check_truncation(config(is_controller=is_controller), 2, 9, 10)
+        check_truncation(settings, 2, 9, high_watermark, is_voter=is_voter)

@@ -10,7 +10,8 @@ from broker.metadata.raft_log import KafkaMetadataLog, MetadataLogConfig
 from protocol.extensions.files import COMMITTED_METADATA_END
 from protocol.ids import OffsetAndEpoch
 from protocol.records.batch import iter_batches
-from tests.faults.repair.cluster import on_cluster
+from tests.faults.repair.cluster import RepairCluster, on_cluster
+from tests.faults.repair.test_second_quorum import DYNAMIC, format_new_disk
 from tests.faults.simulation.repair import run_fsck
 from tests.support.memory_files import MemoryFiles
 
@@ -141,6 +142,8 @@ async def test_a_bound_is_ignored_once_another_program_has_replaced_its_record(c
     await cluster.stop(cluster.nodes[1])
     offset, epoch = read_committed_end(disk, FOLDER)
     CommittedEndFile(disk, FOLDER).write(OffsetAndEpoch(offset + beyond_end, epoch - 1))
+    set_damage_aside(disk, "/data", 1, has_other_voters=False, names_other_controllers=False)
+    assert disk.exists(BOUND) == (not beyond_end)
     await cluster.boot()
     assert cluster.nodes[1].node.quorum.raft.config.stored_committed_offset == 0
     assert read_committed_end(disk, FOLDER).epoch > epoch
@@ -155,7 +158,7 @@ async def test_with_other_voters_only_a_brief_end_can_be_torn(cluster, span_s, i
     await cluster.crash(loses_power=False)
     folder.change(0, lambda data: data[:size] + bytes(50) + data[size + 50 :])
     lost_end = set_damage_aside(folder.disk, "/data", 1, has_other_voters=True, names_other_controllers=True)
-    assert (lost_end is None) == is_torn
+    assert (lost_end is None) == folder.disk.exists(BOUND) == is_torn
 
 
 @on_cluster(1)
@@ -183,6 +186,25 @@ def test_a_damaged_file_is_no_bound():
 @pytest.mark.parametrize("has_snapshot", [False, pytest.param(True, marks=pytest.mark.extended)])
 @on_cluster()
 async def test_a_voter_stops_before_another_history_and_either_can_be_kept(cluster, kept, has_snapshot):
+    await keep_one_history(cluster, kept, has_snapshot)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("kept", ["own", "leader's"])
+def test_either_history_of_a_dynamic_quorum_can_be_kept(kept):
+    cluster = RepairCluster(3)
+    for machine in cluster.machines:
+        machine.reconfigure(DYNAMIC)
+        format_new_disk(machine, b"1" * 16 if machine.id == 1 else None)
+
+    async def test():
+        await cluster.until(lambda: all(len(each.quorum.raft.voters) == 3 for each in cluster.running))
+        await keep_one_history(cluster, kept, has_snapshot=False)
+
+    cluster.run(test)
+
+
+async def keep_one_history(cluster, kept, has_snapshot):
     """Two of three machines go back to snapshots of their disks."""
     others = cluster.machines[1:]
     saved = [cluster.save_disk(each.id) for each in others]
