@@ -57,6 +57,7 @@ class HistoryFile:
             self.content = msgspec.json.decode(data, type=History)
 
     async def store(self) -> None:
-        lane, data = self._environment.executor.lane("run-state"), msgspec.json.encode(self.content)
+        lane = self._environment.executor.lane("run-state")
+        data = msgspec.json.encode(self.content)
         with suppress(OSError):  # The logs report the disk's trouble.
             await lane.run(self._environment.files.write_atomically, self._path, data)

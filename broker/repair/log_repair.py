@@ -62,7 +62,8 @@ class LogRepair:
 
     def _end_of(self, segment: Segment) -> int:
         """Returns where the segment ends. Raises LogChangedError if it is no longer part of the log."""
-        log, segments = self._log, self._log.segments
+        log = self._log
+        segments = self._log.segments
         number = floor_of(segments, segment.base_offset)
         is_gone = self._replica.is_stopped or self._replica.log is not log or log.failure is not None
         if is_gone or log.truncations != self._truncations or segments[number] is not segment:
@@ -111,7 +112,8 @@ class LogRepair:
 
     async def check(self, segment: Segment) -> None:
         """Verifies the segment. It records holes, rebuilds wrong indexes, and compares doubts with other replicas."""
-        log, report = self._log, await self.verify(segment)
+        log = self._log
+        report = await self.verify(segment)
         is_damaged = bool(report.holes) or report.has_wrong_indexes
         if is_damaged and (segment.is_active or segment.awaits_seal):
             await self._close(segment)
@@ -137,7 +139,8 @@ class LogRepair:
 
     async def _close(self, segment: Segment) -> None:
         """Ends and syncs the segment. Recovery would take damage in an unsynced one for the end of the log."""
-        log, clock = self._log, self._manager.clock
+        log = self._log
+        clock = self._manager.clock
         await self._change(segment, lambda: log.roll(clock.wall_ms()) if segment.is_active else None)
         if not await sync_replicas([self._replica], SYNC_TIMEOUT_S) or segment.is_active:
             raise LogChangedError
@@ -154,7 +157,8 @@ class LogRepair:
 
     async def rebuild_epochs(self) -> None:
         """Rebuilds the leader epochs from the batches, without the epochs that the partition has not reached."""
-        log, epoch_max = self._log, self._replica.state.leader_epoch
+        log = self._log
+        epoch_max = self._replica.state.leader_epoch
 
         def rebuild() -> None:
             rebuild_leader_epochs(log.leader_epochs, log.segments, epoch_max)
@@ -166,7 +170,8 @@ class LogRepair:
 
     async def compare_gap(self, peers: Peers) -> None:
         """Stops reporting a gap if other replicas have it too. Earlier compaction may have left it."""
-        log, gap = self._log, self._log.missing
+        log = self._log
+        gap = self._log.missing
         if gap is None or gap.verdict is not Verdict.COMPARE or not peers.ids:
             return
         if (await peers.count_skipping(gap) or 0) >= (1 if log.may_have_gaps else len(peers.ids)):
@@ -184,7 +189,8 @@ class LogRepair:
 
     async def fill_holes(self, peers: Peers) -> str:
         """Fills the log's holes from other replicas. Returns why a hole is left, or an empty string."""
-        log, problem = self._log, ""
+        log = self._log
+        problem = ""
         for segment in [each for each in log.segments if each.holes]:
             if segment is log.segments[0] and not segment.size and self._end_of(segment) <= log.tiered_end_offset:
                 # Its records are read from remote storage from now on.
@@ -204,7 +210,8 @@ class LogRepair:
         """Fetches the batches that belong in the place of the defect, and appends them to `copy`, if one is given.
 
         Raises NoSourceError if other replicas lack them. Unless the log is compacted, a part of a hole is enough."""
-        log, size = self._log, 0
+        log = self._log
+        size = 0
         start_offset = max(defect.start_offset, log.log_start_offset)
         if start_offset >= defect.end_offset:
             return
@@ -245,7 +252,9 @@ class LogRepair:
 
     async def _fill(self, segment: Segment, defects: Sequence[Defect], peers: Peers) -> str:
         """Replaces the segment if any of its defects can be filled. Returns why the last of the others cannot."""
-        log, problem, fillable = self._log, "", []
+        log = self._log
+        problem = ""
+        fillable = []
         for defect in defects:
             try:
                 await self._fetch(defect, peers, None)  # A segment is not copied for nothing at every attempt.
@@ -285,7 +294,9 @@ class LogRepair:
 
     async def _merge(self, peers: Peers) -> None:
         """Repairs a compacted log: rewrites its closed segments with the batches of the best in-sync replicas."""
-        log, holes, clean_end = self._log, self._log.holes, self._log.first_dirty_offset or 0
+        log = self._log
+        holes = self._log.holes
+        clean_end = self._log.first_dirty_offset or 0
         if not self._is_in_sync:
             raise NoSourceError("this replica is not in sync yet")
         end_offset = max(log.high_watermark, clean_end)
@@ -304,7 +315,8 @@ class LogRepair:
         segments = segments[floor_of(segments, start_offset) :]
         earlier = [each for each in segments if dependent and each.base_offset < dependent.stop]
         for segment in [*reversed(segments[len(earlier) :]), *sorted(earlier, key=lambda each: bool(each.holes))]:
-            start, end = max(segment.base_offset, log.log_start_offset), self._end_of(segment)
+            start = max(segment.base_offset, log.log_start_offset)
+            end = self._end_of(segment)
             async with self._replacing(segment) as copy:
                 merge = await self._lane.run(SegmentMerge, segment, copy, dependent, clean_end)
                 async for found in peers.read(start, end, [each.broker_id for each in sources], allows_gaps=True):
@@ -323,7 +335,8 @@ class LogRepair:
     @asynccontextmanager
     async def _replacing(self, segment: Segment) -> AsyncIterator[SegmentCopy]:
         """Yields an empty copy of the segment for the caller to fill, and then verifies it and swaps it in."""
-        log, clock = self._log, self._manager.clock
+        log = self._log
+        clock = self._manager.clock
         await self._close(segment)
         while log.segments_owner is not None and log.needs_repair:  # Such a pass ends within a second.
             await asyncio.sleep(PAUSE_S)
@@ -353,7 +366,8 @@ class LogRepair:
 
     async def restore_producers(self) -> None:
         """Rebuilds the producer state and the transaction indexes that were derived from a log with holes."""
-        log, offset = self._log, self._log.replay_offset
+        log = self._log
+        offset = self._log.replay_offset
         if offset is None or log.holes:
             return
         await self._change_on_thread(log.active, lambda: log.replay_producers(offset, self._manager.clock.wall_ms()))

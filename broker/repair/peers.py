@@ -40,7 +40,8 @@ class Peers:
         self._manager = manager
         self._replica = replica
         self._connections: dict[int, LeaderConnection] = {}
-        known, own_id = manager.registration(replica), manager.fetchers.settings.broker_id
+        known = manager.registration(replica)
+        own_id = manager.fetchers.settings.broker_id
         self.ids = [] if known is None else [each for each in known.replicas if each != own_id]
         self.in_sync = [each for each in self.ids if known is not None and each in known.isr]
         self.sources: set[int] = set()
@@ -62,7 +63,9 @@ class Peers:
         the next one take its place."""
         is_compacted = self._replica.log.may_have_gaps
         while offset < end_offset:
-            problems, later, damaged = [], [], []
+            problems = []
+            later = []
+            damaged = []
             for broker_id in ids:
                 try:
                     records = await self._fetch(broker_id, offset, FETCH_BYTES)
@@ -103,7 +106,9 @@ class Peers:
 
     async def _find_end_of_damage(self, broker_id: int, start_offset: int, end_offset: int) -> int:
         """No response tells where a hole ends, so this is an exponential search."""
-        bad, good, step = start_offset, end_offset, 1
+        bad = start_offset
+        good = end_offset
+        step = 1
         while good - bad > 1:
             offset = min(bad + step, (bad + good) // 2)
             try:
@@ -112,15 +117,18 @@ class Peers:
                 self._usable(records, min(base_offset, offset), end_offset, True)
                 good = offset
             except DamagedSourceError:
-                bad, step = offset, step * 2
+                bad = offset
+                step = step * 2
         return good
 
     def _usable(self, records: Buffer, offset: int, end_offset: int, allows_gaps: bool) -> list[RecordBatch]:
         """Returns the intact batches at the beginning of a response, or only its first if that is after the range."""
-        log, usable = self._replica.log, list[RecordBatch]()
+        log = self._replica.log
+        usable = list[RecordBatch]()
         with suppress(DecodeError):
             for batch in iter_batches(records, partial_tail=True):
-                epoch, is_old = batch.partition_leader_epoch, batch.magic < CURRENT_MAGIC
+                epoch = batch.partition_leader_epoch
+                is_old = batch.magic < CURRENT_MAGIC
                 if not batch.is_valid_crc() or batch.next_offset <= offset:
                     break
                 if batch.base_offset < offset and offset != log.log_start_offset:
@@ -153,8 +161,10 @@ class Peers:
         self, broker_id: int, offset: int, max_bytes: int, leader_epoch: int = -1
     ) -> FetchResponse.PartitionData:
         """Raises NoSourceError for any error, also if a leader epoch is given and the broker is in another."""
-        manager, name = self._manager, self._replica.topic_partition
-        fetchers, quota = manager.fetchers, manager.quotas.follower
+        manager = self._manager
+        name = self._replica.topic_partition
+        fetchers = manager.fetchers
+        quota = manager.quotas.follower
         endpoint = fetchers.endpoint_of(broker_id)
         if endpoint is None or not manager.is_alive(broker_id):
             raise NoSourceError("not running")

@@ -63,7 +63,8 @@ class Scrubber:
         return self._task is not None and not self._task.done()
 
     def status(self) -> ScrubStatus:
-        history, now_ms = self._history.content, self._clock.wall_ms()
+        history = self._history.content
+        now_ms = self._clock.wall_ms()
         allowed_ms = max(2 * self._config().barnabas_scrub_interval_ms, DAY_MS)
         is_up_for_long = self._clock.monotonic() - self._started_s > DAY_MS / 1000
         return ScrubStatus(
@@ -83,7 +84,8 @@ class Scrubber:
     def follow_schedule(self) -> None:
         """Starts or ends a pass as the settings require. Call this periodically."""
         self._report_skipped()
-        history, interval_ms = self._history.content, self._config().barnabas_scrub_interval_ms
+        history = self._history.content
+        interval_ms = self._config().barnabas_scrub_interval_ms
         if interval_ms < 0:
             if self._task is not None and self._requested_rate is None:
                 self._task.cancel()
@@ -112,7 +114,8 @@ class Scrubber:
             await asyncio.wait((self._task,))
 
     async def _run(self) -> None:
-        history, resumed = self._history.content, self._history.content.position
+        history = self._history.content
+        resumed = self._history.content.position
         names = sorted(self._manager.by_name, key=lambda each: _order(*each))
         self._total_bytes = sum(each.log.size_bytes for each in self._manager)
         self._unchecked += not await self._scrub_metadata()

@@ -140,9 +140,12 @@ class RepairService:
 
     async def survey(self) -> None:
         """Finds the logs that were loaded with holes, and the offsets that a follower or consumer does not get past."""
-        manager, lagging, missing = self._manager, set(), {}
+        manager = self._manager
+        lagging = set()
+        missing = {}
         gaps: set[tuple[TopicPartition, int]] = set()
-        now_s, slicer = manager.clock.monotonic(), TimeSlicer(manager.clock)
+        now_s = manager.clock.monotonic()
+        slicer = TimeSlicer(manager.clock)
         self._checked_until_s = {key: until_s for key, until_s in self._checked_until_s.items() if until_s > now_s}
         self._offline_leaders.hand_over()
         directories = manager.directories
@@ -154,7 +157,8 @@ class RepairService:
             elif name in directories.logs:
                 directories.damaged.append(name)  # The first metadata image is still being applied.
         for replica in list(manager):
-            log, name = replica.log, replica.topic_partition
+            log = replica.log
+            name = replica.topic_partition
             if (defect := log.damage.find_missing(log.log_start_offset)) is not None:
                 is_comparable = defect.verdict is Verdict.COMPARE and not replica.state.is_single
                 if is_comparable:
@@ -177,7 +181,8 @@ class RepairService:
                     if (name, offset) in self._lagging:
                         log.suspect(offset)
             await slicer.pause()
-        self._lagging, self._missing = lagging, missing
+        self._lagging = lagging
+        self._missing = missing
         self._gaps = gaps
         for replica, case in self._cases.items():
             self._place_leadership(replica, case)
@@ -196,7 +201,8 @@ class RepairService:
             try:
                 await self._repair(replica, case)
             except (OSError, StorageError, ApiError) as error:
-                case.problem, case.is_local_problem = getattr(error, "message", str(error)), True
+                case.problem = getattr(error, "message", str(error))
+                case.is_local_problem = True
                 self._on_disk_error(replica, error)
             except Exception as error:
                 logger.exception("repairing %s failed", replica.topic_partition)
@@ -209,7 +215,8 @@ class RepairService:
             self.request(replica)
         else:
             delay_s = exponential_delay(RETRY_S, RETRY_MAX_S, case.failures)
-            case.timer, case.failures = self._loop.call_later(delay_s, self.request, replica), case.failures + 1
+            case.timer = self._loop.call_later(delay_s, self.request, replica)
+            case.failures = case.failures + 1
         self._report()
 
     def _on_disk_error(self, replica: Replica, error: Exception) -> None:
@@ -223,7 +230,9 @@ class RepairService:
         from broker.repair.peers import NoSourceError, Peers
         from storage.damage.segment_copy import BadCopyError
 
-        log, repair, before = replica.log, LogRepair(self._manager, replica, self.note_repair), self.repairs
+        log = replica.log
+        repair = LogRepair(self._manager, replica, self.note_repair)
+        before = self.repairs
         try:
             if _has_impossible_epoch(replica):
                 await repair.rebuild_epochs()
@@ -237,7 +246,8 @@ class RepairService:
                 if accepted := _describe_accepted(log):
                     self._missing[str(log.topic_partition)] = accepted
             if log.holes and self._is_failing(log.log_dir):
-                case.problem, case.is_local_problem = "the disk keeps failing", True
+                case.problem = "the disk keeps failing"
+                case.is_local_problem = True
                 return
             with closing(Peers(self._manager, replica)) as peers:
                 case.problem = await repair.fill_holes(peers)
@@ -251,7 +261,8 @@ class RepairService:
         except BadCopyError as error:
             # The old segment may have more damage by now.
             damaged = [each for each in log.segments if each.holes]
-            case.problem, case.is_local_problem = str(error), True
+            case.problem = str(error)
+            case.is_local_problem = True
             case.suspects.update(each.base_offset for each in damaged)
             self._add_to_history(replica, damaged[0] if damaged else log.active, is_disk_fault=True)
         if self.repairs != before:
@@ -280,7 +291,8 @@ class RepairService:
 
         Without another replica in sync, that would leave no leader, or cause an unclean election."""
         manager = self._manager
-        known, own_id = manager.registration(replica), manager.fetchers.settings.broker_id
+        known = manager.registration(replica)
+        own_id = manager.fetchers.settings.broker_id
         if known is None or replica.is_stopped or case.attempt is not None:
             return
         is_wanted = case.has_resigned or (case.is_local_problem and replica.state.is_leader)

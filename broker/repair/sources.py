@@ -27,7 +27,8 @@ class Source(NamedTuple):
 
 async def rank_sources(peers: Peers, log: Log, end_offset: int) -> list[Source]:
     """Returns the in-sync replicas that can make a hole smaller, the best first. Raises NoSourceError without one."""
-    sources, problems = [], []
+    sources = []
+    problems = []
     for broker_id in peers.in_sync:
         try:
             sources.append(await _examine(peers, log, broker_id, end_offset))

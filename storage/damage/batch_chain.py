@@ -99,7 +99,8 @@ class BatchChain:
         `last_epoch`, if that is known. `epoch_at` decides between two batches whose epochs contradict each other.
         With `may_overlap`, batches beyond the end offset are left for the caller to judge."""
         first: DamagedRange | None = None
-        epoch, next_offset = -1, self.next_offset
+        epoch = -1
+        next_offset = self.next_offset
         for found in self:
             if not isinstance(found, DamagedRange):
                 is_within = may_overlap or self._end_offset is None or found.next_offset <= self._end_offset
@@ -113,7 +114,9 @@ class BatchChain:
             if first is not None:
                 yield self._describe_hole(first, found.base_offset, found.position)
             yield found
-            first, epoch, next_offset = None, max(epoch, found.partition_leader_epoch), self.next_offset
+            first = None
+            epoch = max(epoch, found.partition_leader_epoch)
+            next_offset = self.next_offset
         if first is not None:
             yield self._describe_hole(first, max(self._end_offset or 0, next_offset), self._size)
 

@@ -74,7 +74,8 @@ class DamageSearch:
         `end_offset` is None if the segment may have had records beyond the synced ones."""
         if self._manifest is None:
             return
-        size, base_offset = segment.size, segment.base_offset
+        size = segment.size
+        base_offset = segment.base_offset
         check = SegmentVerification(
             segment.file(), size, base_offset, end_offset, self._epochs, is_compacted=self._is_compacted
         ).run()
@@ -83,7 +84,8 @@ class DamageSearch:
             if gap.start_offset < synced_end < gap.end_offset and gap.evidence is Evidence.GAP:
                 segment.set_holes([Defect(Evidence.DAMAGED_BYTES, gap.start_offset, synced_end, gap.position, size)])
                 return
-        holes, end_offset = check.holes, end_offset or synced_end
+        holes = check.holes
+        end_offset = end_offset or synced_end
         if holes and holes[-1].end_position == size:
             holes[-1] = holes[-1]._replace(end_offset=max(end_offset, check.next_offset))
         elif check.next_offset < end_offset:

@@ -37,7 +37,8 @@ def find_lost_segments(
     present = set(names)
 
     def is_lost(base_offset: int) -> bool:
-        log, index = file_name(base_offset, LOG), file_name(base_offset, TIME_INDEX)
+        log = file_name(base_offset, LOG)
+        index = file_name(base_offset, TIME_INDEX)
         # Apache Kafka renames the .log before its indexes, and pads them with zeros.
         is_explained = files.file_size(f"{directory}/{log}") > 0 if log in present else log + DELETED in present
         return not is_explained and index in present and any(read_whole_file(files, f"{directory}/{index}"))
@@ -53,7 +54,8 @@ def find_absent_segments(
     files: ReadableFiles, directory: str, sizes: Mapping[int, int], listed: Iterable[int], synced: range
 ) -> list[int]:
     """Returns the manifest's segments whose synced offsets are in no file. `sizes` are those of the files."""
-    present, absent = sorted(each for each, size in sizes.items() if size), []
+    present = sorted(each for each, size in sizes.items() if size)
+    absent = []
     end_of = cache(lambda base_offset: end_of_file(files, directory, base_offset))
     for base_offset in sorted(set(listed).difference(present)):
         after = bisect_right(present, base_offset)
@@ -73,7 +75,8 @@ def end_of_file(files: ReadableFiles, directory: str, base_offset: int) -> int |
 
 def mark_lost(files: Files, directory: str, base_offset: int, newest_ms: int) -> None:
     """Puts an empty segment in the place of a lost one. It expires as if its last record were of `newest_ms`."""
-    index, path = TimeIndex(base_offset), f"{directory}/{file_name(base_offset, '')}"
+    index = TimeIndex(base_offset)
+    path = f"{directory}/{file_name(base_offset, '')}"
     index.maybe_append(max(newest_ms, 1), base_offset)
     files.write_bytes(path + TIME_INDEX, index.encode(), sync=True)
     files.write_bytes(path + INDEX, b"", sync=True)

@@ -91,7 +91,8 @@ class SegmentCopy:
 
     def finish(self) -> None:
         """Syncs the copy, reads it back from the disk, and writes its indexes."""
-        old, new = self._old, self.new
+        old = self._old
+        new = self.new
         new.file().sync()
         new.rebuild_indexes()
         new.aborted = old.aborted

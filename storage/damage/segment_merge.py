@@ -21,17 +21,22 @@ from storage.segment import Segment
 
 
 def find_dependent_offsets(log: Log, holes: Sequence[Defect]) -> range:
-    """Returns the offsets whose batches may need a tombstone or marker from these holes."""
+    """Returns the offsets whose batches may need a tombstone or marker from these holes.
+
+    Until compaction has passed a hole, any earlier record may have its tombstone there. Afterwards, only the
+    transactions that are open at a hole depend on it."""
     end_offset = holes[-1].end_offset if holes else 0
     if end_offset > (log.first_dirty_offset or 0):
         return range(end_offset)
-    start_offset, open_transactions, ahead = end_offset, dict[int, int](), list(holes)
+    start_offset = end_offset
+    open_transactions = dict[int, int]()
+    ahead = list(holes)
     for batch in (batch for each in log.segments if each.base_offset < end_offset for batch in each.intact_batches(0)):
         while ahead and ahead[0].end_offset <= batch.base_offset:
             start_offset = min((start_offset, *open_transactions.values()))
             del ahead[0]
         if not ahead:
-            return range(start_offset, end_offset)
+            break
         if batch.is_control:
             open_transactions.pop(batch.producer_id, None)
         elif batch.is_transactional:
@@ -63,10 +68,11 @@ class SegmentMerge:
         copy.append_batches(self._take_local(found.stop, range(0)))
 
     def finish(self, end_offset: int) -> None:
-        """The source has no further batch below this offset."""
+        """Copies the remaining local batches below this offset, of which the source has none."""
         self._copy.append_batches(self._take_local(end_offset, self._dependent))
 
     def _take_local(self, end_offset: int, removed: range) -> Iterator[RecordBatch]:
+        """Yields the next local batches below `end_offset`, except the data batches in `removed`."""
         while (batch := self._next) is not None and batch.base_offset < end_offset:
             self._next = next(self._batches, None)
             if batch.is_control or batch.base_offset not in removed:
@@ -86,7 +92,8 @@ class SegmentMerge:
                 yield batch
 
     def _replaces(self, batch: RecordBatch, local: RecordBatch) -> bool:
-        """Compaction keeps a batch's offsets and epoch. The empty batch that `fsck` puts in for a loss has no epoch."""
+        """Whether the source's batch takes the place of the local one that it overlaps."""
+        # Compaction keeps a batch's offsets and epoch. The empty batch that stands for an accepted loss has no epoch.
         if len({(each.base_offset, each.next_offset, each.partition_leader_epoch) for each in (batch, local)}) > 1:
             return False
         is_decided = batch.base_offset < self._source_decides_below and not batch.is_control

@@ -46,7 +46,8 @@ class SegmentVerification:
         self._end_offset = end_offset
         self._epochs = epochs
         self._is_compacted = is_compacted
-        self._offset_index, self._time_index = OffsetIndex(base_offset), TimeIndex(base_offset)
+        self._offset_index = OffsetIndex(base_offset)
+        self._time_index = TimeIndex(base_offset)
         self._offset_slot = self._time_slot = 0
         self._stored_aborted: dict[int, AbortedTransaction] = {}
         self._may_be_removed: Callable[[int], bool] = lambda offset: False
@@ -63,7 +64,8 @@ class SegmentVerification:
         """The first offset by producer id."""
 
     def expect_indexes(self, offset_index: OffsetIndex, time_index: TimeIndex) -> None:
-        self._offset_index, self._time_index = offset_index, time_index
+        self._offset_index = offset_index
+        self._time_index = time_index
 
     def expect_transactions(
         self, open_at_start: dict[int, int], stored: Sequence[AbortedTransaction], may_be_removed: Callable[[int], bool]
@@ -84,7 +86,9 @@ class SegmentVerification:
 
     def steps(self) -> Iterator[int]:
         """Yields the number of newly read bytes, about once per megabyte."""
-        batches, expected, reported = self._chain, self._base_offset, 0
+        batches = self._chain
+        expected = self._base_offset
+        reported = 0
         for found in batches.with_holes(epoch_at=self._epochs.epoch_for_offset):
             if isinstance(found, Defect):
                 self._note(found)
@@ -116,7 +120,9 @@ class SegmentVerification:
                 self.doubts.append(defect)
 
     def _add(self, batch: RecordBatch) -> None:
-        position, offsets, times = batch.position, self._offset_index, self._time_index
+        position = batch.position
+        offsets = self._offset_index
+        times = self._time_index
         if self._epochs.contradict(batch.base_offset, batch.partition_leader_epoch):
             self._note(
                 Defect(Evidence.OTHER_EPOCH, batch.base_offset, batch.next_offset, position, position + batch.size)
@@ -124,7 +130,8 @@ class SegmentVerification:
         if (start := self.last_epoch_start) is None or start.partition_leader_epoch != batch.partition_leader_epoch:
             self.last_epoch_start = batch
         self.max_timestamp = max(self.max_timestamp, batch.max_timestamp)
-        first, last = batch.base_offset - self._base_offset, batch.last_offset - self._base_offset
+        first = batch.base_offset - self._base_offset
+        last = batch.last_offset - self._base_offset
         # An entry by Apache Kafka may have the position of one batch, and the offset of a later one.
         while (slot := self._offset_slot) < len(offsets) and offsets.positions[slot] <= position:
             self.has_wrong_entries |= offsets.positions[slot] < position or offsets.relative_offsets[slot] < first
@@ -155,7 +162,9 @@ class SegmentVerification:
             self.aborted.append(AbortedTransaction(marker.producer_id, first_offset, offset, stable_offset))
 
     def _take_fast_path(self, last: RecordBatch) -> None:
-        batches, offsets, times = self._chain, self._offset_index, self._time_index
+        batches = self._chain
+        offsets = self._offset_index
+        times = self._time_index
         end_offset = self._end_offset or self._base_offset + RELATIVE_OFFSET_MAX
         epoch_end = self._epochs.end_offset_for(last.partition_leader_epoch, end_offset).offset
         if epoch_end >= last.next_offset:
