@@ -58,9 +58,11 @@ def find_lost_end(log: Log, high_watermark: int) -> range:
     lacks_synced_records = start_offset < log.log_end_offset or log.missing is not None
     if not (lacks_synced_records or log.damage.has_lost_active_segment):
         return range(0)
-    ends = (log.log_end_offset, log.damage.recorded_end, high_watermark)
-    # A checkpoint has no checksum, and a batch cannot span more offsets than this.
-    return range(start_offset, max((each for each in ends if each - start_offset <= RELATIVE_OFFSET_MAX), default=0))
+    ends = (log.damage.recorded_end, high_watermark)
+    # A batch cannot span more offsets than this. A checkpoint has no checksum, so it may name any number.
+    limit = start_offset + RELATIVE_OFFSET_MAX
+    end_offset = max((log.log_end_offset, *(each for each in ends if each <= limit)))
+    return range(start_offset, end_offset) if end_offset <= limit else range(0)
 
 
 def _is_incomplete_batch(segment: Segment, hole: Defect) -> bool:

@@ -18,6 +18,23 @@ GUARDS = [
         ],
     ),
     (
+        ["storage/damage", "storage/test_rewrite.py"],
+        [
+            *_of("storage.damage.segment_merge", "find_dependent_offsets", "SegmentMerge._take_local"),
+            *_of("storage.damage.segment_merge", "SegmentMerge._replaces"),
+            *_of("storage.damage.unconfirmed_tail", "UnconfirmedTail.matches"),
+            *_of("storage.damage.leftover_segments", "LeftoverSearch._find_omitted", "LeftoverSearch._is_whole"),
+            *_of("storage.damage.leftover_segments", "LeftoverSearch._find_covered_end", "_is_compacted_from"),
+            *_of("storage.damage.lost_ends", "count_lost_first_segments", "find_lost_end", "_is_incomplete_batch"),
+            *_of("broker.repair.single_replicas", "may_accept_loss"),
+            *_of("storage.rewrite", "rewrite_range"),
+        ],
+    ),
+    (
+        ["broker/coordinator/transactions/test_loss_outcomes.py"],
+        _of("broker.coordinator.transactions.loss_recovery", "LossRecovery._outcome"),
+    ),
+    (
         ["broker/environment/test_retention_clock.py"],
         _of("broker.environment.retention_clock", "RetentionClock.wall_ms"),
     ),
@@ -97,6 +114,7 @@ GUARDS = [
             *_of("storage.directory", "LogDirectories._is_log"),
             *_of("storage.directory_jobs", "check_name_is_free", "LoadJob._remove_half_made"),
             *_of("broker.replication.publisher", "_is_needed", "ReplicaPublisher._has_unknown_topic"),
+            *_of("broker.replication.publisher", "ReplicaPublisher._removed_while_stopped"),
             *_of("fsck.checks.directory", "DirectoryCheck._is_foreign"),
         ],
     ),
@@ -139,6 +157,11 @@ _SHORTCUT = "It only saves work: the result is the same."
 _CHECKED_AGAIN = "The function that it calls checks the same."
 
 UNOBSERVABLE = {
+    "find_dependent_offsets: 0 -> False": "False is 0.",
+    "find_dependent_offsets: each.base_offset < end_offset -> True": _SHORTCUT,
+    "find_dependent_offsets: not ahead -> False": _SHORTCUT,
+    "LeftoverSearch._find_omitted: omitted -> True": _SHORTCUT,
+    "LossRecovery._outcome: loss_epoch is None -> False": "Without a loss, only a pending id gets this far.",
     "_older_than: now_ms - timestamp > retention_ms -> True": _SHORTCUT,
     "Segment.checked_largest_timestamp: self._is_time_index_unchecked -> True": _SHORTCUT,
     "Segment.checked_largest_timestamp: not self.is_active -> True": "It avoids a race with the thread that appends.",

@@ -9,6 +9,7 @@ from unittest.mock import patch
 
 from broker.coordinator.groups import group_shard, offset_requests
 from protocol.ids import Uuid
+from storage import log_loader
 from storage.damage import load_damage
 from storage.log import Log
 from tests.faults.simulation.plan import COMBINED_PROPERTIES, COMBINED_SETTINGS
@@ -22,6 +23,10 @@ COMBINED: Final = {
 
 def _lost_segments_overlooked() -> AbstractContextManager[Any]:
     return patch.object(load_damage.DamageSearch, "mark_lost_segments", lambda search, *_: search.lost.clear())
+
+
+def _page_cache_trusted() -> AbstractContextManager[Any]:
+    return patch.object(log_loader, "rewrite_range", lambda *_: None)
 
 
 def _trims_too_far() -> AbstractContextManager[Any]:
@@ -46,6 +51,10 @@ DAMAGE_BUGS: Final = (
     Bug(
         "lost-segments-overlooked", "a log opens although one of its segments is gone", _lost_segments_overlooked,
         ("damage_file",), changes={**COMBINED, "faults": 10},
+    ),
+    Bug(
+        "page-cache-trusted", "recovery does not write the unsynced end again", _page_cache_trusted, ("fail_sync",),
+        changes={**COMBINED, "faults": 8},
     ),
     Bug("trims-too-far", "DeleteRecords deletes one record too many", _trims_too_far, ("trim",), changes=COMBINED),
     Bug(

@@ -141,6 +141,7 @@ CAUGHT_BY: Final = {
     "remote-aborts-forgotten": 1,
     "remote-metadata-not-synced": 2,
     "lost-segments-overlooked": 6,
+    "page-cache-trusted": 2,
     "trims-too-far": 1,
     "offsets-belong-to-names": 1,
 }

@@ -29,7 +29,7 @@ from admin.diagnosis.snapshot import (
 )
 from client.advice import advising_for
 from protocol.extensions.log_recovery import RecoveryStatus
-from protocol.extensions.safeguards import Safeguard
+from protocol.extensions.safeguards import Blockage, Safeguard
 from protocol.extensions.scrub_status import ScrubStatus
 from protocol.extensions.tiering_status import STORE_ERROR_KEY, TieredPartition
 from protocol.internal_topics import INTERNAL_TOPICS
@@ -234,6 +234,7 @@ BROKEN: Final[dict[str, Break]] = {
     "tiered-copy-stalled": tiering({1: "", 2: "", 3: ""}, stalled_ms=DAY),
     "setting-unusable": safeguard("setting-unusable", "broker 2 cordoned.log.dirs"),
     "log-folder-taken": safeguard("log-folder-taken", "orders-0"),
+    "scrub-incomplete": safeguard("scrub-incomplete", "orders-0"),
     "log-missing": safeguard("log-missing", "orders-0"),
     "retention-paused": safeguard("retention-paused", "barnabas.retention.paused"),
     "clock-stepped": safeguard("clock-stepped", "the wall clock"),
@@ -502,3 +503,22 @@ def test_three_replicas_of_which_one_may_acknowledge_get_a_note(min_isr, expecte
     snapshot = healthy()
     at(snapshot, 1).configs["min.insync.replicas"] = min_isr
     assert [(each.kind, each.severity) for each in findings(snapshot)] == expected
+
+
+@pytest.mark.parametrize(
+    ("blockage", "detail", "advice"),
+    [
+        (Blockage(is_only_replica=True, trim_offset=70), "why", {"fsck", "--before=70"}),
+        (Blockage(is_only_replica=True), "why", {"fsck"}),
+        (Blockage(), "why", {"fsck", "other replicas"}),
+        pytest.param(None, "readers of this replica stop at 5", {"fsck", "other replicas"}, id="release 0.3"),
+    ],
+)
+def test_missing_records_are_critical_if_they_block_clients(blockage, detail, advice):
+    snapshot = healthy()
+    safeguard("records-missing", "orders-1")(snapshot)
+    blocked = Safeguard(reason="records-missing", subject="orders-0", detail=detail, blockage=blockage)
+    at(snapshot, 2).safeguards.append(blocked)
+    critical, warning = findings(snapshot)
+    assert (critical.severity, warning.severity) == (Severity.CRITICAL, Severity.WARNING)
+    assert {each for each in ("fsck", "--before=70", "other replicas", "backup") if each in critical.remedy} == advice

@@ -5,12 +5,14 @@ from __future__ import annotations
 import asyncio
 import errno
 from pathlib import Path
+from types import SimpleNamespace
 from unittest import mock
 
 import pytest
 
 from broker.metadata.registrations import LOST_DIRECTORY, MIGRATING_DIRECTORY, UNASSIGNED_DIRECTORY
 from broker.replication.directories.maintenance import LogMaintenance
+from broker.replication.publisher import ReplicaPublisher
 from protocol.errors import ErrorCode, StorageError
 from protocol.ids import TopicPartition, Uuid
 from protocol.metadata.topics import PartitionChangeRecord, PartitionRecord, TopicRecord
@@ -306,3 +308,24 @@ async def test_flushing_by_time(tmp_path: Path, flush_ms: str) -> None:
         await LogMaintenance(node.replicas, node.clock, node.executor).flush_due()
         await until(lambda: not replica.log.is_flushing)
         assert replica.log.recovery_point == (1 if flush_ms == "1" else 0)
+
+
+@pytest.mark.parametrize(
+    ("has_id", "has_removal", "replicas", "is_deleted"),
+    [
+        pytest.param(True, True, None, True, id="topic deleted"),
+        pytest.param(True, True, (2,), True, id="moved away"),
+        pytest.param(True, True, (2, 1), False, id="moved back"),
+        pytest.param(True, False, None, False, id="only unknown"),
+        pytest.param(False, True, None, False, id="no topic id"),
+    ],
+)
+def test_a_start_deletes_only_logs_that_a_record_has_removed(has_id, has_removal, replicas, is_deleted):
+    name = TopicPartition("t", 0)
+    log = SimpleNamespace(topic_id=b"id" if has_id else None)
+    topics = SimpleNamespace(partition=lambda *_: replicas and SimpleNamespace(replicas=replicas))
+    publisher = SimpleNamespace(
+        _node_id=1, _directories=SimpleNamespace(logs={name: log}), _image=SimpleNamespace(topics=topics)
+    )
+    delta = SimpleNamespace(has_removed=lambda *_: has_removal)
+    assert list(ReplicaPublisher._removed_while_stopped(publisher, delta)) == [(name, b"id")] * is_deleted

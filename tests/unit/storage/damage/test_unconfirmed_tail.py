@@ -38,6 +38,11 @@ def test_only_intact_batches_of_the_leader_contradict_it(records, expected):
     assert UnconfirmedTail(5, 8, 9, 2, own.crc).matches(records) is expected
 
 
+def test_a_tail_without_a_gap_is_judged_by_its_epoch():
+    assert UnconfirmedTail(5, 5, 9, 2, 0).matches(batch(6)) is True
+    assert UnconfirmedTail(5, 5, 9, 2, 0, is_out_of_order=True).matches(batch(5)) is False
+
+
 @pytest.mark.parametrize("later", [(3, 3, 3), (3, 4, 4), (4, 4), (3, 4, 6, 6), (3, 3, 6, 6), (5, 5)])
 def test_a_checkpoint_from_before_a_truncation_is_corrected_and_raises_no_doubt(later):
     def append(epochs):
