@@ -126,12 +126,13 @@ class Deployment:
         self.logs.start_offsets |= offsets
 
     @contextmanager
-    def paused(self):
-        """Stops the applications for a moment, so that they see several steps as one."""
-        for application in self.applications:
+    def paused(self, only=None):
+        """Stops the applications, or the one with that name, for a moment, so that they see several steps as one."""
+        applications = [each for each in self.applications if only in (None, each.name)]
+        for application in applications:
             application.process.send_signal(signal.SIGSTOP)
         yield
-        for application in self.applications:
+        for application in applications:
             application.process.send_signal(signal.SIGCONT)
 
     # ---- outcomes

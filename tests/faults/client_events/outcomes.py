@@ -1,10 +1,13 @@
 """Decides the outcome of an event for a producer or a consumer, from its reports and the contents of the logs."""
 
 from itertools import dropwhile
+from math import comb
 
 CONTINUES, STALLS, SKIPS, FAILS = OUTCOMES = "continues", "stalls", "skips", "fails"
 STORED_IN_A_ROW = 12
 """Enough keys to reach every partition, nearly always."""
+CHANCE_MIN = 0.01
+"""A result that Kafka's rate explains less often than this is no bad luck."""
 
 
 def judge_producer(sent, stored, rejected, lost):
@@ -38,3 +41,12 @@ def combine(outcomes):
 def is_worse(outcome, on_kafka):
     """The bad outcomes have no order: to skip where Kafka stalls is worse, and so is the reverse."""
     return outcome != CONTINUES and outcome not in on_kafka
+
+
+def is_too_frequent(runs, on_kafka):
+    """Whether a client continues clearly less often than on Kafka, by a one-sided binomial test. Both arguments count
+    the runs with each outcome."""
+    rate = 1 - on_kafka[CONTINUES] / on_kafka.total()
+    total = runs.total()
+    at_least_as_bad = range(total - runs[CONTINUES], total + 1)
+    return sum(comb(total, bad) * rate**bad * (1 - rate) ** (total - bad) for bad in at_least_as_bad) < CHANCE_MIN

@@ -142,11 +142,21 @@ def grow_topic(deployment):
 
 @scenario
 def delete_topic(deployment):
+    yield from _delete_and_create_again(deployment, only_paused=None)
+
+
+@scenario
+def delete_topic_unpaused(deployment):
+    """The clients see the deletion reach one node after another, and must fare as well as paused ones."""
+    yield from _delete_and_create_again(deployment, only_paused="aiokafka")
+
+
+def _delete_and_create_again(deployment, only_paused):
     """The new topic does not reach the consumers' old positions during the observation."""
     with deployment.running(second_topics_start=3000):
         _stop_writing_second_topics(deployment)
         # If aiokafka learns of it before its coordinator, it rejoins at once, and finds the new topic minutes later.
-        with deployment.paused():
+        with deployment.paused(only_paused):
             _delete_second_topics(deployment)
             _await_latest_metadata(deployment)
         yield "a subscribed topic is deleted"

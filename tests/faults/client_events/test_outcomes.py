@@ -1,5 +1,7 @@
 """The rules that decide an outcome."""
 
+from collections import Counter
+
 import pytest
 
 from tests.faults.client_events.outcomes import (
@@ -7,6 +9,7 @@ from tests.faults.client_events.outcomes import (
     FAILS,
     SKIPS,
     STALLS,
+    is_too_frequent,
     is_worse,
     judge_consumer,
     judge_producer,
@@ -45,3 +48,8 @@ def test_a_producer_must_store_consecutive_records(stored, rejected, lost, outco
 
 def test_only_kafkas_own_bad_outcomes_are_accepted():
     assert [each for each in (CONTINUES, STALLS, SKIPS, FAILS) if is_worse(each, {STALLS})] == [SKIPS, FAILS]
+
+
+def test_one_bad_run_on_kafka_excuses_only_some():
+    on_kafka = Counter(continues=4, skips=1)
+    assert [bad for bad in range(9) if is_too_frequent(Counter(continues=8 - bad, skips=bad), on_kafka)] == [6, 7, 8]
