@@ -123,7 +123,7 @@ GUARDS = [
         [
             *_of("raft.committed_records", "check_truncation", "check_added_voters"),
             *_of("broker.metadata.committed_end", "read_committed_end", "lacks_committed_records"),
-            *_of("broker.metadata.log_damage", "_IntactBatches.may_be_unsynced"),
+            *_of("broker.metadata.log_damage", "_IntactBatches.may_be_unsynced", "_MetadataFiles._check_bound"),
             *_of("broker.metadata.raft_log", "KafkaMetadataLog._load_committed_offset"),
         ],
     ),

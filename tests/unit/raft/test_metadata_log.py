@@ -346,10 +346,10 @@ def test_a_torn_log_that_a_fetched_snapshot_replaces_counts_as_unsynced(on_disk:
     """Apache Kafka does not sync the old log first."""
     for _ in range(3):
         on_disk.append()
-        on_disk.log.roll()
     on_disk.snapshot(70, epoch=3)
     first = on_disk.directory / on_disk.files(".log")[0]
-    first.write_bytes(first.read_bytes()[:-5])
+    data = first.read_bytes()
+    first.write_bytes(data[:100] + bytes(50) + data[150:])
     assert on_disk.crash().start_offset == 70
 
 

@@ -154,7 +154,8 @@ async def test_a_bound_is_ignored_once_another_program_has_replaced_its_record(c
 async def test_with_other_voters_only_a_brief_end_can_be_torn(cluster, span_s, is_torn):
     folder = cluster.folder(1, METADATA)
     size = len(folder.content())
-    await asyncio.sleep(1.2 + span_s)
+    await cluster.until(lambda: len(list(iter_batches(folder.content()[size:]))) > 1)
+    await asyncio.sleep(span_s)
     await cluster.crash(loses_power=False)
     folder.change(0, lambda data: data[:size] + bytes(50) + data[size + 50 :])
     lost_end = set_damage_aside(folder.disk, "/data", 1, has_other_voters=True, names_other_controllers=True)
