@@ -4,8 +4,8 @@ emptied, cut, zeroed or overwritten. The node starts and never serves a wrong re
 One node is loaded and killed with -9; each case damages a copy of its directory and starts a node of this process on
 it, over the real files, and every third time once more after a clean stop. Two partitions: of `loose` nothing was
 synced, so its end may be cut off; `synced` has its recovery point at its end: damage below that point is the disk's
-fault, and may be refused (KAFKA_STORAGE_ERROR) or left for the client's checksum to find, but not shortened. `barnabas
-fsck` must report in advance everything that a start then refuses or discards.
+fault, and may be refused (KAFKA_STORAGE_ERROR) or left for the client's checksum to find, but keeps its offsets.
+`barnabas fsck` must report in advance everything that a start then refuses or discards.
 
 BARNABAS_DAMAGE_STRIDE is the distance between the bytes of the tails that are tried, BARNABAS_SEED the first.
 """
@@ -87,7 +87,9 @@ async def load(port: int) -> dict[str, Values]:
     client = await connect(port)
     truth: dict[str, Values] = {topic: {} for topic in PARTITIONS}
     config = {"internal.segment.bytes": str(SEGMENT_BYTES)}
-    await create(client, "plain", {"flush.messages": "1"})  # Otherwise its offset would move back to its end.
+    await create(client, "plain", {"flush.messages": "1"})
+    # In a copy, an offset beyond the end of its partition would move back.
+    assert await produce(client, "plain", 0, Batch(0, [b"read"] * COMMITTED)) == (ErrorCode.NONE, 0)
     await create(client, "loose", config)
     await create(client, "synced", {**config, "flush.messages": "1"})
     await make_offsets_topic(client)
@@ -217,7 +219,7 @@ class Case:
             self.check(found, topic, what)
             if again is not None and found.code == ErrorCode.NONE and not found.bad_checksums:
                 values = dict(again.found[topic].values)
-                assert values.pop(len(found.values), None) == b"new 0", what
+                assert values.pop(next_offset(topic, found), None) == b"new 0", what
                 assert values == found.values, what
         assert again is None or again.committed == first.committed
         return first
@@ -229,12 +231,17 @@ class Case:
         assert sorted(found.values) == list(range(len(found.values))), what
 
 
+def next_offset(topic: str, found: ReadResult) -> int:
+    """Synced offsets are never assigned again, even if their records are gone."""
+    return 3 * BATCHES if topic == "synced" else len(found.values)
+
+
 async def look_and_write(client: Client) -> Outcome:
     outcome = await look(client)
     for topic, found in outcome.found.items():
         if found.code == ErrorCode.NONE and not found.bad_checksums:
             code, offset = await produce(client, topic, 0, Batch(0, [b"new 0"]))
-            assert code == ErrorCode.NONE and offset == len(found.values)
+            assert code == ErrorCode.NONE and offset == next_offset(topic, found)
     return outcome
 
 
@@ -318,8 +325,8 @@ def test_damage_in_a_synced_tail_is_never_silently_truncated(
         is_whole = len(synced.values) == len(case.loaded.truth["synced"])
         is_refused = synced.bad_checksums or synced.code == ErrorCode.KAFKA_STORAGE_ERROR
         assert is_whole or FindingKind.DAMAGE in case.told, what
-        # A file that is cut between two batches is valid but too short, which the node logs.
-        assert is_whole or is_refused or "synced data is missing" in caplog.text, what
+        # The only replica continues without the end of a file, and logs that.
+        assert is_whole or is_refused or (kind == "cut" and "lacks its last segments" in caplog.text), what
         caplog.clear()
 
 
