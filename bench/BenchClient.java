@@ -1,5 +1,6 @@
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
+import java.io.PrintStream;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
@@ -78,6 +79,7 @@ public class BenchClient {
                                                 properties(words, 8))
                 .run(Integer.parseInt(words[7]));
             case "latency": return latency(bootstrap, words[2], Integer.parseInt(words[3]), Integer.parseInt(words[4]));
+            case "tool": return tool(words[2], words[3], words[4], "--bootstrap-server " + bootstrap + " " + words[5]);
             case "secure":
                 SECURITY.put(bootstrap, properties(words, 2));
                 return "";
@@ -89,6 +91,20 @@ public class BenchClient {
             case "stop pipeline": return PIPELINES.remove(bootstrap).close();
             default: throw new IllegalArgumentException(words[0]);
         }
+    }
+
+    /** Runs one of Kafka's tools, with its standard output in a file. */
+    private static String tool(String output, String name, String entry, String arguments) throws Exception {
+        var method = Class.forName("org.apache.kafka.tools." + name).getDeclaredMethod(entry, String[].class);
+        method.setAccessible(true);
+        PrintStream own = System.out;
+        try (PrintStream file = new PrintStream(output)) {
+            System.setOut(file);
+            method.invoke(null, (Object) arguments.split(" "));
+        } finally {
+            System.setOut(own);
+        }
+        return "";
     }
 
     private static Map<String, String> properties(String[] words, int from) {

@@ -9,19 +9,32 @@ from bench.pages import PERFORMANCE, Section, wrap
 from bench.results import Results, describe_conditions, median_and_spread, server_title, three_digits
 from bench.row import Row
 from bench.rows import ROWS, START
-from bench.streams_row import STREAMS
+from bench.streams_row import PER_SECOND, STREAMS
+from bench.tool_rows import TOOL_ROWS, WRITE_RATE
 
 
 def sections(results: Results) -> list[Section]:
     found = []
-    for name, rows in ("streams", [STREAMS]), ("clients", [row for row in ROWS if row is not STREAMS]):
+    others = [row for row in ROWS if row is not STREAMS and row not in TOOL_ROWS]
+    for name, rows in ("streams", [STREAMS]), ("clients", others), *((row.name, [row]) for row in TOOL_ROWS):
         if measured := [row for row in rows if row.name in results]:
             found.append(Section(PERFORMANCE, name, _table(results, measured)))
     if STREAMS.name in results:
         found.append(Section(Path("README.md"), "streams", _streams_sentence(results)))
     if START.name in results:
         found.append(Section(Path("README.md"), "start", wrap(_start_sentence(results))))
+    if all(row.name in results for row in TOOL_ROWS):
+        found.append(Section(Path("README.md"), "perf tools", _tools_sentence(results)))
     return found
+
+
+def _tools_sentence(results: Results) -> str:
+    one, three = (_ratio(results, row, WRITE_RATE) for row in TOOL_ROWS)
+    return (
+        f"With Kafka's own perf tool and 1 KB records on {results.conditions(TOOL_ROWS[0].name).cores} shared cores, "
+        f"it writes [{one:.1f} times as fast on one node and {three:.1f} times on three]"
+        f"(docs/performance.md#kafkas-perf-tools) as {_kafka(results, TOOL_ROWS)}."
+    )
 
 
 def _kafka(results: Results, rows: Sequence[Row]) -> str:
@@ -34,7 +47,7 @@ def _table(results: Results, rows: Sequence[Row]) -> str:
         for name in results.figures(row.name, "kafka"):
             ratio = _ratio(results, row, name)
             ours, theirs = (median_and_spread(results.rounds(row.name, each, name)) for each in ("barnabas", "kafka"))
-            title = name if row is STREAMS else f"{row.name}: {name}"
+            title = name if row is STREAMS or row in TOOL_ROWS else f"{row.name}: {name}"
             lines.append(f"| {title} | {row.figures[name].unit} | {ours} | {theirs} | {ratio:.2f} |")
     return "\n".join(lines) + "\n\n" + wrap(describe_conditions([results.conditions(row.name) for row in rows]))
 
@@ -46,8 +59,9 @@ def _streams_sentence(results: Results) -> str:
         if name in ("CPU time", "memory")
     )
     return (
-        f"Under Kafka Streams, three nodes take [{ratios}](docs/performance.md#kafka-streams-with-exactly-once) of "
-        f"{_kafka(results, [STREAMS])} (Python {results.conditions(STREAMS.name).python})."
+        f"Under Kafka Streams at {PER_SECOND:,} records per second, three new nodes take "
+        f"[{ratios}](docs/performance.md#kafka-streams-with-exactly-once) of {_kafka(results, [STREAMS])} "
+        f"with 512 MB of heap each (Python {results.conditions(STREAMS.name).python})."
     )
 
 
@@ -61,5 +75,5 @@ def _start_sentence(results: Results) -> str:
         return f"{start} ms", f"{memory} MB"
 
     start, memory = start_and_memory("barnabas")
-    theirs = f"{_kafka(results, [START])}: {' and '.join(start_and_memory('kafka'))}"
-    return f"It starts in {start} and idles at {memory} ({theirs}). See [performance](docs/performance.md)."
+    theirs = f"{_kafka(results, [START])} with 1 GB of heap: {' and '.join(start_and_memory('kafka'))}"
+    return f"An empty node starts in {start} and idles at {memory} ({theirs})."

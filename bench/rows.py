@@ -11,6 +11,7 @@ from typing import Final
 from bench.row import Figure, Figures, Job, Row, Servers
 from bench.servers import resident_megabytes, wait_until_answering
 from bench.streams_row import STREAMS
+from bench.tool_rows import TOOL_ROWS
 
 KILOBYTE_RECORDS: Final = 100_000
 SINGLE_RECORDS: Final = 12_000
@@ -99,4 +100,5 @@ ROWS: Final = (
     Row(f"end to end at {LATENCY_RATE:,} records/s", {"p50": Figure("ms"), "p99": Figure("ms")}, _latency),
     Row(f"{TOPICS:,} topics", {"create and write": Figure("s")}, _topics),
     STREAMS,
+    *TOOL_ROWS,
 )

@@ -109,6 +109,11 @@ def cpu_seconds(server: Server) -> float:
     return sum(cpu_clock_s(each.pid) for each in _processes(server))
 
 
+def working_cpu_s(server: Server) -> float:
+    """Like `cpu_seconds`, without a JVM's compilers."""
+    return cpu_seconds(server) - sum(map(compiler_cpu_s, server.pids))
+
+
 def cpu_clock_s(pid: int) -> float:
     # Uses the clock that clock_getcpuclockid(3) returns for a pid: the whole process, including exited threads.
     return time.clock_gettime(~pid << 3 | 2)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from bench.row import Figure, Figures, Job, Row, Servers
-from bench.servers import compiler_cpu_s, cpu_seconds, resident_megabytes
+from bench.servers import resident_megabytes, working_cpu_s
 
 PER_SECOND: Final = 2000
 ROUND_S: Final = 10
@@ -23,14 +23,11 @@ def _start(job: Job) -> None:
 
 
 def _measure(job: Job) -> Figures:
-    def cpu_s() -> float:
-        return cpu_seconds(job.server) - sum(map(compiler_cpu_s, job.server.pids))
-
     events = int(PER_SECOND * ROUND_S * job.scale)
-    before_s = cpu_s()
+    before_s = working_cpu_s(job.server)
     found = job.client.do("run pipeline", job.server.bootstrap, events, PER_SECOND)
     return {
-        "CPU time": (cpu_s() - before_s) / events * 1e6,
+        "CPU time": (working_cpu_s(job.server) - before_s) / events * 1e6,
         "memory": resident_megabytes(job.server),
         "end to end, p50": found["p50_ms"],
         "end to end, p99": found["p99_ms"],

@@ -1,0 +1,1 @@
+"""Ordinary tasks on a node with the data of a year."""
