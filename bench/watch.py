@@ -40,7 +40,7 @@ SAMPLE_INTERVAL_S: Final = 10
 CHECK_INTERVAL_S: Final = 30
 TOPIC_PARTITIONS: Final = 10
 TOPICS_PER_GROUP: Final = 3
-COMMITS: Final = 4000
+COMMITS: Final = 3500
 """So many fill the part of `__consumer_offsets` that a check may read."""
 SESSION_MS: Final = 1_800_000
 TIMEOUT_S: Final = 300
@@ -74,7 +74,7 @@ def measure_samples(cluster: Cluster, topics: list[str], groups: list[Group]) ->
     """Returns the nodes' CPU time for one sample."""
     nodes = cluster.brokers
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "linger.ms": 100})
-    rounds = max(4, COMMITS // len(groups))
+    rounds = max(3, COMMITS // len(groups))
     spent_s = 0.0
 
     def await_samples(count: int) -> None:
@@ -111,8 +111,9 @@ def measure_checks(cluster: Cluster, seconds: float) -> tuple[float, float]:
             return receiver.pings, cpu_s([watcher]), cpu_s(cluster.brokers)
 
         first = await_check()
-        for _ in range(4):
-            time.sleep(seconds / 4)
+        until_s = time.monotonic() + seconds
+        while time.monotonic() < until_s:
+            time.sleep(seconds / 6)
             checks, watcher_s, nodes_s = (now - then for now, then in zip(await_check(), first, strict=True))
             say(f"  after {checks} checks: watcher {memory_mb([watcher])} MB, nodes {memory_mb(cluster.brokers)} MB")
     return watcher_s / checks, nodes_s / checks
@@ -148,8 +149,9 @@ def say(text: str) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m bench.watch", description=__doc__)
     parser.add_argument("--groups", type=int, nargs="+", default=[100, 1000], help="with ten partitions for each")
-    parser.add_argument("--seconds", type=float, default=30, help="how long the watcher runs")
+    parser.add_argument("--seconds", type=float, default=25, help="how long the watcher runs")
     options = parser.parse_args()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # The nodes must end too.
     for count in options.groups:
         with tempfile.TemporaryDirectory() as folder:
             measure(Path(folder), count, options.seconds)

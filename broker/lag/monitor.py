@@ -182,9 +182,11 @@ class LagMonitor:
                 yield lag
 
     def _preview(self, group_id: str, key: _Key, committed: int, has_members: bool) -> Position:
-        """Returns a copy of the position with the changes since the last sample."""
-        now_s = self._clock.monotonic()
+        """Returns the position with the changes since the last sample, without storing them."""
         known = self._positions.get(group_id, {}).get(key)
+        if known is not None and known.committed == committed and known.has_members == has_members:
+            return known
+        now_s = self._clock.monotonic()
         position = Position(EndOffsetHistory(), committed, now_s) if known is None else copy(known)
         position.has_members = has_members
         if committed != position.committed:
