@@ -58,7 +58,8 @@ def widen_gaps(segment: Segment, doubts: Sequence[Defect]) -> list[Defect]:
 def _has_wrong_index_ends(segment: Segment, size: int, end_offset: int, max_timestamp: int) -> bool:
     """The arguments describe the verified part of the active segment, which may have grown since. Its indexes may have
     been loaded from damaged files."""
-    offsets, times = segment.offset_index.tail, segment.time_index.tail
+    offsets = segment.offset_index.tail
+    times = segment.time_index.tail
     later_positions = offsets.positions[len(offsets.truncated_to(end_offset)) :]
     later_timestamps = times.timestamps[len(times.truncated_to(end_offset)) :]
     return (
@@ -113,8 +114,11 @@ class LogVerifier:
         return number == 0 or segments[number - 1] is self._previous
 
     def _verify(self, segment: Segment, size: int, end_offset: int) -> Iterator[int]:
-        log, known_open, is_closed = self._log, self._open, not segment.is_active and size == segment.size
-        self._previous, self._open = segment if is_closed else None, None
+        log = self._log
+        known_open = self._open
+        is_closed = not segment.is_active and size == segment.size
+        self._previous = segment if is_closed else None
+        self._open = None
         stored = [each for each in segment.aborted if each.last_offset < end_offset or is_closed]
         try:
             file = open_uncached(log.files, segment.path()) if self._bypasses_cache else segment.file()
@@ -151,7 +155,8 @@ class LogVerifier:
             open_uncached(self._log.files, f"{self._log.log_dir}/{META_PROPERTIES}").pread(1, 0)
 
     def _is_removed(self, offset: int) -> bool:
-        log, segments = self._log, self._log.segments
+        log = self._log
+        segments = self._log.segments
         if offset < max(segments[0].base_offset, log.first_dirty_offset or 0):
             return True
         # After a crash, compaction may have got further than its checkpoint says.
@@ -167,7 +172,9 @@ class LogVerifier:
                 offsets, times = segment.read_indexes()
                 return offsets.truncated_to(end_offset), times.truncated_to(end_offset)
             return None
-        files, base_offset, path = self._log.files, segment.base_offset, segment.path(TRANSACTION_INDEX)
+        files = self._log.files
+        base_offset = segment.base_offset
+        path = segment.path(TRANSACTION_INDEX)
         with suppress(FileNotFoundError, CorruptIndexError):
             if (read_whole_file(files, path) if files.exists(path) else b"") == transaction_index.encode(
                 segment.aborted
