@@ -1,4 +1,4 @@
-"""The fast path for many small batches: checks and indexes a run of them in C, for recovery and for followers.
+"""The fast path for many small batches: checks and indexes a run of them in C, for recovery, followers and backups.
 
 A run consists of intact batches of the current format and of one leader epoch, whose offsets ascend. It ends before any
 other batch, which the caller's general path then judges.
@@ -86,6 +86,13 @@ def scan_run(data: memoryview, start: RunStart, indexes: IndexState) -> BatchRun
         return None
     run = BatchRun(*_native.scan_run(data, start, indexes))
     return run if run.size else None
+
+
+def is_complete_run(data: memoryview, start_offset: int, end_offset: int) -> bool:
+    """Whether the data is one run, with a record for each of these offsets and for no other."""
+    run = scan_run(data, RunStart(start_offset, start_offset, 0, max(_first_epoch(data), 0), False), _NO_INDEXES)
+    expected = len(data), end_offset, end_offset - start_offset
+    return run is not None and (run.size, run.next_offset, run.records_count) == expected
 
 
 def read_producer_batches(file: File, base_offset: int, position: int, end: int, name: str) -> Iterator[RecordBatch]:

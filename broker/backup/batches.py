@@ -8,6 +8,7 @@ from typing import NamedTuple
 from protocol.records.batch import CURRENT_MAGIC
 from protocol.wire import Buffer
 from storage.backup.points import Gap
+from storage.batch_run import is_complete_run
 from storage.damage.batch_chain import BatchChain
 from storage.damage.holes import Defect
 from storage.files import BytesReader
@@ -27,6 +28,8 @@ def check_batches(parts: Iterable[Buffer], start_offset: int, end_offset: int) -
     gaps: list[Gap] = []
     next_offset, is_after_damage, has_all = start_offset, False, True
     data = b"".join(parts)
+    if is_complete_run(memoryview(data), start_offset, end_offset):
+        return CheckedBatches(data, [], True)
     for batch in BatchChain(BytesReader(data), len(data), 0, None).with_holes():
         if isinstance(batch, Defect):
             is_after_damage = True

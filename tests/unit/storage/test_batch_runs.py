@@ -5,6 +5,7 @@ from contextlib import contextmanager
 
 import pytest
 
+from broker.backup.batches import check_batches
 from protocol.errors import ApiError, StorageError
 from protocol.native import native
 from protocol.records.builder import build_end_transaction_marker
@@ -13,6 +14,7 @@ from storage import batch_run
 from storage.log_config import LogConfig
 from storage.producer_entry import ProducerAppendInfo
 from tests.support.memory_files import MemoryFiles
+from tests.support.work import calls_of
 from tests.unit.storage.logs import NOW, batch, flip, log_bytes, open_log
 
 pytestmark = pytest.mark.skipif(native is None, reason="needs the C extension")
@@ -85,6 +87,21 @@ def test_the_fast_path_equals_the_general_path(seeds):
         with choose_path(False):
             expected = list(follow_truncate_and_recover(seed))
         assert list(follow_truncate_and_recover(seed)) == expected, seed
+
+
+def test_the_backup_judges_a_range_as_the_general_path_does():
+    data = b"".join(batch(2, offset=each, leader_epoch=3) for each in (4, 6, 8))
+    flipped = [data[:at] + bytes([data[at] ^ 1]) + data[at + 1 :] for at in range(len(data))]
+    cases = [
+        *(([each], 4, 10) for each in (data, data[:-1], *flipped)),
+        ([data], 6, 10),
+        ([data], 4, 8),
+        ([data], 4, 12),
+    ]
+    with choose_path(False):
+        expected = [check_batches(*each) for each in cases]
+    assert [check_batches(*each) for each in cases] == expected
+    assert calls_of(lambda: check_batches(*cases[0])) < 25
 
 
 @pytest.mark.parametrize("is_transactional", [False, True])
