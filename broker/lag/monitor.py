@@ -30,6 +30,8 @@ if TYPE_CHECKING:
 PARTITIONS_AT_ONCE: Final = 500
 SEARCHES_MAX: Final = 200
 """The limit for one sample. The others follow in the next ones."""
+UNUSED_GROUP_INTERVALS: Final = 6
+"""A cluster collects thousands of groups without members or commits. Only every so many samples read those."""
 
 _Key = tuple[TopicPartition, Uuid]
 """With its id, a topic that is created again begins a new history."""
@@ -55,6 +57,10 @@ class LagMonitor:
         self._clock = clock
         self._histories: dict[_Key, EndOffsetHistory] = {}
         self._positions: dict[str, dict[_Key, Position]] = {}
+        self._samples = 0
+        self._unused: set[str] = set()
+        self._lowest: dict[_Key, int] = {}
+        """The lowest committed offsets at the last sample, which still count for the unused groups."""
 
     def close(self) -> None:
         self._offsets.close()
@@ -69,6 +75,12 @@ class LagMonitor:
             for group_id in list(shard.store.committed.by_group) if only is None else [only]:
                 yield group_id, self._read_offsets(shard, group_id)
 
+    def _read_used_groups(self) -> Iterator[tuple[str, Iterator[_Offset]]]:
+        for shard in self._groups.active_shards():
+            for group_id in list(shard.store.committed.by_group):
+                if group_id not in self._unused or ((group := shard.groups.get(group_id)) and not group.is_empty):
+                    yield group_id, self._read_offsets(shard, group_id)
+
     def _read_offsets(self, shard: GroupShard, group_id: str) -> Iterator[_Offset]:
         group = shard.groups.get(group_id)
         for name, offsets in list(shard.store.committed.by_group.get(group_id, {}).items()):
@@ -82,7 +94,10 @@ class LagMonitor:
     # Sampling.
 
     async def sample(self) -> None:
-        lowest: dict[_Key, int] = {}
+        self._samples += 1
+        if not self._samples % UNUSED_GROUP_INTERVALS:
+            self._unused.clear()
+        lowest = self._lowest = self._lowest if self._unused else {}
         await in_slices(self._find_partitions(lowest), self._clock)
         await self._sample_partitions(lowest)
         doubtful: list[tuple[TopicPartition, Position]] = []
@@ -92,7 +107,7 @@ class LagMonitor:
 
     def _find_partitions(self, lowest: dict[_Key, int]) -> Iterator[None]:
         """Fills in the lowest committed offset of each partition."""
-        for _, offsets in self._read_groups():
+        for _, offsets in self._read_used_groups():
             for key, committed, _ in offsets:
                 lowest[key] = min(committed, lowest.get(key, committed))
                 yield
@@ -121,8 +136,8 @@ class LagMonitor:
     def _sample_positions(self, doubtful: list[tuple[TopicPartition, Position]]) -> Iterator[None]:
         now_s = self._clock.monotonic()
         thresholds = self._thresholds()
-        gone = set(self._positions)
-        for group_id, offsets in self._read_groups():
+        gone = self._positions.keys() - self._unused
+        for group_id, offsets in self._read_used_groups():
             gone.discard(group_id)
             known = self._positions.get(group_id, {})
             positions = {}
@@ -135,6 +150,10 @@ class LagMonitor:
                         doubtful.append((key[0], position))
                 yield
             self._positions[group_id] = positions
+            if all(each.is_unused(now_s, thresholds) for each in positions.values()) and positions:
+                self._unused.add(group_id)
+            else:
+                self._unused.discard(group_id)
         for group_id in gone:
             del self._positions[group_id]
 

@@ -60,6 +60,10 @@ class Position(msgspec.Struct, eq=False, gc=False):
     def is_unmeasured(self) -> bool:
         return self.has_members and max(self.history.failures, self.failed_searches) > FAILURES_TOLERATED
 
+    def is_unused(self, now_s: float, thresholds: Thresholds) -> bool:
+        """Whether nobody seems to read here. Consumers that assign their partitions themselves are no members."""
+        return not self.has_members and now_s - self.moved_s > thresholds.stuck_s
+
     def sample(self, committed: int, now_s: float, thresholds: Thresholds) -> None:
         """Is called once per interval, after the history has its sample."""
         end = self.history.end
