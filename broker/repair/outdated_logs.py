@@ -42,6 +42,7 @@ class OutdatedLogs:
             elif manager.clock.monotonic() >= retry.due_s and replica.topic_partition not in manager.moves:
                 await self._copy(replica, retry.failures)
         manager.removed_tombstones.finish_copies(manager.by_id)
+        manager.removed_tombstones.forget_deleted_topics()
         await manager.removed_tombstones.store_changes()
 
     async def _copy(self, replica: Replica, failures: int) -> None:

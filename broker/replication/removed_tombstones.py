@@ -71,8 +71,8 @@ class RemovedTombstones:
         removal = self._removals.get(_key(replica))
         if removal is None:
             return 0
-        later = (start for epoch, start in replica.log.leader_epochs.snapshot() if epoch > removal.leader_epoch)
-        return min(removal.end_offset, next(later, removal.end_offset))
+        epoch_end = replica.log.leader_epochs.end_offset_for(removal.leader_epoch, removal.end_offset).offset
+        return removal.end_offset if epoch_end < 0 else min(removal.end_offset, epoch_end)
 
     async def record_compaction(self, replica: Replica, end_offset: int) -> None:
         """Returns once the offset is on disk. Raises StorageError."""
@@ -89,6 +89,11 @@ class RemovedTombstones:
         for key, each in self._removals.items():
             if each.is_copied and key in replicas and replicas[key].log.recovery_point >= each.end_offset:
                 self._removals[key] = msgspec.structs.replace(each, is_copied=False)
+
+    def forget_deleted_topics(self) -> None:
+        """Call this only once the metadata has caught up."""
+        topics = self._image().topics.by_id
+        self._removals = {key: each for key, each in self._removals.items() if key[0] in topics}
 
     def admit_records(self, replica: Replica, leaders_end_offset: int) -> bool:
         """Returns whether a follower whose log ends below the leader's offset may append. If not, it is `outdated`."""
@@ -122,11 +127,9 @@ class RemovedTombstones:
 
     async def _store(self) -> None:
         async with self._lock:
-            if self._removals == self._stored:
+            removals = dict(self._removals)
+            if removals == self._stored:
                 return
-            topics = self._image().topics.by_id
-            removals = {key: each for key, each in self._removals.items() if key[0] in topics}
-            self._removals = dict(removals)
             body = msgspec.msgpack.encode(removals)
             data = crc32c(body).to_bytes(_CRC_BYTES) + body
             try:
