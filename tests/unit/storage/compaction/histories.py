@@ -8,6 +8,7 @@ the log's readers, its replicas and its next start."""
 from __future__ import annotations
 
 import random
+import weakref
 from collections.abc import Callable
 from copy import deepcopy
 from functools import partial
@@ -352,16 +353,24 @@ def begin(seed: int, kind: type[World] = World) -> World:
     return kind(_START_OFFSETS[seed % len(_START_OFFSETS)])
 
 
+def _copy_world(world):
+    """`deepcopy` can copy neither a lock nor a weak reference."""
+    lock = world.log.space._lock
+    copied = deepcopy(world, {id(lock): lock})
+    for segment in copied.log.segments:
+        for index in (segment._offset_index, segment._time_index):
+            if index is not None:
+                index._segment_reference = weakref.ref(segment)
+    return copied
+
+
 def crash_anywhere(seed: int, *, is_power_cut: bool) -> int:
     """Write a history, and crash at each step of a pass over it, and at some step of the start after that. Returns how
     many steps there are."""
     written = begin(seed)
     written.play([step for step in draw(seed) if not isinstance(step, Compact | Crashed)])
-    lock = written.log.space._lock  # A lock cannot be copied.
     for at_step in count(1):
-        if not deepcopy(written, {id(lock): lock}).crash(
-            Crashed(at_step, is_power_cut, at_recovery_step=1 + at_step % 16)
-        ):
+        if not _copy_world(written).crash(Crashed(at_step, is_power_cut, at_recovery_step=1 + at_step % 16)):
             return at_step - 1
     raise AssertionError
 
