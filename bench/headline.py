@@ -76,4 +76,4 @@ def _start_sentence(results: Results) -> str:
 
     start, memory = start_and_memory("barnabas")
     theirs = f"{_kafka(results, [START])} with 1 GB of heap: {' and '.join(start_and_memory('kafka'))}"
-    return f"An empty node starts in {start} and idles at {memory} ({theirs})."
+    return f"An empty node starts in {start} and idles at {memory} ({theirs}). See [performance](docs/performance.md)."

@@ -55,12 +55,12 @@ def sections(results: Results) -> list[Section]:
     conditions = wrap(describe_conditions([results.conditions("year")]))
     memory_mb = {task: results.median("year", "memory_mb", task) for task in tasks}
     sentence = (
-        "With 500 GB in 200 partitions, 10,000 small segments and 3,000 groups, it starts in "
+        "With 500 GB in 200 partitions, 10,000 small segments and 3,000 groups, a node starts in "
         f"{results.median('year', 'seconds', START):.1f} s with {memory_mb[START]:.0f} MB, "
         f"and has at most {max(memory_mb.values()):.0f} MB after any"
     )
     return [
-        Section(PERFORMANCE, "aged", "\n".join(lines) + "\n\n" + conditions),
+        Section(PERFORMANCE, "aged", "\n\n".join((wrap(f"{sentence} task."), "\n".join(lines), conditions))),
         Section(
             Path("README.md"),
             "aged",
