@@ -6,6 +6,9 @@ such a hole, and waiting would block all new consumers, or all producers. So the
     first segments    the log starts after them, as if retention had deleted them
     last segments     an empty batch takes their offsets, so that none is assigned twice
 
+The empty batch is in a file with the lost one's name, and later records go to a new segment. So a file that is put back
+overwrites only that batch.
+
 Only absent files and absent ends of files count. Damaged or unreadable bytes may still be saved, and remain a hole.
 `broker/repair/single_replicas.py` decides which logs may do this. Everything here blocks on the disk.
 """
@@ -83,10 +86,12 @@ def accept_lost_end(log: Log, lost: range, now_ms: int) -> None:
     The checkpoints are not lowered first, unlike for other truncations: after a crash, they show the loss again."""
     assert lost.start <= log.log_end_offset <= lost.stop, (lost, log)
     log_start_offset = log.log_start_offset
-    log.truncate_to(lost.start, now_ms)
+    if not log.truncate_to(lost.start, now_ms) and log.damage.has_lost_active_segment:
+        log.roll(now_ms)
     # A node has to start even if its disk takes no more records.
     log.space.allowance = max(log.space.allowance, HEADER_BYTES)
     log.append_as_follower(build_empty_batch(lost.start, lost.stop - 1), leader_epoch=0, now_ms=now_ms)
+    log.roll(now_ms)
     log.flush(now_ms)
     log.advance_high_watermark(log_start_offset)
     log.advance_log_start_offset(log_start_offset)  # The truncation may have lowered it.

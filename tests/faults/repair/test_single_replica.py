@@ -114,3 +114,29 @@ async def test_the_last_replica_in_sync_waits_for_the_other_assigned_one(cluster
     await cluster.boot(2)
     await cluster.until(lambda: not cluster.log(1, "pair").holes, 60)
     assert len(await cluster.read("pair")) == 3
+
+
+@pytest.mark.parametrize("suffix", [".log", (".log", "index")], ids=["alone", "with indexes"])
+@pytest.mark.parametrize(("state", "lost"), [("killed", "one segment"), *(("stopped", each) for each in LOST_ENDS)])
+@on_cluster(1)
+async def test_a_lost_end_that_is_put_back_overwrites_no_later_record(cluster, state, lost, suffix):
+    await cluster.fill()
+    await asyncio.sleep(6)
+    folder = cluster.folder(1)
+    saved = {}
+
+    def read_files():
+        paths = folder.disk.file_paths("/data/events-0")
+        return {(each, folder.disk.read_bytes(each)) for each in paths if each.endswith(suffix)}
+
+    def lose():
+        before = read_files()
+        LOST_ENDS[lost][0](folder)
+        saved.update(sorted(before - read_files()))
+
+    await cluster.damage(state, lose)
+    await cluster.write([b"later"])
+    await cluster.damage("stopped", lambda: [folder.disk.write_bytes(*each) for each in saved.items()])
+    await cluster.scrub()
+    assert await cluster.read() == [*VALUES, b"later"]
+    assert not cluster.safeguards(1)
