@@ -69,7 +69,10 @@ def explain(error: OSError, where: str) -> str:
                 "local disk"
             )
         case errno.EIO:
-            advice = f"the disk of {where} fails, see the kernel log (`dmesg`)"
+            advice = (
+                f"the disk of {where} fails, see the kernel log (`dmesg`). If only a few sectors are unreadable, run "
+                "`barnabas fsck --repair` on the stopped node's log directories"
+            )
         case _:
             return str(error)
     return f"{error}; {advice}"

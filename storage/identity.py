@@ -8,10 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from protocol.errors import DecodeError
 from protocol.extensions.files import MIGRATED_META_PROPERTIES
 from protocol.ids import Uuid, uuid_to_string
 from storage import checkpoints
 from storage.checkpoints import MetaProperties
+from storage.damage.unreadable import require_readable_folder
+from storage.failures import UNREADABLE, explain
 from storage.files import Files, ReadableFiles
 
 
@@ -67,6 +70,12 @@ def _read(files: ReadableFiles, path: str) -> MetaProperties | None:
         return checkpoints.decode_meta_properties(files.read_bytes(path))
     except FileNotFoundError:
         return None
+    except OSError as error:
+        if error.errno not in UNREADABLE:
+            raise
+        directory = path.rpartition("/")[0]
+        require_readable_folder(files, directory)
+        raise DecodeError(explain(error, directory)) from error  # One bad sector is damage like any other.
 
 
 def is_returnable(files: ReadableFiles, path: str) -> bool:

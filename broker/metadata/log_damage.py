@@ -35,11 +35,11 @@ from raft.log import BOOTSTRAP_SNAPSHOT_ID
 from raft.records import ControlRecord, control_records, data_records
 from raft.snapshots import SUFFIX, SnapshotError, file_name, parse_file_name, read_control_records
 from storage import segment
-from storage.checkpoints import LEADER_EPOCH_CHECKPOINT
+from storage.checkpoints import LEADER_EPOCH_CHECKPOINT, PARTITION_METADATA, decode_partition_metadata
 from storage.damage.batch_chain import BatchChain
 from storage.damage.holes import Evidence
 from storage.damage.lost_segments import find_lost_segments
-from storage.damage.unreadable import read_whole_file
+from storage.damage.unreadable import read_whole_file, require_readable_folder
 from storage.damage.verification import SegmentVerification
 from storage.failures import CorruptLogError, repair_advice
 from storage.files import Files
@@ -130,6 +130,7 @@ class _MetadataFiles:
     def repair(self, node_id: int, has_other_voters: bool, names_other_controllers: bool) -> None:
         files, damaged, records, start_offset = self._files, [], None, 0
         start_epoch = 0
+        self._check_topic_id()
         for snapshot_id in reversed(self._snapshots):
             if (records := read_intact_snapshot(files, self._directory, snapshot_id)) is not None:
                 start_offset, start_epoch = snapshot_id
@@ -176,6 +177,15 @@ class _MetadataFiles:
         elif lacks_committed or (not damaged and intact_end >= start_offset):  # Opening the log judges the others.
             problem = f"the metadata log is damaged at offset {intact_end}, and no other controller has it"
             raise CorruptLogError(self._directory, f"{problem}. {repair_advice(self._directory)}")
+
+    def _check_topic_id(self) -> None:
+        """Removes a damaged partition.metadata. The id is a constant, so opening the log writes it again."""
+        if PARTITION_METADATA in self._names:
+            try:
+                decode_partition_metadata(read_whole_file(self._files, f"{self._directory}/{PARTITION_METADATA}"))
+            except DecodeError:
+                require_readable_folder(self._files, self._directory)
+                self._set_aside([PARTITION_METADATA])
 
     def _check_bound(self, intact_end: OffsetAndEpoch, committed: OffsetAndEpoch, has_other_voters: bool) -> bool:
         """Returns whether committed records are missing. Removes a bound that no longer describes this log, unless the

@@ -14,6 +14,7 @@ from protocol.errors import DecodeError
 from protocol.ids import TopicPartition
 from storage.checkpoints import CLEAN_SHUTDOWN, LEADER_EPOCH_CHECKPOINT, decode_clean_shutdown, decode_leader_epochs
 from storage.damage.lost_segments import end_of_file, find_absent_segments, find_shortened_segments
+from storage.damage.unreadable import read_whole_file
 from storage.files import ReadableFiles
 from storage.leader_epochs import LeaderEpochs
 from storage.leftovers import base_offsets_of
@@ -34,7 +35,7 @@ def compare_manifest(
         epoch, manifests = read_manifest(files, path)
         is_current = epoch in broker_epochs or not broker_epochs
         if files.exists(marker := f"{path}/{CLEAN_SHUTDOWN}"):
-            is_current = epoch == decode_clean_shutdown(files.read_bytes(marker))
+            is_current = epoch == decode_clean_shutdown(read_whole_file(files, marker))
         for name, manifest in manifests.items() if is_current and epoch != NO_EPOCH else ():
             if name in logs and logs[name].topic_id in (None, manifest.topic_id):
                 found[name] = _compare_log(files, f"{path}/{name}", manifest, logs[name], findings)

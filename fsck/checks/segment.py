@@ -41,7 +41,7 @@ class BatchVisitor(Protocol):
 def has_entries(files: ReadableFiles, directory: str, segment: SegmentFiles) -> bool:
     """Whether an index shows that the segment once had batches. Apache Kafka pads indexes with zeros."""
     paths = [f"{directory}/{segment.names[suffix]}" for suffix in (INDEX, TIME_INDEX) if suffix in segment.names]
-    return any(data.count(0) < len(data) for data in map(files.read_bytes, paths))
+    return any(read_whole_file(files, path).strip(b"\0") for path in paths)
 
 
 class SegmentCheck:

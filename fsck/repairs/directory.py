@@ -36,6 +36,7 @@ from storage.checkpoints import (
     REPLICATION_OFFSET_CHECKPOINT,
     encode_clean_shutdown,
 )
+from storage.damage.unreadable import read_whole_file
 from storage.directory_names import DirectoryKind, marked_name, parse_name
 from storage.files import Files, ReadableFiles
 from storage.identity import read_meta_properties
@@ -431,7 +432,7 @@ def _remove_clean_shutdown_file(files: Files, directory: str, archive: Archive) 
     if not files.exists(path):
         return b""
     archive.keep(CLEAN_SHUTDOWN)
-    mark = files.read_bytes(path)
+    mark = read_whole_file(files, path)
     files.remove(path)
     files.sync_dir(directory)
     return mark or b"{}"

@@ -12,6 +12,7 @@ from fsck.repairs.steps import LostRecords, UnrepairedDamage
 from protocol.errors import DecodeError
 from protocol.ids import Uuid, uuid_from_string, uuid_to_string
 from storage.checkpoints import META_PROPERTIES, MetaProperties, read_properties
+from storage.damage.unreadable import read_whole_file
 from storage.files import Files, ReadableFiles
 from storage.identity import read_meta_properties, write_meta_properties
 
@@ -148,7 +149,7 @@ def _read_all(files: ReadableFiles, paths: Sequence[str]) -> tuple[dict[str, Met
     partial = {}
     for path in paths:
         file = f"{path}/{META_PROPERTIES}"
-        data = files.read_bytes(file) if files.exists(file) else b""
+        data = read_whole_file(files, file) if files.exists(file) else b""
         try:
             found = read_meta_properties(files, path)
         except DecodeError:

@@ -190,3 +190,32 @@ async def test_the_scrubber_continues_after_a_file_that_it_cannot_open(cluster):
         await cluster.until(lambda: cluster.safeguards(1) == {"scrub-incomplete", "segment-damaged"}, 10)
     await cluster.scrub()
     assert cluster.safeguards(1) == {"segment-damaged"}
+
+
+@pytest.mark.parametrize("runs_fsck_first", [False, pytest.param(True, marks=pytest.mark.extended)])
+@on_cluster(1)
+async def test_with_any_small_file_unreadable_a_node_starts_at_once_or_after_fsck(cluster, runs_fsck_first):
+    await cluster.fill()
+    machine = cluster.nodes[1]
+    disk = machine.disk
+    await cluster.stop(machine)
+    paths = [each for each in disk.file_paths("/data") if METADATA in each or each.count("/") == 2]
+    refused = set()
+    for path in paths:
+        if path.endswith(".log") or not disk.exists(path) or not disk.file_size(path):
+            continue
+        disk.make_unreadable(path, 0)
+        if runs_fsck_first:
+            fsck(cluster)
+        machine.start()
+        await cluster.until(lambda: machine.start_failures or cluster.running)
+        if machine.start_failures:
+            machine.start_failures.clear()
+            refused.add(path.rpartition("/")[2])
+            fsck(cluster)
+            await cluster.boot(1)
+        await cluster.until_healthy()
+        assert await cluster.read() == VALUES, path
+        await cluster.stop(machine)
+    needed = {"meta.properties", "quorum-state", "00000000000000000000-0000000000.checkpoint"}
+    assert refused == (set() if runs_fsck_first else needed)

@@ -20,6 +20,7 @@ from storage.failures import explain, storage_error
         (errno.EMFILE, "`ulimit -n`, or LimitNOFILE="),
         (errno.ENOLCK, "choose one on a local disk"),
         (errno.EIO, "dmesg"),
+        (errno.EIO, "fsck --repair"),
     ],
 )
 def test_an_error_includes_its_remedy(code: int, cure: str) -> None:
