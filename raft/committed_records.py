@@ -52,12 +52,14 @@ def check_added_voters(config: QuorumConfig, membership: Membership, election: E
     if not former or len(added) <= len(configured) // 2:
         return
     remedy = "Put the earlier value back" if membership.kraft_version == 0 else "Remove the key"
-    message = (
+    folder = f"{config.directory}/{METADATA_TOPIC_PARTITION}"
+    is_static_observer = not config.can_become_voter and membership.kraft_version == 0
+    # A voter may have committed records without the others, so its log must not take part in their elections.
+    joining = f"delete {folder}/{FILE_NAME}" if is_static_observer else f"move {folder} out of the log directory"
+    raise QuorumInvariantError(
         f"controller.quorum.voters adds the voters {added} to {former}. The added ones are a majority, so they could "
-        f"elect a leader without the metadata, and all topics would be lost. {remedy}, stop the new nodes, and move "
-        'their directories aside. Then follow "From one node to three" in the manual'
+        "elect a leader without this node's metadata. If they already have the cluster's topics, because this node's "
+        f"earlier value was wrong or outdated, leave them as they are, and {joining}. If they are new, all topics "
+        f"would be lost. {remedy}, stop the new nodes, and move their directories aside. Then follow "
+        '"From one node to three" in the manual'
     )
-    if not config.can_become_voter and membership.kraft_version == 0:
-        path = f"{config.directory}/{METADATA_TOPIC_PARTITION}/{FILE_NAME}"
-        message += f". If the controllers were added one at a time and have the topics, delete {path} instead"
-    raise QuorumInvariantError(message)

@@ -116,6 +116,10 @@ class LogOutline:
         end = self.end_offset_for_epoch(epoch)
         if end.epoch != epoch or end.offset < offset:
             return Validation(ValidationKind.DIVERGING, end)
+        # An epoch can have had two leaders if most voters went back to old disks. Apache Kafka does not check this.
+        previous = self.end_offset_for_epoch(epoch - 1)
+        if self.start_offset < offset <= previous.offset:
+            return Validation(ValidationKind.DIVERGING, previous)
         return Validation(ValidationKind.VALID, OffsetAndEpoch(offset, epoch))
 
     def truncation_offset(self, divergence: OffsetAndEpoch) -> int:

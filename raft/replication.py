@@ -343,7 +343,12 @@ def _append(quorum: Quorum, partition: FetchResponse.PartitionData, *, is_fresh:
     if not batches:
         is_empty = len(as_buffer(partition.records)) == 0
         if not is_empty and quorum.log_throttle.is_due(("records", quorum.leader_id), quorum.now.ms):
-            logger.error("the records that leader %s sent do not continue the log at %s", quorum.leader_id, outline.end)
+            logger.error(
+                "the records that leader %s sent do not continue the log at %s. If controllers have gone back to old "
+                'disks, see "Two histories of metadata" in the manual',
+                quorum.leader_id,
+                outline.end,
+            )
         return is_empty
     if is_fresh:
         disagreements.on_fresh_record(quorum, batches[0].max_timestamp)

@@ -245,3 +245,37 @@ async def test_a_node_refuses_two_added_voters_and_starts_with_its_old_file(clus
     await cluster.boot()
     assert await cluster.read() == [b"kept"]
     assert not cluster.adjustments
+
+
+@on_cluster()
+async def test_a_voter_that_ran_alone_by_mistake_is_told_how_to_rejoin(cluster):
+    machine = cluster.nodes[1]
+    old = dict(machine.properties)
+    await cluster.write([b"kept"])
+    await cluster.stop(*cluster.machines)
+    machine.reconfigure({"controller.quorum.voters": old["controller.quorum.voters"].split(",")[0]})
+    await cluster.boot(1)
+    await cluster.stop(machine)
+    await cluster.boot(2, 3)
+    machine.reconfigure(old)
+    assert f"leave them as they are, and move {FOLDER} out" in await refusal(cluster, 1)
+    machine.disk.remove_tree(FOLDER)
+    await cluster.boot(1)
+    await cluster.until_healthy()
+    assert await cluster.read() == [b"kept"]
+
+
+@on_cluster()
+async def test_voters_stop_if_the_leader_began_their_epoch_after_their_end(cluster):
+    saved = {each: cluster.save_disk(each) for each in (2, 3)}
+    await cluster.create("orders", *[[1]] * 100)
+    for _ in range(3):
+        await cluster.restart()
+    await cluster.crash(loses_power=False)
+    for node_id, files in saved.items():
+        cluster.restore_disk(node_id, files)
+    await cluster.boot(2, 3)
+    await cluster.create("other", [2])
+    await cluster.crash(2, 3, loses_power=False)
+    cluster.nodes[1].start()
+    assert "lacks committed metadata" in await refusal(cluster, 2)
