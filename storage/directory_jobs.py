@@ -156,7 +156,7 @@ def _manifest_of(log: Log, start_offset: int) -> LogManifest:
         None if log.active.is_active else log.leader_epochs.checksum(),
         tuple((each.base_offset, each.size) for each in closed),
         log.unconfirmed_tail,
-        log.damage.accepted_start == log.local_start_offset,
+        log.damage.find_lost_start(log.local_start_offset),
     )
 
 

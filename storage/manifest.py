@@ -20,6 +20,7 @@ import msgspec
 from protocol.extensions.files import SEGMENT_MANIFEST
 from protocol.ids import TopicPartition, Uuid
 from protocol.records.crc import crc32c
+from storage.damage.state import LostStart
 from storage.damage.unconfirmed_tail import UnconfirmedTail
 from storage.damage.unreadable import read_whole_file
 from storage.files import Files, ReadableFiles
@@ -50,8 +51,7 @@ class LogManifest(msgspec.Struct, frozen=True, array_like=True, gc=False):
     sizes: tuple[tuple[int, int], ...] = ()
     """The closed and synced segments, each with its size in bytes."""
     unconfirmed_tail: UnconfirmedTail | None = None
-    lacks_first_segments: bool = False
-    """Whether the log has given up its first segments. If their files are put back, they are no leftovers."""
+    lost_start: LostStart | None = None
 
     def without_deleted(self, names: Collection[str]) -> LogManifest:
         """Drops the segments that the node itself was deleting or replacing. `names` are those in the log's folder."""

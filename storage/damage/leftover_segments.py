@@ -60,7 +60,7 @@ class LeftoverSearch:
             if base_offset in known:
                 is_omitted = suffix == TRANSACTION_INDEX and base_offset not in manifest.with_aborts
             else:
-                has_returned = manifest.lacks_first_segments and base_offset < min(known)
+                has_returned = manifest.lost_start is not None and base_offset in manifest.lost_start.segments
                 is_omitted = suffix in SUFFIXES and not has_returned
             if is_omitted:
                 omitted.append(file_name(base_offset, suffix))

@@ -51,7 +51,13 @@ class DamageSearch:
     def mark_lost_segments(self, segments: Sequence[Segment], synced: range, now_ms: int) -> None:
         """Adds the segments that only the manifest knows to `lost`, and leaves an empty file for each lost one."""
         sizes = {each.base_offset: each.size for each in segments}
-        listed = () if self._manifest is None else set(self._manifest.segments).difference(self.lost)
+        manifest = self._manifest or LogManifest()
+        listed = set(manifest.segments)
+        if manifest.lost_start is not None and sizes:
+            # Once one of these is put back, the later ones are missing in the middle of the log.
+            first = min(sizes)
+            listed.update(each for each in manifest.lost_start.segments if each > first)
+        listed.difference_update(self.lost)
         absent = find_absent_segments(self._files, self._directory, sizes, listed, synced) if listed else []
         for base_offset in sorted([*absent, *(each for each in self.lost if not self._is_marked(each))]):
             later = [each for each in segments if each.size and each.base_offset > base_offset]

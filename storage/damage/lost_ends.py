@@ -22,6 +22,7 @@ from protocol.records.builder import build_empty_batch
 from protocol.records.crc import crc32c
 from storage.damage.batch_chain import TORN_BATCH
 from storage.damage.holes import Defect, Evidence
+from storage.damage.state import LostStart
 from storage.log import Log
 from storage.offset_index import RELATIVE_OFFSET_MAX
 from storage.segment import Segment
@@ -40,7 +41,12 @@ def count_lost_first_segments(log: Log) -> int:
 def accept_lost_start(log: Log, now_ms: int) -> None:
     if count := count_lost_first_segments(log):
         start_offset = log.log_start_offset
+        earlier = log.damage.find_lost_start(log.local_start_offset)
+        if earlier is None or start_offset > log.local_start_offset:  # A trim has passed the earlier loss.
+            earlier = LostStart(start_offset, ())
+        segments = (*earlier.segments, *(each.base_offset for each in log.segments[:count]))
         log.drop_lost_segments(count, now_ms)
+        log.damage.note_lost_start(earlier._replace(segments=segments), log.local_start_offset)
         if log.advance_log_start_offset(log.local_start_offset):
             log.damage.accept(Defect(Evidence.LOST_START, start_offset, log.log_start_offset))
 

@@ -2,7 +2,17 @@
 
 from __future__ import annotations
 
-from storage.damage.holes import Defect, Evidence, Verdict
+from typing import NamedTuple
+
+from storage.damage.holes import Defect, Verdict
+
+
+class LostStart(NamedTuple):
+    """The first segments that a log has given up. It remembers them, because their files may be put back."""
+
+    log_start_offset: int
+    """Before the loss. Earlier records were deleted on purpose."""
+    segments: tuple[int, ...]
 
 
 class DamageState:
@@ -17,8 +27,8 @@ class DamageState:
     """Whether a repair has begun to merge the compacted segments with those of another replica."""
     accepted: tuple[Defect, ...] = ()
     """The offsets that the only replica has given up since the node started; see lost_ends.py."""
-    accepted_start: int | None = None
-    """The log start offset that resulted from giving up the first segments."""
+    _lost_start: LostStart | None = None
+    _lost_start_until = 0
     recorded_end = 0
     """The highest offset that the recovery point, a producer snapshot or a leader epoch named before the load."""
     has_lost_active_segment = False
@@ -51,5 +61,13 @@ class DamageState:
             if earlier.evidence is loss.evidence and earlier.end_offset == loss.start_offset:
                 loss = loss._replace(start_offset=earlier.start_offset)
         self.accepted = (*(each for each in self.accepted if each.evidence is not loss.evidence), loss)
-        if loss.evidence is Evidence.LOST_START:
-            self.accepted_start = loss.end_offset
+
+    def note_lost_start(self, lost: LostStart, local_start_offset: int) -> None:
+        """Remembers those of the segments that are still absent."""
+        absent = tuple(each for each in lost.segments if each < local_start_offset)
+        self._lost_start = lost._replace(segments=absent) if absent else None
+        self._lost_start_until = local_start_offset
+
+    def find_lost_start(self, local_start_offset: int) -> LostStart | None:
+        """Returns the lost first segments, unless the segment that followed them has been deleted since."""
+        return self._lost_start if local_start_offset == self._lost_start_until else None

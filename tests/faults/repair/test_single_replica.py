@@ -36,6 +36,28 @@ async def test_it_starts_after_lost_first_segments_until_they_return(cluster, st
     assert await cluster.read() == VALUES and not cluster.safeguards(1)
 
 
+@pytest.mark.parametrize("state", ["killed", "stopped"])
+@pytest.mark.parametrize("first", [0, 1])
+@on_cluster(1)
+async def test_first_segments_return_in_any_order_and_stay_trimmed(cluster, state, first):
+    await cluster.fill()
+    cluster.log(1).advance_log_start_offset(4)
+    folder = cluster.folder(1)
+    lost = [(path, folder.disk.read_bytes(path)) for path in folder.files()[:2]]
+    for _ in lost:
+        await cluster.damage("stopped", lambda: folder.delete(0))
+        await cluster.scrub()
+    await cluster.damage(state, lambda: folder.disk.write_bytes(*lost[first]))
+    if first == 0:
+        assert await cluster.fetch(8) == (ErrorCode.KAFKA_STORAGE_ERROR, [])
+        assert (await read_report(cluster)).blockage is not None
+    else:
+        assert await cluster.read() == VALUES[8:]
+    await cluster.damage(state, lambda: folder.disk.write_bytes(*lost[1 - first]))
+    await cluster.scrub()
+    assert await cluster.read() == VALUES[4:] and not cluster.safeguards(1)
+
+
 LOST_ENDS = {
     "one segment": (lambda folder: folder.delete(-1), 24),
     "all segments": (lambda folder: [folder.delete(-1) for _ in folder.files()], 0),

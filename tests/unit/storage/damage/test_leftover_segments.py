@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from storage.damage.leftover_segments import LeftoverSearch
 from storage.damage.lost_segments import TIME_INDEX_ENTRY
+from storage.damage.state import LostStart
 from storage.leftovers import base_offsets_of
 from storage.manifest import LogManifest
 from storage.segment import file_name
@@ -47,7 +48,7 @@ ALL = [0, 10, 15, 20, 30]
         pytest.param({"sizes": ((10, 5),)}, 21, ALL, id="other size"),
         pytest.param({}, 31, ALL, id="other end"),
         pytest.param({"segments": (10,)}, 11, ALL, id="no active segment"),
-        pytest.param({"lacks_first_segments": True}, 21, [0, 10, 20], id="lost segment is back"),
+        pytest.param({"lost_start": LostStart(0, (0,))}, 21, [0, 10, 20], id="lost segment is back"),
     ],
 )
 def test_segments_that_the_manifest_omits(changes, clean_end, expected):
