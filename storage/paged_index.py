@@ -203,14 +203,20 @@ class PagedIndex(Generic[Entries]):
         """Brings the file up to date. This may run on an executor, and the owner then calls `written`."""
         start, entries = self._tail_part
         if start and self._removed_file is None:
-            file = self._write_end(start, entries)
-            if sync:
-                file.sync()
-            return
+            try:
+                file = self._write_end(start, entries)
+            except OSError as e:
+                # A part of an unreadable block cannot be written. The whole file can, because it gets other blocks.
+                if e.errno not in UNREADABLE:
+                    raise
+            else:
+                if sync:
+                    file.sync()
+                return
         try:
             earlier = self._read(self._open(), 0, start, True) if start else b""
         except CorruptIndexError:
-            earlier = bytes(start * entries.ENTRY.size)  # Searches take zeros for damage, and ask for a repair.
+            earlier = bytes(start * entries.ENTRY.size)  # Searches and the scrubber take zeros for damage.
         self._segment.files.write_bytes(self._segment.path(self.SUFFIX), earlier + entries.encode(), sync=sync)
         self._removed_file = None
 

@@ -90,6 +90,21 @@ def test_damage_in_the_file_is_skipped_and_reported(suffix, damage):
 
 
 @small_index_pages()
+@pytest.mark.parametrize("suffix", [".index", ".timeindex"])
+@pytest.mark.parametrize("is_synced", [False, True])
+def test_a_bad_sector_in_the_file_fails_neither_an_append_nor_a_flush(suffix, is_synced):
+    files = MemoryFiles()
+    log = fill(open_log(files, CONFIG), 20)
+    files.make_unreadable(log.active.path(suffix), 0)
+    fill(log, 20)
+    if is_synced:
+        log.flush(NOW)
+    log.roll(NOW)
+    log.close(NOW)
+    check_reads(open_log(files, CONFIG, clean_shutdown=True))
+
+
+@small_index_pages()
 def test_a_search_without_waiting_opens_no_file_and_reads_no_cold_page(monkeypatch):
     log = fill(open_log(MemoryFiles(), CONFIG), 40)
     index = log.active.offset_index
