@@ -130,9 +130,12 @@ class RepairService:
 
     async def wait_for_attempts(self) -> int:
         """Waits until each requested check has been tried. Returns the number of replicas whose checks have failed."""
-        while attempts := [
-            each.attempt for each in self._cases.values() if each.attempt is not None and not each.failures
-        ]:
+        # An attempt that `stop` has cancelled stays in its case.
+        while not self._is_stopped and (
+            attempts := [
+                each.attempt for each in self._cases.values() if each.attempt is not None and not each.failures
+            ]
+        ):
             await asyncio.wait(attempts)
         if attempts := [each.attempt for each in self._cases.values() if each.attempt is not None]:
             await asyncio.wait(attempts)

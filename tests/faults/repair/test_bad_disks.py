@@ -49,6 +49,15 @@ async def test_a_retry_after_a_failed_sync_is_on_disk_when_it_is_acknowledged(cl
 
 
 @on_cluster(1)
+async def test_a_scrub_does_not_wait_for_a_repair_that_the_stop_has_cancelled(cluster):
+    await cluster.fill()
+    broker = cluster.running[0].broker
+    broker.repairs.request(next(iter(broker.replicas)), 0)
+    await broker.repairs.stop()
+    assert await broker.repairs.wait_for_attempts() == 1
+
+
+@on_cluster(1)
 async def test_records_that_only_the_page_cache_has_survive_a_failed_sync(cluster):
     await cluster.fill()
     cluster.nodes[1].disk.fail("sync", path=cluster.folder(1).files()[-1])
