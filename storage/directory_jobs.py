@@ -102,8 +102,9 @@ class LogDirectory:
         is_implied = start_offset == log.segments[0].base_offset and not (log.config.is_tiered and start_offset)
         self._note(self.log_start_offsets, name, None if is_implied else start_offset)
         self._note(self.first_dirty_offsets, name, log.first_dirty_offset)
+        needs_manifest = bool(log.recovery_point or start_offset or log.holes)
         # The move of a future log removes its old files without a checkpoint.
-        is_listed = bool(log.recovery_point or start_offset) and log.directory == self.file(log_name(name))
+        is_listed = needs_manifest and log.directory == self.file(log_name(name))
         self._note(self.manifests, name, _manifest_of(log, 0 if is_implied else start_offset) if is_listed else None)
 
     def _note(self, offsets: dict[TopicPartition, T], name: TopicPartition, offset: T | None) -> None:

@@ -340,8 +340,8 @@ class LogLoader:
         buffer = bytearray(CHUNK_BYTES)
         for number in range(first, len(segments)):
             following = segments[number + 1].base_offset if number + 1 < len(segments) else None
-            if following is not None and segments[number].base_offset in self._damage.lost:
-                self._damage.find_holes(segments[number], following, following)
+            if following is not None and self._damage.is_gap_a_hole(segments[number]):
+                self._damage.find_holes(segments[number], following, following, is_short=True)
             elif segments[number].base_offset < self._recovery_point:
                 self._damage.find_holes(segments[number], following, self._recovery_point)
             scan = SegmentScan(

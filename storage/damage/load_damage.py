@@ -6,7 +6,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from storage.damage.holes import Defect, Evidence
-from storage.damage.lost_segments import find_absent_segments, find_lost_segments, find_shortened_segments, mark_lost
+from storage.damage.lost_segments import (
+    find_absent_segments,
+    find_lost_segments,
+    find_outdated_segments,
+    find_shortened_segments,
+    mark_lost,
+)
 from storage.damage.verification import SegmentVerification
 from storage.failures import CorruptLogError, repair_advice
 from storage.files import Files
@@ -28,6 +34,7 @@ class DamageSearch:
         self._is_compacted = is_compacted
         self.lost: list[int] = []
         self._shortened: list[int] = []
+        self._outdated: list[int] = []
 
     def refuse_unless_repairable(self, problem: str) -> None:
         if self._manifest is None:
@@ -47,6 +54,15 @@ class DamageSearch:
             )
         for each in self._shortened:
             self.refuse_unless_repairable(f"{file_name(each, LOG)} ends before the last batch that its index names")
+        if self._is_compacted and not is_clean:  # In other logs, readers and the scrubber notice any gap.
+            from_offset = max(synced.start, synced.stop)
+            self._outdated = find_outdated_segments(self._files, self._directory, names, from_offset)
+            self._outdated += manifest.without_end
+
+    def is_gap_a_hole(self, segment: Segment) -> bool:
+        """Whether offsets that are missing after this closed segment are lost, even beyond the recovery point."""
+        base_offset = segment.base_offset
+        return base_offset in self.lost or (base_offset in self._outdated and not segment.is_marked_unsealed())
 
     def mark_lost_segments(self, segments: Sequence[Segment], synced: range, now_ms: int) -> None:
         """Adds the segments that only the manifest knows to `lost`, and leaves an empty file for each lost one."""

@@ -109,6 +109,24 @@ def find_shortened_segments(
     ]
 
 
+def find_outdated_segments(files: ReadableFiles, directory: str, names: Sequence[str], from_offset: int) -> list[int]:
+    """Returns the closed segments after which a gap is not the result of compaction, from the one with this offset on.
+
+    If compaction merges segments while one of them is being copied, the copy lacks the later ones. That segment then
+    has the time index of the merged one, or none. The manifest shows such a loss only below the recovery point."""
+    present = set(names)
+    ends = dict(pairwise(base_offsets_of(names)))
+    outdated = find_shortened_segments(files, directory, names, from_offset)
+    is_swapping = any(name.endswith(SWAP) for name in names)
+    for base_offset, following in () if is_swapping else ends.items():
+        time_index = file_name(base_offset, TIME_INDEX)
+        has_vanished = file_name(base_offset, INDEX) in present and not {time_index, time_index + DELETED} & present
+        if following > from_offset and has_vanished:
+            outdated.append(base_offset)
+    # A segment that ends within a batch is torn, and recovery cuts the log there.
+    return [each for each in outdated if (end_of_file(files, directory, each) or ends[each]) < ends[each]]
+
+
 def _is_shortened(
     files: ReadableFiles, directory: str, base_offset: int, following: int, stored_size: int | None
 ) -> bool:

@@ -12,7 +12,7 @@ import pytest
 
 from protocol.messages.delete_records import DeleteRecordsRequest, DeleteRecordsResponse
 from storage.checkpoints import RECOVERY_POINT_CHECKPOINT, decode_offsets
-from tests.faults.repair.cluster import RepairCluster
+from tests.faults.repair.cluster import RepairCluster, on_cluster
 from tests.faults.simulation.clients import valid_batches
 from tests.faults.simulation.power_cluster import DURABLE, LEDGER
 from tests.faults.simulation.repair import run_fsck
@@ -174,3 +174,37 @@ def test_a_copy_serves_or_names_a_remedy_that_works(seed):
         assert len(await node.read(LEDGER)) == len(found[2]) + 2
 
     node.run(test)
+
+
+@pytest.mark.parametrize("size", [1, pytest.param(3, marks=pytest.mark.extended)])
+@pytest.mark.parametrize("number", [0, 1, None], ids=["first segment", "second segment", "no segment"])
+def test_a_compaction_while_a_segment_is_copied_leaves_no_silent_gap(size, number):
+    @on_cluster(size)
+    async def test(cluster):
+        await cluster.set({"cleanup.policy": "compact", "min.compaction.lag.ms": 10**9})
+        checkpoints = {path: data for path, data in cluster.save_disk(1).items() if path.count("/") == 2}
+        for key in range(30):
+            assert not await cluster.put(b"%d" % min(key, 20), bytes(180))
+        await asyncio.sleep(2)
+        folder = cluster.folder(1)
+        table = folder.table()
+        last_copied = "" if number is None else folder.files()[number]
+        before = {each: folder.disk.read_bytes(each) for each in folder.files("") if each <= last_copied}
+        await cluster.set({"min.compaction.lag.ms": 0, "internal.segment.bytes": 100_000})
+        await cluster.until(lambda: len(folder.files()) == 2 and not folder.files((".deleted", ".swap")))
+        after = {path: data for path, data in cluster.save_disk(1).items() if path.count("/") > 2}
+        await cluster.damage("killed", lambda: cluster.restore_disk(1, checkpoints | after | before))
+        for state in ("running", "killed", "stopped"):
+            await cluster.damage(state, lambda: None)
+            if size == 1 and number is not None:
+                await cluster.until(lambda: cluster.safeguards(1) == {"records-missing"}, 10)
+                assert cluster.log(1).holes
+            else:
+                await cluster.until(lambda: not cluster.log(1).needs_repair)
+                assert folder.table() == table
+        if cluster.log(1).holes:
+            await cluster.damage("stopped", lambda: run_fsck(cluster.nodes[1], random.Random(0), 0))
+            await cluster.scrub()
+            assert not cluster.log(1).holes and not cluster.safeguards(1)
+
+    test()

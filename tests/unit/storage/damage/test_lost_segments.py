@@ -9,7 +9,7 @@ import pytest
 from fsck.checks.findings import FindingKind, Findings
 from fsck.checks.log import LogCheck, LogState
 from fsck.repairs.salvage import plan_salvage
-from storage.damage.lost_segments import find_lost_segments, find_shortened_segments
+from storage.damage.lost_segments import find_lost_segments, find_outdated_segments, find_shortened_segments
 from storage.failures import CorruptLogError
 from storage.log_config import LogConfig
 from tests.support.files_check import damage_in
@@ -171,3 +171,21 @@ def test_both_fields_of_the_time_index_must_name_a_missing_batch(indexed, newer_
 
 def test_a_smaller_segment_that_reaches_the_next_one_is_not_shortened(indexed):
     assert find_shortened_segments(indexed, DIRECTORY, indexed.list_dir(DIRECTORY), 0, sizes=[(0, 1 << 20)]) == []
+
+
+@pytest.mark.parametrize("case", ["copied", "synced", "being deleted", "swap", "no indexes", "torn", "no gap"])
+def test_a_missing_time_index_is_evidence_unless_something_explains_it(files, case):
+    prefix = segment(0).removesuffix(".log")
+    files.tamper(f"{prefix}.timeindex", None)
+    if case != "no gap":
+        files.tamper(segment(1), None)
+    if case == "being deleted":
+        files.write_bytes(f"{prefix}.timeindex.deleted", b"")
+    elif case == "swap":
+        files.write_bytes(f"{prefix}.timeindex.swap", b"")
+    elif case == "no indexes":
+        files.tamper(f"{prefix}.index", None)
+    elif case == "torn":
+        files.tamper(segment(0), files.read_bytes(segment(0))[:-1])
+    found = find_outdated_segments(files, DIRECTORY, files.list_dir(DIRECTORY), 2 if case == "synced" else 0)
+    assert found == ([0] if case == "copied" else [])
