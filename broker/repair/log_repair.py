@@ -327,6 +327,9 @@ class LogRepair:
         log.end_merge()
 
     def _report(self, segment: Segment, defects: Sequence[Defect], peers: Peers) -> None:
+        defects = [each for each in defects if each.end_offset > self._log.log_start_offset]
+        if not defects:
+            return  # They were trimmed away, and nothing was fetched.
         sources = "".join(f" from broker {each}" for each in sorted(peers.sources)[:1])
         more = f", and {len(defects) - 1} more ranges" if len(defects) > 1 else ""
         logger.warning("%s: repaired%s %s%s", self._log.topic_partition, sources, defects[0], more)

@@ -162,3 +162,13 @@ async def test_a_lost_end_that_is_put_back_overwrites_no_later_record(cluster, s
     await cluster.scrub()
     assert await cluster.read() == [*VALUES, b"later"]
     assert not cluster.safeguards(1)
+
+
+@on_cluster(1, {"log.retention.check.interval.ms": "3600000"})
+async def test_a_hole_that_is_trimmed_away_is_not_called_repaired(cluster):
+    await cluster.fill()
+    await cluster.damage("stopped", lambda: cluster.folder(1).delete(1))
+    cluster.log(1).advance_log_start_offset((await read_report(cluster)).blockage.trim_offset)
+    await cluster.scrub()
+    await cluster.until(lambda: not cluster.safeguards(1))
+    assert await cluster.read() == VALUES[16:] and not cluster.running[0].broker.repairs.repairs
