@@ -119,6 +119,10 @@ class CopiedNode(RepairCluster):
             remedies.append(machine.start_failures[-1])
             self.fsck()
             await self.start(machine)
+        if refused := [str(each) for each in machine.node.directories.corrupt.values()]:
+            assert all("fsck --repair" in each for each in refused)
+            remedies += refused
+            await self.damage("stopped", self.fsck)
         await self.until_healthy()
         await self.scrub()
         while blocked := [each for each in machine.node.broker.replicas.safeguards.listed() if each.blockage]:
