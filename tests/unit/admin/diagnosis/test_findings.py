@@ -522,3 +522,11 @@ def test_missing_records_are_critical_if_they_block_clients(blockage, detail, ad
     critical, warning = findings(snapshot)
     assert (critical.severity, warning.severity) == (Severity.CRITICAL, Severity.WARNING)
     assert {each for each in ("fsck", "--before=70", "other replicas", "backup") if each in critical.remedy} == advice
+
+
+def test_a_voter_that_has_never_caught_up_is_not_behind_for_decades():
+    snapshot = healthy()
+    voter(silent_ms=0, lag=40)(snapshot)
+    snapshot.quorum.voters[2].caught_up_ms = -1
+    (found,) = findings(snapshot)
+    assert found.text.endswith("not up to date since the leader was elected")
