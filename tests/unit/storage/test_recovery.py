@@ -239,6 +239,16 @@ class TestIndexes:
         assert (segment.time_index.last_entry, len(segment.offset_index)) == expected
         assert again.log_end_offset == log.log_end_offset == 12
 
+    def test_a_torn_first_entry_is_rebuilt(self) -> None:
+        files = MemoryFiles()
+        log = written(files)
+        log.close(NOW)
+        segment = log.segments[-2]
+        intact = files.read_bytes(segment.path(".index"))
+        files.write_bytes(segment.path(".index"), intact[:4] + bytes(4))
+        open_log(files, SMALL, recovery_point=log.log_end_offset)
+        assert files.read_bytes(segment.path(".index")) == intact
+
     def test_index_without_a_log_goes(self) -> None:
         files = MemoryFiles()
         log = written(files)
