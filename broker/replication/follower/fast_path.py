@@ -63,7 +63,11 @@ class FastFetchLoop:
         try:
             if isinstance(response, OSError):
                 self._ended.set_exception(response)
-            elif self._append_all(response):
+                return
+            is_appended = self._append_all(response)
+            if self._ended.done():
+                return  # A failed write has taken the last partition offline, which closes the fetcher.
+            if is_appended:
                 self._machine.session.accept()
                 self._fetch_next()
             else:

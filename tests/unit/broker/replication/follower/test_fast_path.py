@@ -3,6 +3,7 @@
 import asyncio
 import errno
 import random
+from unittest.mock import Mock
 
 import pytest
 
@@ -122,6 +123,16 @@ async def test_a_damaged_batch_is_left_to_the_general_path(cluster, monkeypatch,
     await write(cluster, 1)
     assert "does not match its checksum" in caplog.text
     assert cluster.content(1, "t") == cluster.content(2, "t")
+
+
+async def test_a_write_may_close_the_fetcher():
+    connection = Mock()
+    loop = FastFetchLoop(Mock(), Mock(monotonic=lambda: 0.0), Mock(), Mock(), Mock())
+    ended = loop.start(connection, Mock(max_wait_ms=500))
+    loop._append_all = lambda _: not ended.cancel()
+    _, on_response = connection.send_now.call_args.args
+    on_response(Mock())
+    assert ended.cancelled() and connection.send_now.call_count == 1
 
 
 async def test_the_batches_before_a_failed_write_are_not_appended_again(cluster, monkeypatch):
