@@ -148,6 +148,7 @@ class RepairFaults(DamageFaults):
 def _is_repaired(machine):
     return (
         machine.is_started
+        and not machine.node.directories.offline  # Its scrub has skipped them.
         and not machine.node.broker.scrubber.status().is_running
         and not machine.node.broker.repairs._cases
         and not any(each.log.needs_repair for each in all_replicas_of(machine.node))
