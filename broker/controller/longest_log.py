@@ -54,8 +54,9 @@ def choose_leader(
     """Returns None while the partition has to wait."""
     reports = state.reports
     if not reports and len(state.replicas) == 1 and state.fallback is not None and state.fallback in state.live:
-        # Its log cannot be opened. As the leader, it gives that error to clients and to `doctor`.
-        return state.fallback, Completeness.UNCLEAN
+        # Either the broker was unfenced before its first report, or its log cannot be opened. Such a log has no proof,
+        # and as the leader it gives its error to clients and to `doctor`.
+        return state.fallback, Completeness.COMPLETE if state.fallback in state.intact else Completeness.UNCLEAN
     present = [each for each in state.members if each in reports]
     wait_s = min(SHORT_WAIT_S, long_wait_s)
     if any(each in reports for each in state.intact):

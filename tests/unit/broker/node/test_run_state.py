@@ -10,6 +10,7 @@ import pytest
 from broker.cluster.registration import BrokerLifecycle
 from broker.node.node_logs import is_disk_failure
 from broker.node.run_state import RunStateFile
+from broker.replication.log_reporter import LogReporter
 from protocol.errors import StorageError
 from protocol.extensions.files import RUN_STATE
 from storage.failures import DiskFullError
@@ -137,3 +138,14 @@ async def test_a_broker_that_was_never_registered_starts_after_a_kill(cluster):
     await interrupt_start(cluster, is_registered=False)
     await cluster.boot()
     assert not cluster.adjustments
+
+
+@pytest.mark.parametrize("loses_power", [True, False])
+@on_cluster(1)
+async def test_the_proof_decides_if_a_broker_is_unfenced_before_it_reports_its_logs(cluster, loses_power):
+    await cluster.write([b"value"])
+    await cluster.crash(loses_power=loses_power)
+    with patch.object(LogReporter, "reports", return_value=None):
+        await cluster.boot()
+    await cluster.until_healthy()
+    assert bool(cluster.partition(TOPIC).losses) == loses_power
