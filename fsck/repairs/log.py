@@ -82,7 +82,7 @@ class LogStep:
 
     @property
     def lost(self) -> Sequence[LostRecords]:
-        lost = () if self._plan is None else self._plan.lost
+        lost = () if self._plan is None else self._plan.dropped
         return [LostRecords(self.topic_partition, *offsets) for offsets in lost]
 
     @property

@@ -8,6 +8,8 @@ Later batches keep their offsets, since any log may have gaps.
 from __future__ import annotations
 
 import re
+from array import array
+from bisect import bisect_right
 from collections.abc import Collection, Iterator, Sequence
 from itertools import islice, zip_longest
 from typing import Final, NamedTuple
@@ -78,6 +80,13 @@ class LogPlan(NamedTuple):
     """The offset after the last kept batch."""
     end_offset: int
     """The former log end offset. It must be restored, so that no offset is assigned twice."""
+    overlapped: Sequence[LostRange]
+    """Intact batches that are dropped because segments overlap, and that no kept segment has. Compaction may have
+    removed them on purpose, so merging them in could bring deleted keys back."""
+
+    @property
+    def dropped(self) -> list[LostRange]:
+        return _merge_ranges(sorted([*self.lost, *self.overlapped], key=lambda each: each.first_offset))
 
     @property
     def is_changed(self) -> bool:
@@ -154,6 +163,10 @@ class _Salvage:
         """The offset of the first kept batch of the current file."""
         self._edits: list[list[tuple[int, bytes]]] = [[] for _ in self._sources]
         self._runs: list[_EpochRun] = []
+        self._kept_bounds = array("Q")
+        """The start and end offsets, in turn, of the ranges of kept batches that have records."""
+        self._misplaced: list[range] = []
+        """The offsets of the intact batches that are not kept."""
 
     def run(self) -> LogPlan:
         plans: list[SegmentPlan | None] = []
@@ -174,7 +187,17 @@ class _Salvage:
             self._lose(self._next_offset, self._end_offset)
         segments = [plan for plan in plans if plan is not None]
         end_offset = max(self._next_offset, self._kept_up_to)
-        return LogPlan(segments, removed, _merge_ranges(self._lost), self._kept_up_to, end_offset)
+        overlapped = self._find_overlapped(end_offset)
+        return LogPlan(segments, removed, _merge_ranges(self._lost), self._kept_up_to, end_offset, overlapped)
+
+    def _find_overlapped(self, end_offset: int) -> list[LostRange]:
+        if any(each.name.endswith(SWAP) for each in self._sources):
+            return []  # An interrupted compaction explains the overlap.
+        return [
+            LostRange(each.start, each.stop - 1)
+            for each in self._misplaced
+            if each.stop <= end_offset and bisect_right(self._kept_bounds, each.start) % 2 == 0
+        ]
 
     def _read(self, number: int, source: _Source, size: int, following: int | None) -> SegmentPlan | None:
         """Scans one file. Returns None if nothing of it is kept."""
@@ -220,6 +243,11 @@ class _Salvage:
         if self._first_offset is None:
             self._first_offset = batch.base_offset
         self._next_offset = self._kept_up_to = batch.next_offset
+        if batch.records_count:
+            if self._kept_bounds and self._kept_bounds[-1] == batch.base_offset:
+                self._kept_bounds[-1] = batch.next_offset
+            else:
+                self._kept_bounds.extend((batch.base_offset, batch.next_offset))
         epoch = batch.partition_leader_epoch
         recorded = None if self._epochs is None else self._epochs.epoch_for_offset(batch.base_offset)
         if recorded is not None and epoch not in (recorded, _NO_EPOCH):
@@ -237,6 +265,7 @@ class _Salvage:
         broken, self._broken = self._broken, []
         if not broken:
             return
+        may_be_new = True
         if len(broken) == 1:
             batch, may_be_new = _restore_batch(file, broken[0], self._next_offset, following)
             if batch is not None:
@@ -244,9 +273,12 @@ class _Salvage:
                 self._edits[number].append((batch.position, head))
                 self._keep(number, batch)
                 return
-            if following is None and not may_be_new:
-                return
-        self._lose(self._next_offset, following)
+        for each in broken:
+            batch = _read_intact_batch(file, each)
+            if batch is not None and batch.records_count and batch.base_offset >= self._sources[number].first_offset:
+                self._misplaced.append(range(batch.base_offset, batch.next_offset))
+        if following is not None or may_be_new:
+            self._lose(self._next_offset, following)
 
     def _lose(self, first_offset: int, following: int | None) -> None:
         first_offset = max(first_offset, self._next_offset)
@@ -271,26 +303,34 @@ class _Salvage:
                 before = max(before, run.epoch)
 
 
-def _restore_batch(
-    file: File, broken: DamagedRange, first_offset: int, following: int | None
-) -> tuple[RecordBatch | None, bool]:
-    """Returns the batch in a damaged range if only fields outside its CRC are damaged, and whether the range may hold
-    records that exist nowhere else."""
+def _read_intact_batch(file: File, broken: DamagedRange) -> RecordBatch | None:
+    """Returns the range as a batch, with its length and magic corrected, if it matches its CRC."""
     size = broken.end - broken.position
     if not HEADER_BYTES <= size <= WHOLE_BATCH_BYTES_MAX:
-        return None, True
+        return None
     data = bytearray(read_range(file, size, broken.position))
     data[8:LOG_OVERHEAD_BYTES] = (size - LOG_OVERHEAD_BYTES).to_bytes(4, "big")
     data[16] = CURRENT_MAGIC
     batch = RecordBatch(memoryview(data), broken.position)
     if crc32c(memoryview(data)[ATTRIBUTES_POSITION:]) != batch.crc or problem_with_records(batch) is not None:
+        return None
+    return batch
+
+
+def _restore_batch(
+    file: File, broken: DamagedRange, first_offset: int, following: int | None
+) -> tuple[RecordBatch | None, bool]:
+    """Returns the batch in a damaged range if only fields outside its CRC are damaged, and whether the range may hold
+    records that exist nowhere else."""
+    batch = _read_intact_batch(file, broken)
+    if batch is None:
         return None, True
     if first_offset <= batch.base_offset and (
         batch.base_offset == first_offset if following is None else batch.next_offset <= following
     ):
         return batch, True
     if following is not None and following - first_offset == batch.last_offset_delta + 1:
-        data[:8] = first_offset.to_bytes(8, "big")
+        data = first_offset.to_bytes(8, "big") + bytes(batch.buffer[8:])
         return RecordBatch(memoryview(data), broken.position), True
     return None, batch.base_offset >= first_offset
 
@@ -298,8 +338,9 @@ def _restore_batch(
 def _merge_ranges(lost: Sequence[LostRange]) -> list[LostRange]:
     joined: list[LostRange] = []
     for each in lost:
-        if joined and joined[-1].last_offset is not None and joined[-1].last_offset + 1 >= each.first_offset:
-            joined[-1] = LostRange(joined[-1].first_offset, each.last_offset)
+        if joined and (last := joined[-1].last_offset) is not None and last + 1 >= each.first_offset:
+            if each.last_offset is None or each.last_offset > last:
+                joined[-1] = LostRange(joined[-1].first_offset, each.last_offset)
         else:
             joined.append(each)
     return joined

@@ -7,7 +7,7 @@ such a hole, and waiting would block all new consumers, or all producers. So the
     last segments     an empty batch takes their offsets, so that none is assigned twice
 
 The empty batch is in a file with the lost one's name, and later records go to a new segment. So a file that is put back
-overwrites only that batch.
+overwrites only that batch, unless compaction has merged that file with others.
 
 Only absent files and absent ends of files count. Damaged or unreadable bytes may still be saved, and remain a hole.
 `broker/repair/single_replicas.py` decides which logs may do this. Everything here blocks on the disk.
