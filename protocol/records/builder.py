@@ -229,3 +229,9 @@ def build_empty_batch(first_offset: int, last_offset: int) -> bytes:
     the end of the log would wait there for the next record."""
     covered = COVERED.pack(0, last_offset - first_offset, NO_TIMESTAMP, NO_TIMESTAMP, NO_PRODUCER_ID, -1, -1, 0)
     return seal(first_offset, NO_PARTITION_LEADER_EPOCH, covered, b"") + covered
+
+
+def is_empty_batch(data: Buffer, last_offset: int) -> bool:
+    """Whether the bytes are what `build_empty_batch` returns for this last offset."""
+    first_offset = int.from_bytes(data[:8])
+    return 0 <= last_offset - first_offset < 1 << 31 and data == build_empty_batch(first_offset, last_offset)

@@ -6,11 +6,13 @@ segments up to there, group by group, and the next pass begins where the map end
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
+from contextlib import closing
 from itertools import chain
 
 from protocol.errors import DecodeError
-from protocol.records.batch import CURRENT_MAGIC, RecordBatch
+from protocol.records.batch import CURRENT_MAGIC, HEADER_BYTES, RecordBatch
+from protocol.records.builder import is_empty_batch
 from storage import offset_index, time_index, transaction_index
 from storage.compaction.chunks import SegmentChunk, corrupt, read_chunks
 from storage.compaction.job import CompactionJob, CompactionResult, CompactionStats, Replacement, SourceSegment
@@ -57,8 +59,9 @@ class _Pass:
 
         segments = [segment for segment in self._job.segments if segment.base_offset < self._mapped_end_offset]
         transactions = TransactionTracker(self._aborted)
-        retention = RecordFilter(self._job, self._keys, self._mapped_end_offset, transactions, stats)
-        for group in group_segments(self._files, self._job, segments):
+        lost_ends = {segment.end_offset for segment in segments if self._ends_with_lost_records(segment)}
+        retention = RecordFilter(self._job, self._keys, self._mapped_end_offset, transactions, stats, lost_ends)
+        for group in group_segments(self._files, self._job, segments, lost_ends):
             yield from self._clean(group, retention, transactions)
         stats.seconds = clock() - started
         yield CompactionResult(self._mapped_end_offset, stats)
@@ -159,6 +162,13 @@ class _Pass:
             self._files.open(path), path, 0, segment.size, self._read_buffer, self._job.max_message_bytes
         )
 
+    def _ends_with_lost_records(self, segment: SourceSegment) -> bool:
+        """Whether its last batch stands for a lost end of the log (`storage/damage/lost_ends.py`)."""
+        if segment.size < HEADER_BYTES:
+            return False
+        with closing(self._files.open(self._path(segment, LOG))) as file:
+            return is_empty_batch(file.pread(HEADER_BYTES, segment.size - HEADER_BYTES), segment.end_offset - 1)
+
     def _read_aborted(self, segment: SourceSegment) -> list[AbortedTransaction]:
         path = self._path(segment, TRANSACTION_INDEX)
         try:
@@ -169,11 +179,14 @@ class _Pass:
             raise corrupt(path, 0, error) from None
 
 
-def group_segments(files: Files, job: CompactionJob, segments: list[SourceSegment]) -> list[list[SourceSegment]]:
+def group_segments(
+    files: Files, job: CompactionJob, segments: list[SourceSegment], lost_ends: Container[int]
+) -> list[list[SourceSegment]]:
     """Groups adjacent segments to be merged, so that a shrinking log does not end up as a thousand small files.
 
     A group must fit in one segment at its current size: its bytes, its index entries, and its offsets relative to the
-    first. Kafka's counterpart: Cleaner.groupSegmentsBySize.
+    first. A segment that ends at one of `lost_ends` stays alone, so that the lost files can be put back without
+    overwriting or overlapping other records. Kafka's counterpart: Cleaner.groupSegmentsBySize.
     """
     groups: list[list[SourceSegment]] = []
     size = offset_entries = time_entries = 0
@@ -185,6 +198,8 @@ def group_segments(files: Files, job: CompactionJob, segments: list[SourceSegmen
         time_entries += more_time_entries
         if (
             groups
+            and segment.base_offset not in lost_ends
+            and segment.end_offset not in lost_ends
             and segment.expiry_period == groups[-1][0].expiry_period
             and size <= job.segment_bytes
             and offset_entries <= job.offset_index_entries_max

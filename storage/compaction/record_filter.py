@@ -6,8 +6,8 @@ once its batch's delete horizon has passed. The first pass that sees it writes t
 transaction with no remaining batches. Records of aborted transactions are removed immediately. Control batches are
 never compared by key.
 
-Two kinds of batches are kept as empty batches: those with the last sequence or epoch of a known producer, and the last
-batch of the pass, which preserves the log's offsets.
+Three kinds of batches are kept as empty batches: those with the last sequence or epoch of a known producer, the last
+batch of the pass, which preserves the log's offsets, and those that stand for a lost end of the log.
 
 An unchanged batch is copied as is; a rewritten one equals the output of Kafka's cleaner byte for byte. Old-format
 batches are always converted, as in Kafka 4. Kafka's counterpart: the RecordFilter of Cleaner.cleanInto, and
@@ -49,6 +49,7 @@ class RecordFilter:
         mapped_end_offset: int,
         transactions: TransactionTracker,
         stats: CompactionStats,
+        lost_ends: Iterable[int],
     ) -> None:
         """Below `mapped_end_offset` the map knows all keys."""
         self._job = job
@@ -57,7 +58,8 @@ class RecordFilter:
         self._rules = FilterRules(mapped_end_offset, expired_ms, job.now_ms + job.delete_retention_ms)
         self._transactions = transactions
         self._stats = stats
-        last_offsets = {job.end_offset - 1, *(last_offset for _, last_offset in job.live_producers.values())}
+        self._kept_ends = {job.end_offset, *lost_ends}
+        last_offsets = {end - 1 for end in self._kept_ends} | {last for _, last in job.live_producers.values()}
         self._last_offsets = memoryview(array("q", sorted(last_offsets)))
         """The batches of data that end with one of these stay."""
         self.keeps_old_tombstones = True
@@ -109,7 +111,7 @@ class RecordFilter:
         else:
             is_needless = False
             loses_all = self._transactions.is_aborted(batch)
-        stays_empty = batch.next_offset == self._job.end_offset or self._is_last_of_producer(batch)
+        stays_empty = batch.next_offset in self._kept_ends or self._is_last_of_producer(batch)
         if loses_all and not stays_empty:
             return None
         self._stats.records_read += batch.records_count

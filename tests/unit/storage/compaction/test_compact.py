@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from protocol.records.builder import build_batch
+from protocol.records.builder import build_batch, build_empty_batch
 from protocol.records.compression import compress
 from protocol.records.record import Record
 from storage.log import Log
@@ -133,3 +133,19 @@ def test_an_old_batch_at_the_end_keeps_the_last_offset() -> None:
     log = compacted(log)
     assert contents(log) == [(0, "a", "1")]
     assert stored(log)[0].next_offset == log.log_end_offset == 2
+
+
+@pytest.mark.parametrize("surviving", [0, 2])
+def test_a_segment_with_a_lost_end_is_compacted_but_never_merged(surviving):
+    log = new_log(CONFIG)
+    write(log, ("a", "1"))
+    log.roll(NOW)
+    for _ in range(surviving):
+        write(log, ("b", "old"))
+    log.append_as_follower(build_empty_batch(1 + surviving, 9), leader_epoch=0, now_ms=NOW)
+    log.roll(NOW)
+    for number in range(3):
+        write(log, ("b", str(number)))
+        log = compacted(log)
+        assert [each.base_offset for each in log.segments] == [0, 1, 10, 11 + number]
+        assert contents(log) == [(0, "a", "1"), (10 + number, "b", str(number))]
