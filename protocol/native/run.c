@@ -117,10 +117,13 @@ static PyObject *scan_run(PyObject *Py_UNUSED(module), PyObject *args)
             PyEval_RestoreThread(thread);
     }
     PyBuffer_Release(&data);
-    PyObject *result = Py_BuildValue("LLLLLLLL(y#y#)(y#y#)y#", r.size, r.records_count, r.last_base_offset, r.next_offset,
-                                     r.max_timestamp, r.last_indexed, r.segment_max_timestamp, r.offset_of_max, r.offsets,
-                                     4 * r.offset_count, r.positions, 4 * r.offset_count, r.timestamps, 8 * r.time_count,
-                                     r.time_offsets, 4 * r.time_count, r.replayed, 4 * r.replayed_count);
+    PyObject *result = Py_BuildValue(
+        "LLLLLLLL(NN)(NN)N", r.size, r.records_count, r.last_base_offset, r.next_offset, r.max_timestamp, r.last_indexed,
+        r.segment_max_timestamp, r.offset_of_max, PyBytes_FromStringAndSize((char *)r.offsets, 4 * r.offset_count),
+        PyBytes_FromStringAndSize((char *)r.positions, 4 * r.offset_count),
+        PyBytes_FromStringAndSize((char *)r.timestamps, 8 * r.time_count),
+        PyBytes_FromStringAndSize((char *)r.time_offsets, 4 * r.time_count),
+        PyBytes_FromStringAndSize((char *)r.replayed, 4 * r.replayed_count));
     PyMem_Free(r.timestamps);
     return result;
 }
