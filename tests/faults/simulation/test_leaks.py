@@ -98,6 +98,7 @@ def test_churn_leaves_nothing_behind(monkeypatch):
     async def test():
         load = ChurnLoad(machine.host, PORT, cluster.clock.wall_ms)
         await load.prepare()
+        await churn(load)  # The internal topics lose their first tombstones only in the next run.
         before = await churn(load)
         gc.collect()
         gc.disable()

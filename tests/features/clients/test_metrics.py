@@ -24,6 +24,7 @@ from config.authorizer import ALLOW_EVERYONE, CLASS, STANDARD
 from protocol.messages.api_versions import ApiVersionsRequest, ApiVersionsResponse
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from protocol.messages.fetch import FetchRequest, FetchResponse
+from tests.support.certificates import Authority
 from tests.support.metrics_page import PageSample, samples_of, scrape
 from tests.support.needs import needs_linux
 from tests.support.node import BarnabasNode, running_node
@@ -42,6 +43,8 @@ def worked(tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[BarnabasN
     settings["barnabas.backup.url"] = tmp_path_factory.mktemp("backup").as_uri()
     settings["barnabas.tiered.url"] = tmp_path_factory.mktemp("tiered").as_uri()
     settings["rlmm.config.remote.log.metadata.topic.num.partitions"] = "1"
+    settings["listeners"] = "PLAINTEXT://127.0.0.1:0,SSL://127.0.0.1:0,CONTROLLER://127.0.0.1:0"
+    settings |= Authority().identity()
     cluster_file = tmp_path_factory.mktemp("apply") / "cluster.yaml"
     cluster_file.write_text("topics: {}\n")
     settings["barnabas.apply.file"] = str(cluster_file)

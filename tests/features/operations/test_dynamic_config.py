@@ -67,6 +67,7 @@ NOT_SHOWN = {
     "barnabas.tiered.failed.copy.delete.delay.ms": "is read in each round of deletions",
     "barnabas.scrub.interval.ms": "is for the scrubber: tests/faults/repair/test_holes.py",
     "barnabas.scrub.max.bytes.per.second": "is for the scrubber: tests/faults/repair/test_holes.py",
+    "barnabas.lag.stuck.ms": "is for groups: tests/features/doctor/test_time_lag.py",
     "barnabas.apply.history": "is set by a node with a cluster file: tests/features/apply/test_state.py",
     "barnabas.backup.generation": "is set by a restore: tests/unit/restore",
     "barnabas.tiered.accept.store": "is tested in tests/unit/broker/tiering/test_store_identity.py",
