@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from bench import fairness, headline, processes, run, transaction_syncs
+from bench.aged import __main__ as aged
 from bench.capacity import durable, produce, results
 from bench.capacity.__main__ import select_rows
 from bench.capacity.brokers import Broker
@@ -137,7 +138,9 @@ def test_a_busy_machine_is_waited_for(monkeypatch):
 
 def test_the_pages_show_the_stored_results():
     measured = [*headline.sections(Results()), processes.section(Results(processes.DATA))]
-    assert [section.name for section in measured] == ["streams", "clients", "streams", "start", "processes"]
+    tables = ["streams", "clients", "perf tools, one node", "perf tools, three nodes"]
+    assert [section.name for section in measured] == [*tables, "streams", "start", "perf tools", "processes"]
+    measured += aged.sections(Results(aged.DATA))
     measured.append(durable.section(results.load(data=durable.DATA)))
     measured.append(transaction_syncs.section(Results(transaction_syncs.DATA)))
     for section in *results.sections(results.load()), *measured:
