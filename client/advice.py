@@ -5,23 +5,39 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from typing import NamedTuple
 
 
-class _ConnectionOptions:
+class _ConnectionOptions(NamedTuple):
     """The connection options that the user gave to this process."""
 
     bootstrap: str | None = None
     command_config: str | None = None
+    profile: str | None = None
+    saved_as: str | None = None
+
+
+_given = [_ConnectionOptions()]
 
 
 @contextmanager
-def advising_for(bootstrap: str | None, command_config: str | None) -> Iterator[None]:
-    """Makes `command` include these connection options within the block."""
-    _ConnectionOptions.bootstrap, _ConnectionOptions.command_config = bootstrap, command_config
+def advising_for(
+    bootstrap: str | None, command_config: str | None, profile: str | None = None, saved_as: str | None = None
+) -> Iterator[None]:
+    """Makes `command` include these connection options within the block.
+
+    `saved_as` describes `command_config` if that is a profile or the administrator's file, which need no option.
+    """
+    _given.append(_ConnectionOptions(bootstrap, command_config, profile, saved_as))
     try:
         yield
     finally:
-        _ConnectionOptions.bootstrap = _ConnectionOptions.command_config = None
+        _given.pop()
+
+
+def saved_connection() -> str | None:
+    """Returns the description of the profile or administrator's file in use, for a prompt."""
+    return _given[-1].saved_as
 
 
 def command(*words: str, names: Sequence[str] = (), bootstrap: str | None = None) -> str:
@@ -29,11 +45,14 @@ def command(*words: str, names: Sequence[str] = (), bootstrap: str | None = None
 
     `bootstrap` replaces the address that the user gave.
     """
+    given = _given[-1]
+    # A saved connection applies by itself only to its own addresses.
+    needs_file = given.command_config and (given.saved_as is None or bootstrap is not None)
     options = [
         word
         for option, value in (
-            ("-b", bootstrap or _ConnectionOptions.bootstrap),
-            ("--command-config", _ConnectionOptions.command_config),
+            ("-b", bootstrap or given.bootstrap),
+            ("--command-config", given.command_config) if needs_file else ("--profile", given.profile),
         )
         if value
         for word in (option, value)

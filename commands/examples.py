@@ -32,6 +32,13 @@ migrate zookeeper zk1:2181/kafka --config broker-1.properties broker-2.propertie
 migrate zookeeper zk1:2181/kafka --undo --config new/node-1.properties --metadata copies/host2 copies/host3
 migrate zookeeper --finalize --bootstrap-server host1:9092
 bridge zookeeper zk1:2181/barnabas -b host1:9092
+profile create local -b localhost
+profile create shop --command-config shop/java.properties --no-use
+profile list
+profile show local
+profile set --profile local request.timeout.ms=5000
+profile use none
+profile delete local
 topic list
 topic describe orders
 topic alter orders -c retention.ms=86400000

@@ -26,6 +26,11 @@ for variable in ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AZURE_STORAGE_ENDPO
     os.environ.pop(variable, None)
 os.environ.update(dict.fromkeys(("AWS_ENDPOINT", "GOOGLE_BASE_URL", "AZURE_ENDPOINT"), "http://127.0.0.1:1"))
 
+# No test may reach the developer's own cluster through a variable, a profile or /etc/barnabas/admin.properties.
+for variable in ("BARNABAS_BOOTSTRAP_SERVER", "BARNABAS_COMMAND_CONFIG", "BARNABAS_SCHEMA_REGISTRY", "BARNABAS_DIR"):
+    os.environ.pop(variable, None)
+os.environ["BARNABAS_PROFILE"] = "none"
+
 
 @pytest.fixture(scope="session")
 def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[BarnabasNode]:

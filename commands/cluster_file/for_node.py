@@ -30,9 +30,8 @@ from commands.cluster_file.document import BYTES_MAX, STANDARD_INPUT
 from commands.cluster_file.history import History
 from commands.cluster_file.plan import Applier, UnsettledError
 from commands.cluster_file.topics import MAY_DELETE, BrokerUnavailableError, retention_part
-from commands.clusters.arguments import COMMAND_CONFIG
 from commands.connecting.connection import read_properties
-from commands.schemas.locator import VARIABLE
+from commands.connecting.target import COMMAND_CONFIG, SCHEMA_REGISTRY
 from common.channel import receive_from_node, send_to_node
 from config.apply_messages import HISTORY_KEY, Action, ApplyReport, ApplyRequest, FileContent, PeerRequest
 from protocol.errors import ErrorCode
@@ -172,11 +171,11 @@ def _is_pipe(file: str) -> bool:
 def _registry(request: ApplyRequest) -> Registry:
     file = os.environ.get(COMMAND_CONFIG, "").strip() if request.reads_environment else ""
     properties = read_properties(file) if file else {}
-    named = os.environ.get(VARIABLE, "").strip() if request.reads_environment else ""
+    named = os.environ.get(SCHEMA_REGISTRY, "").strip() if request.reads_environment else ""
     if url := named or properties.get(REGISTRY_URL) or request.registry_url:
         return Registry(url, access_of(properties))
     raise ClientError(
-        f"The file has schemas, but this node has no registry: set gateway.registry.port or ${VARIABLE}. "
+        f"The file has schemas, but this node has no registry: set gateway.registry.port or ${SCHEMA_REGISTRY}. "
         "If the port is set, `barnabas doctor` and the log say why it is not served"
     )
 

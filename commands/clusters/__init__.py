@@ -31,5 +31,6 @@ COMMANDS: Final = {
     "rest": "serve a REST proxy",
     "top": "watch rates, lag and problems",
     "bundle": "collect diagnostics for a support request, without secrets",
+    "profile": "save the addresses and credentials of clusters under names",
 }
 """The names of the commands, with their lines in `barnabas --help`."""

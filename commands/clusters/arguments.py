@@ -3,21 +3,20 @@
 from __future__ import annotations
 
 import argparse
-import os
 from collections.abc import Callable, Sequence
 from typing import Final, NoReturn, TypeAlias
 
 from client.client import Client
 from client.settings import Settings
-from commands.connecting.connection import node_file, open_client, read_properties
+from commands.connecting.connection import open_client
+from commands.connecting.profiles import NO_PROFILE
+from commands.connecting.target import BOOTSTRAP as BOOTSTRAP
+from commands.connecting.target import COMMAND_CONFIG, DEFAULT_BOOTSTRAP, PROFILE, Target, resolve_target
 from commands.terminal.rows import OutputFormat, OutputMode, Template, output_mode, warn
 
 Actions: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"
 Run: TypeAlias = "Callable[[argparse.Namespace], int]"
 
-BOOTSTRAP: Final = "BARNABAS_BOOTSTRAP_SERVER"
-COMMAND_CONFIG: Final = "BARNABAS_COMMAND_CONFIG"
-DEFAULT_BOOTSTRAP: Final = "localhost:9092"
 CONTACT_TIMEOUT_S: Final = 10.0
 """Long enough for a node that is just starting, and short enough for a mistyped address."""
 
@@ -96,6 +95,11 @@ def add_common(parser: argparse.ArgumentParser, *, is_again: bool = False) -> No
     `is_again` means that the parent parser has them too, so they may come before or after the action.
     """
     add_cluster(parser, is_again=is_again)
+    add_output_mode(parser, is_again=is_again)
+
+
+def add_output_mode(parser: argparse.ArgumentParser, *, is_again: bool = False) -> None:
+    """Adds --json and --table."""
     shape = parser.add_mutually_exclusive_group()
     for each, text in (
         (OutputMode.JSON, "print one object per line, as in a pipe"),
@@ -111,25 +115,29 @@ def add_common(parser: argparse.ArgumentParser, *, is_again: bool = False) -> No
         )
 
 
-def add_cluster(parser: argparse.ArgumentParser, *, is_again: bool = False) -> None:
-    """Adds --bootstrap-server and --command-config."""
-
-    def default(value: str | None) -> str | None:
-        return argparse.SUPPRESS if is_again else value
-
+def add_cluster(parser: argparse.ArgumentParser, *, is_again: bool = False, has_profiles: bool = True) -> None:
+    """Adds --bootstrap-server, --command-config and --profile."""
+    default = argparse.SUPPRESS if is_again else None
+    saved = "the profile, this host's cluster, " if has_profiles else ""
     parser.add_argument(
         "-b",
         "--bootstrap-server",
         metavar="HOST:PORT,...",
-        default=default(None),
-        help=f"addresses of brokers; default: ${BOOTSTRAP}, bootstrap.servers in FILE, or {DEFAULT_BOOTSTRAP}",
+        default=default,
+        help=f"addresses of brokers; default: ${BOOTSTRAP}, bootstrap.servers in FILE, {saved}or {DEFAULT_BOOTSTRAP}",
     )
     parser.add_argument(
         "--command-config",
         metavar="FILE",
-        default=default(os.environ.get(COMMAND_CONFIG, "").strip() or None),
+        default=default,
         help=f"properties of a Kafka client, for TLS and SASL (${COMMAND_CONFIG})",
     )
+    if has_profiles:
+        parser.add_argument(
+            "--profile", metavar="PROFILE", default=default, help=f"a cluster saved by `barnabas profile` (${PROFILE})"
+        )
+    else:
+        parser.set_defaults(profile=NO_PROFILE)
 
 
 def add_template(parser: argparse.ArgumentParser) -> None:
@@ -148,14 +156,22 @@ def add_yes(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("-y", "--yes", action="store_true", help="do not ask for confirmation")
 
 
+def target_of(options: argparse.Namespace) -> Target:
+    """Returns where the command connects, and sets `options.command_config` to the file that applies.
+
+    It decides only once, so that `profile use` in another terminal cannot redirect a running command.
+    """
+    if "resolved_target" not in options:
+        names = ("bootstrap_server", "command_config", "schema_registry", "profile")
+        options.resolved_target = resolve_target(*(getattr(options, name, None) for name in names))
+        options.command_config = options.resolved_target.config
+    target: Target = options.resolved_target
+    return target
+
+
 def bootstrap_of(options: argparse.Namespace) -> str:
     """Returns the bootstrap servers."""
-    servers: str | None = options.bootstrap_server or os.environ.get(BOOTSTRAP)
-    if not servers and options.command_config is not None:
-        servers = read_properties(options.command_config).get("bootstrap.servers")
-        if not servers and (node := node_file(options.command_config)) is not None:
-            servers = node.brokers()
-    return servers or DEFAULT_BOOTSTRAP
+    return target_of(options).bootstrap()
 
 
 def client_of(
@@ -164,7 +180,7 @@ def client_of(
 ) -> Client:
     """Returns a client, for use in a `with` statement. `settings` are defaults that the user can override."""
     pairs: list[str] = getattr(options, "client_properties", [])
-    return open_client(bootstrap_of(options), options.command_config, settings, pairs=pairs)
+    return open_client(bootstrap_of(options), target_of(options).config, settings, pairs=pairs)
 
 
 def output_format(options: argparse.Namespace) -> OutputFormat:

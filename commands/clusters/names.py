@@ -12,7 +12,7 @@ from client.addresses import parse_addresses
 from client.client import Client
 from client.errors import ClientError
 from client.settings import Settings, settings_of
-from commands.clusters.arguments import bootstrap_of
+from commands.clusters.arguments import bootstrap_of, target_of
 from commands.connecting.connection import client_properties
 
 _TIMEOUT_S: Final = 1.0
@@ -47,10 +47,9 @@ def _fetch_names(kind: str, options: argparse.Namespace) -> Collection[str]:
 
 
 def _client(options: argparse.Namespace) -> Client:
-    """Returns a client that never retries. Kafka's tools lack some of our options."""
-    config = getattr(options, "command_config", None)
-    known = argparse.Namespace(bootstrap_server=getattr(options, "bootstrap_server", None), command_config=config)
-    servers = bootstrap_of(known)
+    """Returns a client that never retries."""
+    config = target_of(options).config
+    servers = bootstrap_of(options)
     settings = Settings() if config is None else settings_of(client_properties(config, servers=servers))
     return Client(parse_addresses(servers), settings, warn=_give_up)
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
@@ -11,19 +10,17 @@ from typing import TYPE_CHECKING, Final
 from client.addresses import Address, parse_addresses
 from client.errors import ClientError
 from client.settings import REGISTRY_URL, Settings
-from commands.clusters.arguments import bootstrap_of, client_of
-from commands.connecting.connection import client_properties
+from commands.clusters.arguments import bootstrap_of, client_of, target_of
+from commands.connecting.target import DEFAULT_PORT, SCHEMA_REGISTRY
 from config.services import DRY_RUN_HEADER, REGISTRY
 
 if TYPE_CHECKING:
     from client.schemas.registry import Registry
 
-VARIABLE: Final = "BARNABAS_SCHEMA_REGISTRY"
-NODE_PORT: Final = 9092
 CHECK_S: Final = 3.0
 LOCAL_HOSTS: Final = ("localhost", "127.0.0.1", "::1")
 NAME_IT: Final = (
-    f"name the registry by --schema-registry URL, ${VARIABLE}, or {REGISTRY_URL} in the file of --command-config"
+    f"name the registry by --schema-registry URL, ${SCHEMA_REGISTRY}, or {REGISTRY_URL} in the file of --command-config"
 )
 LOG_IN: Final = (
     "put basic.auth.user.info=USER:PASSWORD into the file of --command-config, "
@@ -36,7 +33,7 @@ def add_registry(parser: argparse._ActionsContainer, *, is_again: bool = False) 
         "--schema-registry",
         metavar="URL",
         default=argparse.SUPPRESS if is_again else None,
-        help=f"the address of the registry; default: ${VARIABLE}, {REGISTRY_URL} in FILE, "
+        help=f"the address of the registry; default: ${SCHEMA_REGISTRY}, {REGISTRY_URL} in FILE, "
         "or port 8081 beside localhost:9092",
     )
 
@@ -47,19 +44,14 @@ def usual_url(bootstrap: str) -> str | None:
     A node on another port is another cluster, where the same ids mean other schemas.
     """
     for host, port in parse_addresses(bootstrap):
-        if host.lower() in LOCAL_HOSTS and port == NODE_PORT:
+        if host.lower() in LOCAL_HOSTS and port == DEFAULT_PORT:
             return f"http://{Address(host, REGISTRY.port)}"
     return None
 
 
-def _properties(options: argparse.Namespace) -> dict[str, str]:
-    return client_properties(*filter(None, [options.command_config]), servers=bootstrap_of(options))
-
-
 def named_url(options: argparse.Namespace) -> str | None:
     """Returns the registry address that the user has given, if any."""
-    named = (options.schema_registry, os.environ.get(VARIABLE), _properties(options).get(REGISTRY_URL))
-    return next((each for each in named if each and each.strip()), None)
+    return target_of(options).registry_url()
 
 
 def registry_of(options: argparse.Namespace, timeout_s: float = 30.0, *, is_dry_run: bool = False) -> Registry:
@@ -68,11 +60,11 @@ def registry_of(options: argparse.Namespace, timeout_s: float = 30.0, *, is_dry_
     from client.schemas.registry import Registry
 
     bootstrap = bootstrap_of(options)
-    properties, told = _properties(options), named_url(options)
+    told = named_url(options)
     url = told or usual_url(bootstrap)
     if url is None:
         raise ClientError(f"No Schema Registry is known for {bootstrap}: {NAME_IT}")
-    access = access_of(properties)
+    access = access_of(target_of(options).registry_properties(url))
     if is_dry_run:
         access = access._replace(headers={**access.headers, DRY_RUN_HEADER: "true"})
     registry = Registry(url, access, timeout_s)

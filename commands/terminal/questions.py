@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 
+from client.advice import saved_connection
 from client.errors import ClientError
 from common.escaping import escape
 from common.listing import some_of
@@ -18,6 +19,8 @@ def confirm(question: str, is_agreed: bool) -> None:
     """Asks on the terminal, unless `--yes` was given. Raises NotConfirmedError on a refusal or without a terminal."""
     if is_agreed:
         return
+    if (saved := saved_connection()) is not None:
+        question = f"[{saved}] {question}"
     if not (sys.stdin.isatty() and sys.stderr.isatty()):
         raise NotConfirmedError(f"{escape(question)} Without a terminal, confirm with --yes. Nothing was done.")
     print(f"{escape(question)} [y/N] ", end="", file=sys.stderr, flush=True)

@@ -29,13 +29,15 @@ ELSEWHERE = (
         "cluster unregister",
         "top\n",
         "console\n",
+        "profile",
         "registry",
         "rest",
     ),
     *("group delete", "group import", "group replay", "group seek", "schema delete", "topic delete", "user"),
     *("explain transaction", "txn abort", "txn describe"),
 )
-"""These need an authorizer, a backup, other nodes, an interactive user, or a transaction."""
+"""These need an authorizer, a backup, other nodes, an interactive user, or a transaction; or they
+change the profiles of the user."""
 
 
 def test_examples_work_one_after_the_other(tmp_path: Path) -> None:
@@ -47,6 +49,7 @@ def test_examples_work_one_after_the_other(tmp_path: Path) -> None:
     with running_node(tmp_path / "node", {"gateway.registry.port": str(port)}) as node:
         environ = {"BARNABAS_BOOTSTRAP_SERVER": node.bootstrap, "PYTHONPATH": str(ROOT), "PATH": "/usr/bin:/bin"}
         environ["BARNABAS_SCHEMA_REGISTRY"] = f"http://127.0.0.1:{port}"
+        environ["BARNABAS_PROFILE"] = "none"
         for line in lines:
             done = subprocess.run(
                 ["sh", "-c", f"{sys.executable} -m barnabas {line}"],

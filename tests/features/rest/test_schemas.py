@@ -14,7 +14,7 @@ from client.schemas.registry import Definition, Registry
 from client.schemas.wire import framed
 from commands.clusters.main import build_parser, main
 from commands.clusters.names import names_of
-from commands.schemas.locator import VARIABLE
+from commands.connecting.target import SCHEMA_REGISTRY
 from tests.features.rest.languages import AVRO, FIELDS, JSON, LANGUAGES, ORDER, PROTOBUF, Language
 from tests.features.rest.proxy import Proxy, b64, proxy_here
 from tests.support.kafka_commands import Done, command
@@ -30,7 +30,7 @@ OTHER_AVRO = AVRO.replace(json.dumps(FIELDS), json.dumps([*FIELDS, {"name": "cit
 
 
 def run(proxy: Proxy, line: str, stdin: str = "") -> Done:
-    return command(f"{line} -b {proxy.bootstrap}", {VARIABLE: proxy.registry_url}, stdin.encode())
+    return command(f"{line} -b {proxy.bootstrap}", {SCHEMA_REGISTRY: proxy.registry_url}, stdin.encode())
 
 
 def rows(done: Done) -> list[Any]:

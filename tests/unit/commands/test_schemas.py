@@ -12,8 +12,9 @@ from client.errors import ClientError
 from client.schemas.registry import Definition, Verdict
 from commands.clusters.main import build_parser
 from commands.clusters.schema import LEVELS
+from commands.connecting.target import SCHEMA_REGISTRY
 from commands.schemas.files import read_schema
-from commands.schemas.locator import VARIABLE, registry_of, usual_url
+from commands.schemas.locator import registry_of, usual_url
 from commands.schemas.subjects import reasons_of
 from schemas.levels import Level
 
@@ -82,7 +83,7 @@ def test_the_option_wins_over_the_variable_and_that_over_the_file(
 
     (tmp_path / "c").write_text("schema.registry.url = http://127.0.0.1:1/\n")
     assert url() == "http://127.0.0.1:1"
-    monkeypatch.setenv(VARIABLE, "127.0.0.1:2")
+    monkeypatch.setenv(SCHEMA_REGISTRY, "127.0.0.1:2")
     assert (url(), url("--schema-registry", "https://127.0.0.1:3")) == ("http://127.0.0.1:2", "https://127.0.0.1:3")
 
 

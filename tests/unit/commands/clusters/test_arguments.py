@@ -7,13 +7,12 @@ import pytest
 
 from commands.clusters import arguments
 from commands.clusters.arguments import (
-    BOOTSTRAP,
-    DEFAULT_BOOTSTRAP,
     add_action,
     add_actions,
     add_common,
     bootstrap_of,
 )
+from commands.connecting.target import BOOTSTRAP, DEFAULT_BOOTSTRAP
 
 
 def test_the_nearest_place_that_names_the_cluster_wins(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,0 +1,181 @@
+"""Decides which cluster and registry a command connects to, and with which credentials.
+
+The order is: options, variables, the profile, the administrator's file of `barnabas init`, and localhost:9092.
+
+A profile and the administrator's file are *saved connections*. They apply without being named on the command line, so
+their credentials go only to the addresses that they contain themselves.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from client.addresses import parse_addresses
+from client.errors import ClientError
+from client.settings import REGISTRY_URL
+from commands.connecting.connection import client_properties, node_file, read_properties
+from commands.connecting.profiles import NO_PROFILE, current_profile, find_profile
+from commands.terminal.rows import warn
+
+BOOTSTRAP: Final = "BARNABAS_BOOTSTRAP_SERVER"
+COMMAND_CONFIG: Final = "BARNABAS_COMMAND_CONFIG"
+SCHEMA_REGISTRY: Final = "BARNABAS_SCHEMA_REGISTRY"
+PROFILE: Final = "BARNABAS_PROFILE"
+DIRECTORY: Final = "BARNABAS_DIR"
+
+SYSTEM_DIRECTORY: Final = Path("/etc/barnabas")
+ADMIN_FILE: Final = "admin.properties"
+GENERATED_HEADER: Final = "# Written by barnabas"
+"""The start of a generated file. An administrator's own file of the same name has never applied by itself."""
+
+SERVERS: Final = "bootstrap.servers"
+DEFAULT_PORT: Final = 9092
+DEFAULT_BOOTSTRAP: Final = f"localhost:{DEFAULT_PORT}"
+_HOST_ALONE: Final = re.compile(r"(?!\d+$)(\w+://)?([\w.-]+|\[[\w.:%-]+\])", re.ASCII)
+
+
+class Target(NamedTuple):
+    servers: str | None = None
+    """The addresses from an option or a variable."""
+    config: str | None = None
+    """The path of the client's properties."""
+    registry: str | None = None
+    """The registry's address from an option or a variable."""
+    saved_as: str | None = None
+    """If `config` is a saved connection, its description for messages, such as `profile staging`."""
+    hint: str | None = None
+    """Why a saved connection does not apply. It is shown if the cluster cannot be reached."""
+
+    def bootstrap(self) -> str:
+        servers = self.servers
+        if not servers and self.config is not None:
+            servers = read_properties(self.config).get(SERVERS)
+            if not servers and (node := node_file(self.config)) is not None:
+                servers = node.brokers()
+        return with_default_port(servers or DEFAULT_BOOTSTRAP)
+
+    def properties(self) -> dict[str, str]:
+        return client_properties(*filter(None, [self.config]), servers=self.bootstrap())
+
+    def registry_url(self) -> str | None:
+        return self.registry or self.properties().get(REGISTRY_URL, "").strip() or None
+
+    def registry_properties(self, url: str) -> dict[str, str]:
+        """Returns the properties for a client of the registry at `url`."""
+        properties = self.properties()
+        if self.saved_as is None or _urls(url) <= _urls(properties.get(REGISTRY_URL, "")):
+            return properties
+        trust = {key: value for key, value in properties.items() if key.startswith("ssl.truststore.")}
+        return client_properties() | trust
+
+    def explain(self, *, is_unreachable: bool) -> str | None:
+        """Returns a sentence to follow an error, if the command line does not show which settings applied."""
+        if self.saved_as is not None:
+            return f"The command used {self.saved_as}."
+        return self.hint if is_unreachable else None
+
+
+def resolve_target(
+    servers: str | None = None, config: str | None = None, registry: str | None = None, profile: str | None = None
+) -> Target:
+    """Returns the target for the values of -b, --command-config, --schema-registry and --profile.
+
+    Raises ClientError.
+    """
+    registry = (registry or "").strip() or None
+    if profile not in (None, NO_PROFILE):
+        return _named_profile(profile or "", Target(servers, config, registry))
+    given = Target(
+        servers or _variable(BOOTSTRAP),
+        _variable(COMMAND_CONFIG) if config is None else config,
+        registry or _variable(SCHEMA_REGISTRY),
+    )
+    if given.config is not None or profile == NO_PROFILE:
+        return given
+    if given.servers is None:
+        return _saved_connection()._replace(registry=given.registry)
+    try:
+        saved = _saved_connection()
+        if saved.config is None:
+            return given
+        if _has_servers(saved, given.servers):
+            return saved._replace(servers=given.servers, registry=given.registry)
+    except ClientError:
+        return given  # A command with its own address does not depend on a saved connection.
+    return given._replace(hint=f"The settings of {saved.saved_as} were not used: they are for {saved.bootstrap()}.")
+
+
+def with_default_port(servers: str) -> str:
+    """Adds Kafka's port to each address that has none."""
+    entries = (entry.strip() for entry in servers.split(","))
+    return ",".join(f"{entry}:{DEFAULT_PORT}" if _HOST_ALONE.fullmatch(entry) else entry for entry in entries)
+
+
+def selected_profile() -> str | None:
+    """Returns the name of the profile that applies without --profile."""
+    name = _variable(PROFILE) or current_profile()
+    return None if name == NO_PROFILE else name
+
+
+def _named_profile(name: str, given: Target) -> Target:
+    """--profile is an option, so it overrides all variables."""
+    if given.config is not None:
+        raise ClientError("Give either --profile or --command-config: a profile is such a file")
+    saved = _profile(name)
+    if given.servers and not _has_servers(saved, given.servers):
+        raise ClientError(
+            f"Profile {name} is for {saved.bootstrap()}, not for {given.servers}. "
+            f"To use its settings there, give --command-config {saved.config} instead of --profile"
+        )
+    return saved._replace(servers=given.servers, registry=given.registry)
+
+
+def _saved_connection() -> Target:
+    directory = _variable(DIRECTORY)
+    if (name := selected_profile()) is not None:
+        if directory and not _variable(PROFILE):
+            warn(f"profile {name} overrides ${DIRECTORY}; `barnabas profile use {NO_PROFILE}` ends that")
+        return _profile(name)
+    if directory:
+        path = Path(os.path.expanduser(directory), ADMIN_FILE)
+        try:
+            return _saved(path, str(path))
+        except ClientError as error:
+            raise ClientError(f"${DIRECTORY} is set, but {error}") from None
+    return Target() if _variable(PROFILE) == NO_PROFILE else _system_file()
+
+
+def _system_file() -> Target:
+    path = SYSTEM_DIRECTORY / ADMIN_FILE
+    try:
+        is_generated = path.read_text(encoding="utf-8-sig", errors="replace").startswith(GENERATED_HEADER)
+    except PermissionError:
+        return Target(hint=f"You may not read {path}. For this host's cluster, use sudo or join the group `barnabas`.")
+    except OSError:
+        return Target()
+    return _saved(path, str(path)) if is_generated else Target()
+
+
+def _profile(name: str) -> Target:
+    return _saved(find_profile(name), f"profile {name}")
+
+
+def _saved(path: Path, description: str) -> Target:
+    if not read_properties(str(path)).get(SERVERS, "").strip():
+        raise ClientError(f"{path} has no {SERVERS}")
+    return Target(config=str(path), saved_as=description)
+
+
+def _has_servers(saved: Target, servers: str) -> bool:
+    return {*parse_addresses(with_default_port(servers).lower())} <= {*parse_addresses(saved.bootstrap().lower())}
+
+
+def _urls(text: str) -> set[str]:
+    return {url.strip().rstrip("/") for url in text.split(",")}
+
+
+def _variable(name: str) -> str | None:
+    return os.environ.get(name, "").strip() or None
