@@ -31,7 +31,7 @@ class ServiceMachine(ServerProcess):
         variables = {"PATH": f"{self.directory}/usr/local/bin:{os.environ['PATH']}", "TMPDIR": self.directory / "tmp"}
         output = ""
         for written in self.relocate(recipe).splitlines():
-            line = re.sub(r"^ *(sudo )?|( &&)?( +#.*)?$", "", written)
+            line = re.sub(r"^ *(sudo (-u barnabas )?)?|( &&)?( +#.*)?$", "", written)
             if line.startswith("useradd"):
                 self._users.add(line.split()[-1])
             elif line.startswith("systemctl"):

@@ -10,11 +10,13 @@ import shlex
 import subprocess
 import sys
 from contextlib import ExitStack
+from textwrap import dedent
 
 import pytest
 
 from tests.features.cluster.documented_site import INTERNAL_TOPICS, NODE_FILES, Site, run
 from tests.support.librdkafka import admin, cluster_of
+from tests.support.manual import blocks
 from tests.support.node import ROOT
 from tests.support.waiting import wait_until
 
@@ -51,15 +53,14 @@ def test_from_one_node_to_three(site):
     first.stop()
     first.log_file.unlink()
 
-    text = NODE_FILES["operate-2"].replace("min.insync.replicas=2\n", "")
+    text = dedent(*blocks("operate", "From one node to three", "properties"))
     first = site.start(text)
     for node_id in (2, 3):
         site.start(text, node_id, "--no-initial-controllers")
     assert [finding.split()[0] for finding in site.findings()] == list(INTERNAL_TOPICS)
 
-    section = (ROOT / "docs/operate.md").read_text().partition("## From one node to three")[2].partition("\n## ")[0]
-    for command in re.findall(r"^ +barnabas (.*)", section, re.M):
-        run(*shlex.split(site.localize(command)), *(["--yes"] if "reassign" in command else []))
+    for command in "".join(blocks("operate", "Giving all topics three replicas", "sh")).splitlines():
+        run(*shlex.split(site.localize(command))[1:])
     assert site.findings() == []
     topics = cluster_of(admin(site.bootstrap)).topics
     for name in INTERNAL_TOPICS:

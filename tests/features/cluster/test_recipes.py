@@ -11,10 +11,12 @@ import signal
 import subprocess
 import sys
 from contextlib import ExitStack
+from textwrap import dedent
 
 import pytest
 
 from tests.features.cluster.documented_site import NODE_FILES, Site
+from tests.support.manual import blocks
 from tests.support.node import ROOT
 from tests.support.waiting import wait_until
 
@@ -26,7 +28,8 @@ SECTIONS = {
 }
 RECIPES = {
     # The node that is down in the second run, and whether the recipe must then refuse.
-    "From one node to three": (3, True),
+    "Running commands on a cluster": (2, False),
+    "Giving all topics three replicas": (3, True),
     "Adding a broker": (2, True),
     "Removing a node": (2, True),
     "Replacing a node": (2, False),
@@ -36,9 +39,10 @@ RECIPES = {
     "Restarting a node": (3, True),
     "Upgrading": (3, True),
 }
-STARTS = ("One node", "Several nodes", "Several cores", "systemd")
-"""These start nodes, as the fixture below, the last test and tests/packaging/test_installations.py do."""
-ASKS = ("add-controller", "reassign", "rebalance", "decommission", "unregister", "delete", "trim")
+STARTS = ("One node", "Several nodes", "From one node to three", "Several cores", "systemd")
+"""These start nodes, as the fixture below, the last test, test_documented_files.py and
+tests/packaging/test_installations.py do."""
+ASKS = ("add-controller", "rebalance", "decommission", "unregister", "delete", "trim", "upgrade")
 COMBINED = (
     NODE_FILES["operate-2"]
     + "broker.session.timeout.ms=4000\n"
@@ -47,7 +51,7 @@ COMBINED = (
         for topic in ("offsets.topic", "transaction.state.log", "share.coordinator.state.topic")
     )
 )
-BROKER = re.sub(r",CONTROLLER://\S+|,controller|controller.quorum.auto.*\n", "", COMBINED)
+BROKER = dedent(*blocks("operate", "Adding a broker", "properties")) + COMBINED.removeprefix(NODE_FILES["operate-2"])
 
 
 def commands_of(section):
@@ -62,6 +66,7 @@ class Operator:
         self.nodes = {1: site.start(COMBINED, formatting="--standalone")}
         self.nodes |= {each: site.start(COMBINED, each, "--no-initial-controllers") for each in (2, 3)}
         self.directory = site.directory / "node1"
+        self.variables = {"BARNABAS_BOOTSTRAP_SERVER": site.bootstrap}
 
     def until_healthy(self, voters):
         wait_until(lambda: self.site.run("cluster", "info").count('"role": "voter"') == voters - 1, "the voters")
@@ -75,6 +80,9 @@ class Operator:
                 assert code in (0, 1) and "Traceback" not in output, output
                 if code:
                     return output
+            elif words[0] == "export":
+                name, _, value = words[1].partition("=")
+                self.variables = {name: self.site.localize(value)}
             elif "systemctl" in words:
                 node_id = int(words[1][len("host")]) if words[0] == "ssh" else 1
                 self.nodes[node_id].stop()
@@ -88,7 +96,7 @@ class Operator:
     def run(self, words):
         words = [self.site.localize(word).replace("10m", "5s") for word in words]
         words += ["--yes"] * (words[1] in ASKS and "--dry-run" not in words)
-        environment = {**os.environ, "BARNABAS_BOOTSTRAP_SERVER": self.site.bootstrap, "PYTHONPATH": str(ROOT)}
+        environment = {**os.environ, **self.variables, "PYTHONPATH": str(ROOT)}
         with subprocess.Popen(
             [sys.executable, "-m", "barnabas", *words],
             cwd=self.directory,
@@ -108,7 +116,7 @@ class Operator:
 
 
 def test_every_recipe_is_run():
-    assert {title for title, blocks in SECTIONS.items() if blocks} == {*RECIPES, *STARTS}
+    assert {title for title, scripts in SECTIONS.items() if scripts} == {*RECIPES, *STARTS}
 
 
 @pytest.mark.long

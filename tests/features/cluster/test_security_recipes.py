@@ -59,12 +59,13 @@ class Reader:
         wait_until(lambda: "Kafka Server started" in self.nodes[node_id].log_since_start(), f"node {node_id} runs")
 
     def start_three(self, values):
-        _, first, others, _ = blocks("operate", "Several nodes", "sh")[0].replace("CLUSTER_ID", CLUSTER_ID).splitlines()
+        recipe = blocks("operate", "Several nodes", "sh")
+        _, first, others, check = (each.splitlines()[0].replace("CLUSTER_ID", CLUSTER_ID) for each in recipe)
         for node_id in NODES:
             self.write_node(node_id, values)
             self.type((first if node_id == 1 else others).replace("server.", f"server{node_id}."))
             self.start(node_id)
-        self.administer(blocks("operate", "Several nodes", "sh")[1].partition(" -b ")[0])
+        self.administer(check.partition(" -b ")[0])
 
     def check_loss_of_each_node(self):
         for node_id in NODES:
