@@ -59,6 +59,11 @@ class RequestManager:
     def set_bootstrap_servers(self, servers: Sequence[Node]) -> None:
         self._bootstrap_servers = list(servers)
 
+    def add_bootstrap_server(self, server: Node) -> None:
+        """Adds a server, in place of an earlier one with its id, unless its address is known."""
+        if all((each.host, each.port) != (server.host, server.port) for each in self._bootstrap_servers):
+            self._bootstrap_servers = [*(each for each in self._bootstrap_servers if each.id != server.id), server]
+
     def on_sent(self, node: Node, now_ms: float) -> int:
         """Registers a request, and returns its correlation id."""
         self._last_correlation_id += 1

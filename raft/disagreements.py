@@ -83,7 +83,10 @@ def on_misdirected(quorum: Quorum, sender_id: int, meant: ReplicaKey) -> None:
     config = quorum.config
     if meant.id != config.node_id:
         cause = f"mistakes this node for controller {meant.id}, but it is node {config.node_id}"
-        remedy = ": an address in controller.quorum.voters, or in --initial-controllers of `format`, is wrong"
+        remedy = (
+            ": an address in controller.quorum.voters, or in --initial-controllers of `format`, is wrong"
+            f"; or this node has taken over the address of controller {meant.id}, which has not started since"
+        )
     else:
         cause = (
             f"knows this node by directory.id {_text(meant.directory_id)}, but it has {_text(config.directory_id)}, by "

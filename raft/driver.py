@@ -90,6 +90,7 @@ from raft.snapshots import (
     read_control_records,
 )
 from raft.syncing import Executor, LogSyncer
+from raft.voter_discovery import VoterDiscovery, is_undelivered_vote
 from raft.voters import Address, Node, ReplicaKey, VoterSet
 
 logger = logging.getLogger(__name__)
@@ -159,6 +160,7 @@ class RaftDriver:
         self._peer_errors = peer_errors
         self._conditions = conditions
         self._addresses = AddressBook()
+        self._discovery = VoterDiscovery(config, lambda: self._started.membership)
         self._quorum: Quorum | None = None
         self._effects: deque[Effect] = deque()
         self._is_performing = False
@@ -315,7 +317,10 @@ class RaftDriver:
         if leadership.leader_id < 0 or leadership.address is None:
             return None
         leader = Node(leadership.leader_id, *leadership.address)
-        return self._addresses.resolve(leader) if listener_name == self.config.listener_name else leader
+        return self._resolve(leader) if listener_name == self.config.listener_name else leader
+
+    def _resolve(self, node: Node) -> Node:
+        return self._addresses.resolve(self._discovery.resolve(node))
 
     @property
     def is_leader(self) -> bool:
@@ -484,6 +489,9 @@ class RaftDriver:
             raise ApiError(ErrorCode.BROKER_NOT_AVAILABLE, "this node is starting or stopping")
         self._last_request_id += 1
         response: asyncio.Future[Message] = asyncio.get_running_loop().create_future()
+        if (own_address := self._discovery.respond_to_probe(request)) is not None:
+            response.set_result(own_address)
+            return response
         self._responses[self._last_request_id] = response
         listener = listener_name or self.config.listener_name
         self._step(RequestArrived(self._last_request_id, request, version, listener.upper()))
@@ -701,7 +709,7 @@ class RaftDriver:
         error = ErrorCode.NONE
         response: Message | None = None
         is_refused = False
-        target = self._addresses.resolve(effect.node)
+        target = self._resolve(effect.node)
         try:
             response = await self._transport.send(target, effect.message)
         except UnsupportedVersionError:
@@ -712,7 +720,17 @@ class RaftDriver:
             error = ErrorCode.NETWORK_EXCEPTION
             is_refused = isinstance(failure, ConnectionRefusedError)
             self._addresses.on_failure(target)
+            self._discovery.on_failure(target)
+        if is_undelivered_vote(effect.message, response):
+            for server in self._discovery.start_probes(self._clock.monotonic()):
+                self._spawn(self._probe(server))
         self._step(ResponseArrived(effect.correlation_id, effect.node, response, error, is_refused))
+
+    async def _probe(self, server: Address) -> None:
+        response = None
+        with suppress(UnsupportedVersionError, ApiError, OSError):  # The transport logs unreachable servers.
+            response = await self._transport.send(Node(-1, *server), self._discovery.build_probe())
+        self._discovery.finish_probe(server, response)
 
     def _send_records(self, effect: SendRecords) -> None:
         if effect.start_offset < self._committed_offset:

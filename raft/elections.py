@@ -189,6 +189,8 @@ def on_begin_quorum_epoch_request(quorum: Quorum, event: RequestArrived, request
         return
     partition = request.topics[0].partitions[0]
     error = _follow(quorum, partition.leader_id, partition.leader_epoch, rpc.endpoints_of(request.leader_endpoints))
+    if error == ErrorCode.NONE:
+        quorum.correct_leader_address(rpc.endpoints_of(request.leader_endpoints))
     meant = ReplicaKey.of(request.voter_id, partition.voter_directory_id)
     if error == ErrorCode.NONE and not checks.is_intended_here(quorum, meant):
         disagreements.on_misdirected(quorum, partition.leader_id, meant)

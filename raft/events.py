@@ -327,4 +327,16 @@ class QuorumInvariantError(Exception):
 
 
 class DuplicateNodeIdError(Exception):
-    """Another process with this node's id leads the quorum. The message is for the operator."""
+    """Another process with this node's id leads the quorum, or has replaced it. The message is for the operator."""
+
+
+class ReplacedNodeError(DuplicateNodeIdError):
+    """Another machine or disk has taken over this node's id."""
+
+    def __init__(self, node_id: int, replacement: str) -> None:
+        super().__init__(
+            f"node.id={node_id} is taken: this node has been replaced by {replacement}, and its data is outdated. "
+            "Leave it off, or empty its directories and give it another node.id. To go back to this data instead, "
+            f"stop the replacement, and run `barnabas cluster remove-controller {node_id}` if it is a voter and "
+            f"`barnabas cluster unregister {node_id}` if it is a broker"
+        )

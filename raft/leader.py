@@ -164,6 +164,15 @@ class Leader:
         self._directories[key.id] = (key.directory_id, latest)
         return (key.directory_id, latest) if key.directory_id == before and latest is not None else None
 
+    def has_running_duplicate(self, key: ReplicaKey, now: Now) -> bool:
+        """Whether this voter and another process with its node id are both fetching."""
+
+        def is_fetching(progress: ReplicaProgress) -> bool:
+            return now.ms - progress.last_fetch_ms < self.fetch_timeout_ms
+
+        duplicates = (each for each in self.observers.values() if each.key.id == key.id)
+        return is_fetching(self.voters[key.id]) and any(map(is_fetching, duplicates))
+
     def is_caught_up(self, key: ReplicaKey, now: Now) -> bool:
         """Whether an observer can become a voter: it has reached the log end once, and has fetched within the last
         hour."""

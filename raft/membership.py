@@ -25,7 +25,7 @@ from protocol.schema import Message
 from raft import checks, rpc
 from raft.candidate import Candidate
 from raft.connections import INFINITY
-from raft.events import KRaftVersionRequested, RequestArrived, ResponseArrived, VotersLost
+from raft.events import KRaftVersionRequested, ReplacedNodeError, RequestArrived, ResponseArrived, VotersLost
 from raft.follower import Follower
 from raft.leader import Leader, PendingAddVoter, PendingRemoveVoter, ReplicaProgress
 from raft.records import kraft_version_record, voters_record
@@ -261,6 +261,10 @@ def _start_remove_voter(
     remaining = voters.remove(key)
     if remaining is None:
         return remove_voter_response(ErrorCode.VOTER_NOT_FOUND, f"{key.id} is not a voter, or it is the only one")
+    if leader.has_running_duplicate(key, quorum.now):
+        # With auto-join, the two would take the vote from each other in turns. Kafka allows that.
+        reason = f"voter {key.id} and another process with its node.id are both running: stop one of them"
+        return remove_voter_response(ErrorCode.REQUEST_TIMED_OUT, reason)
     last_offset = quorum.append_control([voters_record(remaining)])
     expires_at_ms = quorum.now.ms + quorum.config.request_timeout_ms
     leader.pending_remove = PendingRemoveVoter(event.request_id, last_offset, expires_at_ms)
@@ -383,13 +387,14 @@ def maybe_update_voter(quorum: Quorum, follower: Follower) -> float | None:
 
 def maybe_join(quorum: Quorum, follower: Follower) -> float | None:
     """With `controller.quorum.auto.join.enable`, asks to become a voter. If a voter has this node's id and another
-    directory id, it first asks to remove that voter."""
+    directory id, it first asks to remove that voter, unless that voter has replaced this node."""
     config = quorum.config
     is_due = (
         config.auto_join
         and config.can_become_voter
         and quorum.membership.is_reconfiguration_supported
         and quorum.now.ms >= follower.update_voter_at_ms
+        and _find_replacement(quorum) is None
     )
     if not is_due:
         return None
@@ -402,6 +407,20 @@ def maybe_join(quorum: Quorum, follower: Follower) -> float | None:
         follower,
         lambda: rpc.add_voter_request(config.cluster_id, config.voter_node, config.request_timeout_ms),
     )
+
+
+def _find_replacement(quorum: Quorum) -> VoterNode | None:
+    """Returns the voter that got this node's id after this node's own vote was removed."""
+    voters = quorum.membership.voters
+    return voters.get(quorum.config.node_id) if quorum.config.replica_key in voters.removed else None
+
+
+def check_not_replaced(quorum: Quorum) -> None:
+    """Stops a former voter that has been replaced. Its log must be up to date, since a replacement can be undone."""
+    replacement = _find_replacement(quorum)
+    if replacement is not None:
+        node = quorum.membership.voters.node(replacement.key.id, quorum.config.listener_name)
+        raise ReplacedNodeError(quorum.config.node_id, str(node or replacement.key))
 
 
 def _send_to_leader(quorum: Quorum, follower: Follower, make: Callable[[], Message]) -> float | None:

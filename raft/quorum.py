@@ -491,6 +491,15 @@ class Quorum:
                 self.transition_to_follower(epoch, leader_id, endpoints)
         return True
 
+    def correct_leader_address(self, endpoints: Endpoints) -> None:
+        """Takes the address that the leader itself reports. The one from this node's log may be from before a move."""
+        state = self.state
+        listener = self.config.listener_name
+        known = state.leader_endpoints.address(listener)
+        is_new = known is not None and endpoints.address(listener) not in (None, known)
+        if is_new and isinstance(state, Follower) and self.membership.is_reconfiguration_supported:
+            state.leader_endpoints = endpoints
+
     def _is_consistent(self, leader_id: int | None, epoch: int) -> bool:
         if leader_id == self.config.node_id:
             return self.is_leader and epoch == self.epoch

@@ -19,6 +19,7 @@ import msgspec
 
 from protocol import schema
 from protocol.errors import DecodeError
+from protocol.extensions.tags import Tag, decode_tag, encode_tag
 from protocol.messages.control_records import (
     KRaftVersionRecord,
     LeaderChangeMessage,
@@ -95,6 +96,8 @@ def kraft_version_record(version: int) -> ControlRecord:
 
 def voters_record(voters: VoterSet) -> ControlRecord:
     message = VotersRecord(voters=[_voter(node) for node in voters])
+    if voters.removed:
+        encode_tag(message, Tag.REMOVED_VOTERS, voters.removed)
     return ControlRecord(ControlRecordType.KRAFT_VOTERS, message)
 
 
@@ -113,7 +116,7 @@ def _voter(node: VoterNode) -> VotersRecord.Voter:
 
 
 def voters_from_record(record: VotersRecord) -> VoterSet:
-    return VoterSet(
+    nodes = (
         VoterNode(
             ReplicaKey.of(voter.voter_id, voter.voter_directory_id),
             Endpoints({endpoint.name: Address(endpoint.host, endpoint.port) for endpoint in voter.endpoints}),
@@ -122,6 +125,7 @@ def voters_from_record(record: VotersRecord) -> VoterSet:
         )
         for voter in record.voters
     )
+    return VoterSet(nodes, decode_tag(record, Tag.REMOVED_VOTERS, list[ReplicaKey]) or ())
 
 
 def control_batch(records: Sequence[ControlRecord], base_offset: int, epoch: int, timestamp: int) -> bytes:

@@ -271,6 +271,9 @@ def on_fetch_response(quorum: Quorum, event: ResponseArrived, response: FetchRes
     endpoints = rpc.endpoints_of_leader(quorum.config.listener_name, current.leader_id, response.node_endpoints)
     error = error_code(partition.error_code)
     if leader_id == quorum.config.node_id and current.leader_epoch >= quorum.epoch:
+        address = endpoints.address(quorum.config.listener_name)
+        if address is not None and address != quorum.config.endpoints.address(quorum.config.listener_name):
+            quorum.connections.add_bootstrap_server(Node(-1, *address))  # Only that leader's response is proof.
         return _on_duplicate_id(quorum, event.node, current.leader_epoch, error)
     if error == ErrorCode.UNKNOWN_LEADER_EPOCH and quorum.duplicate_id_epoch > quorum.epoch:
         return False  # this node itself may be among those that it asks, for example
@@ -280,6 +283,7 @@ def on_fetch_response(quorum: Quorum, event: ResponseArrived, response: FetchRes
     follower = quorum.state
     if error != ErrorCode.NONE or not isinstance(follower, Follower):
         return disagreements.on_refusal(quorum, event.node, partition.error_code)
+    quorum.correct_leader_address(endpoints)
     return _on_fetched(quorum, follower, partition)
 
 
@@ -292,7 +296,8 @@ def _on_duplicate_id(quorum: Quorum, node: Node, epoch: int, error: ErrorCode) -
     if error in (ErrorCode.NONE, ErrorCode.UNKNOWN_SERVER_ERROR):
         raise DuplicateNodeIdError(
             f"node.id={config.node_id} is taken: the controller at {node.host}:{node.port}, which leads the quorum, "
-            "has the same id. Set another node.id for this node; every broker and controller needs a unique one"
+            "has the same id. Set another node.id for this node; every broker and controller needs a unique one. If "
+            "that controller has replaced this machine, leave this one switched off"
         )
     quorum.duplicate_id_epoch = max(quorum.duplicate_id_epoch, epoch)
     if quorum.log_throttle.is_due(("duplicate id", epoch), quorum.now.ms):
@@ -323,6 +328,8 @@ def _on_fetched(quorum: Quorum, follower: Follower, partition: FetchResponse.Par
         is_taken = _append(quorum, partition, is_fresh=is_fresh)
         follower.is_caught_up = partition.high_watermark <= quorum.outline.end_offset
         _follow_high_watermark(quorum, follower, partition.high_watermark)
+        if partition.high_watermark == quorum.outline.end_offset:
+            membership.check_not_replaced(quorum)
         _on_successful_fetch(quorum, follower)
         return is_taken
     _on_successful_fetch(quorum, follower)

@@ -18,6 +18,7 @@ T = TypeVar("T")
 
 # The offset of voters that came from the bootstrap snapshot 0-0: before the first record.
 BOOTSTRAP_OFFSET = -1
+REMOVED_VOTERS_MAX = 100
 
 
 class ReplicaKey(NamedTuple):
@@ -102,11 +103,12 @@ class VoterNode(NamedTuple):
 
 
 class VoterSet:
-    """The voters by id; immutable, in id order."""
+    """The voters by id; immutable, in id order. `removed` has the keys of former voters, and is not compared."""
 
-    __slots__ = ("_nodes",)
+    __slots__ = ("_nodes", "removed")
 
-    def __init__(self, nodes: Iterable[VoterNode] = ()) -> None:
+    def __init__(self, nodes: Iterable[VoterNode] = (), removed: Iterable[ReplicaKey] = ()) -> None:
+        self.removed = tuple(removed)[-REMOVED_VOTERS_MAX:]
         self._nodes = {node.key.id: node for node in sorted(nodes, key=lambda node: node.key.id)}
 
     @property
@@ -150,19 +152,21 @@ class VoterSet:
         return self.is_voter(node.key) and self._nodes[node.key.id] != node
 
     def add(self, node: VoterNode) -> VoterSet | None:
-        return None if node.key.id in self._nodes else VoterSet([*self, node])
+        if node.key.id in self._nodes:
+            return None
+        return VoterSet([*self, node], (key for key in self.removed if key != node.key))
 
     def remove(self, key: ReplicaKey) -> VoterSet | None:
         """Returns the set without the voter of exactly this key; None if there is none, or if it is the last."""
         node = self._nodes.get(key.id)
         if node is None or node.key != key or len(self._nodes) == 1:
             return None
-        return VoterSet(other for other in self if other.key.id != key.id)
+        return VoterSet((other for other in self if other.key.id != key.id), (*self.removed, key))
 
     def update(self, node: VoterNode, *, ignore_directory: bool = False) -> VoterSet | None:
         if not (node.key.id in self._nodes if ignore_directory else self.is_voter(node.key)):
             return None
-        return VoterSet([*(other for other in self if other.key.id != node.key.id), node])
+        return VoterSet([*(other for other in self if other.key.id != node.key.id), node], self.removed)
 
     def support(self, kraft_version: int) -> bool:
         return all(node.supports(kraft_version) for node in self)

@@ -38,6 +38,7 @@ from protocol.ids import Uuid
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 from protocol.messages.broker_registration import BrokerRegistrationRequest, BrokerRegistrationResponse
 from protocol.messages.controller_registration import ControllerRegistrationRequest
+from raft.events import ReplacedNodeError
 
 logger = logging.getLogger(__name__)
 
@@ -235,6 +236,11 @@ class BrokerLifecycle:
                 self._peer_errors.resolve(self, "is accepted by the controller")
                 self.is_unsupported = False
             except ApiError as error:
+                # The response has no field for the reason, so this node looks it up in the metadata.
+                stored = self._stored_registration() if error.code == ErrorCode.INVALID_REGISTRATION else None
+                if stored is not None and stored.has_replaced(self._identity.directories):
+                    self._fail(_replaced_error(stored))
+                    return
                 self._peer_errors.report(
                     self,
                     f"broker {self._identity.broker_id}",
@@ -278,7 +284,7 @@ class BrokerLifecycle:
             logger.warning("No controller can move the leaders of this broker; the broker stops nevertheless.")
             self._may_stop.set_result(None)
 
-    def _fail(self, error: RegistrationError) -> None:
+    def _fail(self, error: RegistrationError | ReplacedNodeError) -> None:
         for future in (self._caught_up, self._unfenced):
             if not future.done():
                 future.set_exception(error)
@@ -382,6 +388,26 @@ class BrokerLifecycle:
             case _:
                 pass
         return self._heartbeat_interval_s
+
+
+class ReplacementCheck:
+    """A publisher that stops a running broker once another machine has registered with its id, as can happen during a
+    long network partition. It runs before the others, which would take the replacement's roles for this node's."""
+
+    def __init__(self, identity: BrokerIdentity) -> None:
+        self._identity = identity
+
+    def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
+        stored = image.cluster.brokers.get(self._identity.broker_id)
+        if stored is None or stored.incarnation_id == self._identity.incarnation_id:
+            return
+        if stored.directories and set(stored.directories).isdisjoint(self._identity.directories):
+            raise _replaced_error(stored)
+
+
+def _replaced_error(replacement: BrokerRegistration) -> ReplacedNodeError:
+    addresses = ", ".join(f"{each.host}:{each.port}" for each in replacement.listeners.values())
+    return ReplacedNodeError(replacement.id, f"a broker with other log directories at {addresses}")
 
 
 def _has_broker_shutting_down(delta: ClusterDelta) -> bool:

@@ -104,11 +104,13 @@ class BrokerSessions:
             and self._heartbeats.has_valid_session(existing.id, existing.epoch, self._clock.monotonic())
             and not self._is_replaced(existing, request)
         )
+        voter = self._quorum.voters.get(request.broker_id)
         context = brokers.RegistrationContext(
             request_version=version,
             next_offset=self._quorum.log_end_offset,
             kraft_version=self._quorum.kraft_version,
             has_valid_session=has_valid_session,
+            voter_directory=None if voter is None else voter.key.directory_id,
         )
         return (yield from brokers.register_broker(self._controller.view, request, context))
 

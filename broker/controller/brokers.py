@@ -25,6 +25,7 @@ from broker.controller.leadership import (
     lies_in,
     records_without,
 )
+from broker.controller.replaced_brokers import check_not_replaced, list_replaced_directories
 from broker.controller.view import ControllerResult, ControllerView
 from broker.metadata.image import MetadataImage
 from broker.metadata.image_records import VersionedRecord
@@ -37,7 +38,7 @@ from broker.metadata.registrations import (
 )
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.log_recovery import IntactLogs
-from protocol.extensions.tags import Tag, decode_tag
+from protocol.extensions.tags import Tag, decode_tag, encode_tag
 from protocol.features import DISABLED, METADATA_VERSION, VersionRange
 from protocol.ids import Uuid
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
@@ -61,12 +62,14 @@ FIRST_VERSION_WITH_PREVIOUS_EPOCH: Final = 3
 
 class RegistrationContext(NamedTuple):
     """`next_offset` is that of the next record to be written, and becomes the epoch of a new incarnation.
-    `has_valid_session` says that the broker of this id has sent a heartbeat within its session timeout."""
+    `has_valid_session` says that the broker of this id has sent a heartbeat within its session timeout.
+    `voter_directory` is the directory id of the voter with this id, if there is one."""
 
     request_version: int
     next_offset: int
     kraft_version: int
     has_valid_session: bool
+    voter_directory: Uuid | None = None
 
 
 def register_broker(
@@ -74,6 +77,8 @@ def register_broker(
 ) -> Steps[ControllerResult[BrokerRegistrationResponse]]:
     image = view.image
     existing = image.cluster.brokers.get(request.broker_id)
+    if existing is not None:
+        yield from check_not_replaced(image, existing, request, context.voter_directory)
     _check_registration(view, request, existing, context.has_valid_session)
     _check_features(image, request, context.kraft_version)
     is_new_incarnation = existing is None or existing.incarnation_id != request.incarnation_id
@@ -102,6 +107,8 @@ def register_broker(
     )
     if image.features.metadata_version.is_directory_assignment_supported:
         record.log_dirs = list(request.log_dirs)
+        if existing is not None and (replaced := list_replaced_directories(existing, record.log_dirs)):
+            encode_tag(record, Tag.REPLACED_DIRECTORIES, replaced)
     if existing is not None and not is_new_incarnation:
         record.broker_epoch = existing.epoch
         record.fenced = existing.fenced

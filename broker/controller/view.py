@@ -23,6 +23,7 @@ from broker.metadata.registrations import UNASSIGNED_DIRECTORY
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import Uuid
 from raft.records import DataBatch
+from raft.voters import VoterSet
 
 if TYPE_CHECKING:
     from broker.security.tokens import TokenSettings
@@ -209,6 +210,9 @@ class MetadataQuorum(Protocol):
 
     @property
     def kraft_version(self) -> int: ...
+
+    @property
+    def voters(self) -> VoterSet: ...
 
     def schedule_append(self, epoch: int, batch: DataBatch) -> int:
         """Schedules the batch for writing and returns the offset of its last record. Raises NotLeader."""

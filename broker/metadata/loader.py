@@ -31,6 +31,7 @@ from broker.metadata.unsupported import UnsupportedMetadataError
 from protocol.ids import OffsetAndEpoch
 from protocol.metadata.log import AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord
 from protocol.schema import Message
+from raft.events import ReplacedNodeError
 
 logger = logging.getLogger(__name__)
 
@@ -219,7 +220,7 @@ class MetadataLoader:
 
     def _fail(self, error: Exception) -> None:
         self._is_closed = True
-        if not isinstance(error, UnsupportedMetadataError):  # That error has its own message.
+        if not isinstance(error, UnsupportedMetadataError | ReplacedNodeError):  # These have their own message.
             logger.critical("The metadata log cannot be applied past offset %d.", self._position.offset, exc_info=error)
         self._on_fault(error)
 

@@ -15,6 +15,7 @@ from typing import Final
 import msgspec
 
 from protocol.extensions.log_recovery import LOG_RECOVERY_FEATURE
+from protocol.extensions.tags import Tag, decode_tag, encode_tag
 from protocol.features import MetadataVersion, VersionRange
 from protocol.ids import Uuid
 from protocol.metadata.brokers import RegisterBrokerRecord, RegisterControllerRecord
@@ -56,6 +57,8 @@ class BrokerRegistration(msgspec.Struct, frozen=True, kw_only=True):
     is_migrating_zk_broker: bool
     directories: tuple[Uuid, ...]
     cordoned_directories: tuple[Uuid, ...] | None
+    replaced_directories: tuple[Uuid, ...] = ()
+    """The directories of earlier machines with this id (broker/controller/replaced_brokers.py)."""
 
     @classmethod
     def from_record(cls, record: RegisterBrokerRecord) -> BrokerRegistration:
@@ -74,6 +77,7 @@ class BrokerRegistration(msgspec.Struct, frozen=True, kw_only=True):
             is_migrating_zk_broker=record.is_migrating_zk_broker,
             directories=tuple(sorted(record.log_dirs)),
             cordoned_directories=None if cordoned is None else tuple(cordoned),
+            replaced_directories=decode_tag(record, Tag.REPLACED_DIRECTORIES, tuple[Uuid, ...]) or (),
         )
 
     def to_record(self, metadata_version: MetadataVersion) -> tuple[Message, int]:
@@ -100,7 +104,14 @@ class BrokerRegistration(msgspec.Struct, frozen=True, kw_only=True):
             log_dirs=list(self.directories),
             cordoned_log_dirs=None if self.cordoned_directories is None else list(self.cordoned_directories),
         )
+        if self.replaced_directories:
+            encode_tag(record, Tag.REPLACED_DIRECTORIES, self.replaced_directories)
         return record, metadata_version.register_broker_record_version
+
+    def has_replaced(self, directories: Collection[Uuid]) -> bool:
+        """Whether these are the directories of an earlier machine with this broker's id."""
+        given = set(directories)
+        return given.isdisjoint(self.directories) and not given.isdisjoint(self.replaced_directories)
 
     def endpoint(self, listener_name: str) -> Endpoint | None:
         """Returns the endpoint on that listener, or on another if there is none of this name: a controller that is no

@@ -30,7 +30,7 @@ from broker.api.api import ListenerKind
 from broker.api.dispatch import Dispatcher
 from broker.api.handlers.context import ControllerServices
 from broker.cluster.cluster_file_state import ClusterFileState
-from broker.cluster.registration import BrokerIdentity, BrokerState, RegistrationError
+from broker.cluster.registration import BrokerIdentity, BrokerState, RegistrationError, ReplacementCheck
 from broker.environment.environment import Environment, thread_cpu_s
 from broker.environment.errors import StartupError
 from broker.environment.loop_monitor import LoopMonitor
@@ -436,6 +436,7 @@ class Node:
             [each.id for each in self.directories.directories.values() if each.id is not None],
             self._logs.previous_broker_epoch,
         )
+        self._replacement_check = ReplacementCheck(identity)
         self.broker = BrokerRole(
             config,
             self._environment,
@@ -459,6 +460,8 @@ class Node:
     def _install_publishers(self) -> None:
         config, quorum = self._config, self.quorum
         authorizer = quorum.authorizer
+        if config.is_broker:
+            quorum.loader.install(self._replacement_check)
         quorum.loader.install(
             UnsupportedMetadataPublisher(
                 config.insecure_ignore,

@@ -31,6 +31,7 @@ from protocol.metadata.topics import PartitionRecord, TopicRecord
 from protocol.schema import Message
 from raft.driver import NotLeaderError
 from raft.records import DataBatch
+from raft.voters import NO_VOTERS
 
 # The features of Apache Kafka 4.3, so that tests of rules do not depend on Barnabas serving all of them.
 ALL_FEATURES = {
@@ -196,6 +197,7 @@ class FakeQuorum:
     def __init__(self, *, commits_at_once: bool = True) -> None:
         self.commits_at_once = commits_at_once
         self.kraft_version = 1
+        self.voters = NO_VOTERS
         self.epoch = 0
         self.is_leader = False
         self.log: list[Batch] = []

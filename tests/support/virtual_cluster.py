@@ -7,6 +7,7 @@ import random
 from collections.abc import Awaitable, Callable, Mapping
 from unittest.mock import patch
 
+from protocol.ids import uuid_to_string
 from tests.faults.simulation.loop import Life, LifeClock, VirtualLoop
 from tests.faults.simulation.machine import Machine
 from tests.faults.simulation.network import Network
@@ -16,6 +17,18 @@ from tests.support.node_in_memory import Client
 PORT = 9092
 DATA = "/data"
 CLUSTER_ID = "MkU3OEVBNTcwNTJENDM2Qg"
+DYNAMIC = {
+    "controller.quorum.voters": "",
+    "controller.quorum.bootstrap.servers": "10.0.0.1:9093,10.0.0.2:9093,10.0.0.3:9093",
+    "controller.quorum.auto.join.enable": "true",
+}
+
+
+def format_new_disk(machine, directory_id=None):
+    """With a directory id, the machine is the only voter."""
+    machine.erase_disk()
+    voters = directory_id and f"{machine.id}@{machine.host}:9093:{uuid_to_string(directory_id)}"
+    machine.format(CLUSTER_ID, {}, voters, is_left_out=not voters)
 
 
 class VirtualCluster:

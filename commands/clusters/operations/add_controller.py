@@ -42,8 +42,13 @@ def run(options: argparse.Namespace) -> int:
         sys.stdout.flush()
         lost = "" if old is None else ", and remove that of its lost directory"
         confirm(f"Give controller {new.id} a vote{lost}?", options.yes)
-        client.retry(lambda: _add_voter(client, new))
+        give_vote(client, new)
     return OK
+
+
+def give_vote(client: Client, new: Controller) -> None:
+    """Makes the controller a voter once it has caught up, in place of a voter with its id."""
+    client.retry(lambda: _add_voter(client, new))
 
 
 def _local_controller(options: argparse.Namespace) -> Controller | None:

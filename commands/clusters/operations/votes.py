@@ -59,8 +59,9 @@ class VoterStatus(NamedTuple):
 
     @property
     def back(self) -> list[VoterKey]:
-        """The controllers whose current directory is not their voter directory."""
-        return sorted(each for each in self.observers if each.id in self.voters)
+        """The controllers whose current directory is not their voter directory. The quorum lists a stopped
+        observer for five minutes, so a replaced machine may be among the observers while its replacement votes."""
+        return sorted(each for each in self.observers if each.id in self.silent)
 
     def controller(self, seat: VoterKey) -> Controller:
         """Returns a controller, with the endpoints of the voter that has its id."""

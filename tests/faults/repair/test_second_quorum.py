@@ -6,25 +6,11 @@ from unittest.mock import patch
 import pytest
 
 from broker.cluster.channel import ClusterControllerChannel
-from protocol.ids import uuid_to_string
 from protocol.messages.broker_registration import BrokerRegistrationRequest, BrokerRegistrationResponse
 from tests.support import requests_in_memory as requests
-from tests.support.virtual_cluster import CLUSTER_ID, VirtualCluster
+from tests.support.virtual_cluster import DYNAMIC, VirtualCluster, format_new_disk
 
 pytestmark = pytest.mark.extended
-
-DYNAMIC = {
-    "controller.quorum.voters": "",
-    "controller.quorum.bootstrap.servers": "10.0.0.1:9093,10.0.0.2:9093,10.0.0.3:9093",
-    "controller.quorum.auto.join.enable": "true",
-}
-
-
-def format_new_disk(machine, directory_id=None):
-    """With a directory id, the machine is the only voter."""
-    machine.erase_disk()
-    voters = directory_id and f"{machine.id}@{machine.host}:9093:{uuid_to_string(directory_id)}"
-    machine.format(CLUSTER_ID, {}, voters, is_left_out=not voters)
 
 
 @pytest.mark.parametrize("starts_alone", [0, 1, 10], ids=["the others run", "the same epoch", "a later epoch"])

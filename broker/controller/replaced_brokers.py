@@ -1,0 +1,49 @@
+"""Keeps a machine that has been replaced from taking its broker id back.
+
+A broker that registers with none of its previous log directories has replaced a machine or its disks. Its registration
+then lists those directories, until the broker is unregistered. Without that list, the old machine could register with
+its outdated logs whenever its replacement restarts, and lock the replacement out. Apache Kafka allows that.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from broker.controller.event_queue import Steps
+from broker.controller.leadership import concerned_partitions, has_no_leader
+from broker.metadata.image import MetadataImage
+from broker.metadata.partitions import PartitionRegistration
+from broker.metadata.registrations import LOST_DIRECTORY, BrokerRegistration
+from protocol.errors import ApiError, ErrorCode
+from protocol.ids import Uuid
+from protocol.messages.broker_registration import BrokerRegistrationRequest
+
+REPLACED_DIRECTORIES_MAX: Final = 100
+
+
+def check_not_replaced(
+    image: MetadataImage, existing: BrokerRegistration, request: BrokerRegistrationRequest, voter_directory: Uuid | None
+) -> Steps[None]:
+    """Raises ApiError if the request is from replaced directories that the cluster no longer needs. It needs them while
+    they have the node's vote. It also needs them if a partition waits for them and the address is unchanged, as after a
+    start without the right disk."""
+    if not existing.has_replaced(request.log_dirs) or voter_directory in request.log_dirs:
+        return
+
+    def waits_for_directory(partition: PartitionRegistration) -> bool:
+        return has_no_leader(partition) and partition.directory(existing.id) in (*request.log_dirs, LOST_DIRECTORY)
+
+    addresses = {(each.host, each.port) for each in existing.listeners.values()}
+    is_same_address = addresses == {(each.host, each.port) for each in request.listeners}
+    may_return = is_same_address and voter_directory not in existing.directories
+    if not may_return or not (yield from concerned_partitions(image, waits_for_directory, 1)):
+        raise ApiError(ErrorCode.INVALID_REGISTRATION, f"Broker {existing.id} has replaced these log directories.")
+
+
+def list_replaced_directories(existing: BrokerRegistration, directories: list[Uuid]) -> tuple[Uuid, ...]:
+    """Returns the replaced directories for the registration that follows `existing`."""
+    known = {*existing.directories, *existing.replaced_directories}
+    # A restore writes registrations without listeners. Their directories are up to date, and have yet to start.
+    if existing.listeners and known.isdisjoint(directories):
+        return (*existing.replaced_directories, *existing.directories)[-REPLACED_DIRECTORIES_MAX:]
+    return existing.replaced_directories

@@ -1,0 +1,116 @@
+"""Finds voters whose addresses have changed, through `controller.quorum.bootstrap.servers`.
+
+Voters call each other at the addresses in the log, and only a leader can update those. So a quorum whose majority has
+moved would never elect one. A voter that cannot deliver a Vote therefore sends a probe to each bootstrap server: a Vote
+without partitions, with its own key and address in a tagged field. The response has the same for the receiver. Both
+sides learn an address, so it is enough if one of two voters lists the other.
+
+This changes only where requests go. A Vote still names the cluster, node and directory that it is meant for, and every
+other receiver refuses it, so a wrong address cannot yield a second vote. Apache Kafka has no counterpart, and responds
+to a probe with INVALID_REQUEST.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from typing import Final
+
+from protocol.errors import DecodeError, ErrorCode
+from protocol.extensions.tags import Tag, decode_tag, encode_tag
+from protocol.messages.vote import VoteRequest, VoteResponse
+from protocol.schema import Message
+from raft import rpc
+from raft.events import QuorumConfig
+from raft.voters import Address, Membership, Node, ReplicaKey
+
+logger = logging.getLogger(__name__)
+
+PROBE_INTERVAL_S: Final = 1.0
+_PORTS: Final = range(1, 65536)
+
+
+def is_undelivered_vote(request: Message, response: Message | None) -> bool:
+    """Whether a Vote got no response, or one from another node than the intended voter."""
+    if not isinstance(request, VoteRequest):
+        return False
+    if not isinstance(response, VoteResponse) or not rpc.names_metadata_partition(response):
+        return True
+    return response.topics[0].partitions[0].error_code == ErrorCode.INVALID_VOTER_KEY
+
+
+class VoterDiscovery:
+    """The new addresses that this node has learned. The driver sends the probes."""
+
+    def __init__(self, config: QuorumConfig, membership: Callable[[], Membership]) -> None:
+        self._config = config
+        self._membership = membership
+        self._own_address = config.endpoints.address(config.listener_name)
+        self._moves: dict[ReplicaKey, tuple[Node, Node]] = {}
+        """Each voter at its stored address and at its new one. An entry has no effect once the log is updated."""
+        self._in_flight: set[Address] = set()
+        self._next_probe_s = float("-inf")
+
+    def resolve(self, node: Node) -> Node:
+        """Returns the node at its new address, if it has one."""
+        voter = self._membership().voters.get(node.id)
+        if voter is None or voter.key not in self._moves:
+            return node
+        stored, moved = self._moves[voter.key]
+        return moved if node == stored else node
+
+    def on_failure(self, tried: Node) -> None:
+        """Forgets a learned address that has failed, because the voter may have moved back."""
+        self._moves = {key: (stored, moved) for key, (stored, moved) in self._moves.items() if moved != tried}
+
+    def start_probes(self, now_s: float) -> list[Address]:
+        """Returns the servers to probe now. Static voters need no probes: their addresses are in the configuration."""
+        if now_s < self._next_probe_s or not self._membership().is_reconfiguration_supported:
+            return []
+        self._next_probe_s = now_s + PROBE_INTERVAL_S
+        servers = sorted(set(self._config.bootstrap_servers) - self._in_flight - {self._own_address})
+        self._in_flight.update(servers)
+        return servers
+
+    def build_probe(self) -> Message:
+        return self._add_own_address(VoteRequest(cluster_id=self._config.cluster_id))
+
+    def finish_probe(self, server: Address, response: Message | None) -> None:
+        self._in_flight.discard(server)
+        if response is not None:
+            self._learn_address(response)
+
+    def respond_to_probe(self, request: Message) -> Message | None:
+        """Returns None unless the request is a probe from this cluster."""
+        if not isinstance(request, VoteRequest) or request.topics or request.cluster_id != self._config.cluster_id:
+            return None
+        return self._add_own_address(VoteResponse()) if self._learn_address(request) else None
+
+    def _add_own_address(self, message: Message) -> Message:
+        encode_tag(
+            message, Tag.VOTER_ADDRESS, (self._config.replica_key, self._config.listener_name, self._own_address)
+        )
+        return message
+
+    def _learn_address(self, message: Message) -> bool:
+        """Returns whether the message names its sender."""
+        try:
+            sender = decode_tag(message, Tag.VOTER_ADDRESS, tuple[ReplicaKey, str, Address])
+        except DecodeError:
+            return False  # A malformed message must not stop Raft.
+        if sender is None:
+            return False
+        key, listener, address = sender
+        voters = self._membership().voters
+        stored = voters.node(key.id, listener)
+        if (
+            stored is not None
+            and key in voters.keys
+            and listener == self._config.listener_name
+            and address.port in _PORTS
+        ):
+            moved = Node(key.id, *address)
+            if moved != self.resolve(stored):
+                logger.info("%s is now at %s:%d", stored, *address)
+            self._moves[key] = stored, moved
+        return True
