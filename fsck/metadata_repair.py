@@ -119,7 +119,7 @@ class MetadataStep:
         notes: Sequence[str] = (),
         now_ms: int | None = None,
     ) -> None:
-        """`names` are the files to remove. Without a time, the log is not opened."""
+        """`names` are the files to remove. If `now_ms` is None, the log is not opened after the repair."""
         self.directory = directory
         self.path = f"{directory}/{DIRECTORY_NAME}"
         self.text = text
@@ -353,7 +353,8 @@ class _Planner:
         return any(name.topic == REMOTE_LOG_METADATA_TOPIC for each in self._reports.values() for name in each.logs)
 
     def _tiered_topics(self) -> set[str]:
-        """Return the topics with a log whose start offset and leader epochs both lie before its first segment."""
+        """Returns the topics that must have been tiered, although their settings are lost. Such a topic has a log whose
+        start offset and leader epochs both lie before its first local segment."""
         topics = set()
         has_tiering = self._has_tiering()
         for path, report in self._reports.items():

@@ -1,10 +1,16 @@
 """Loads a log: cleans up its directory, opens the segments, and runs log recovery after an unclean shutdown.
 
-In order: interrupted operations are finished or undone (leftovers.py); segments with offsets too far apart are split
-(leftovers.py); the rest are segments. After a clean shutdown only the tail of the last one is checked. Otherwise every
-segment from the one with the recovery point on is scanned (recovery.py): where the valid batches end, the log ends, and
-the rest is deleted. Finally, leader epochs and producer state are brought to the log's end. Damage to synced records
-becomes a hole (damage/load_damage.py), so the log keeps its start and its end.
+The steps are, in order:
+
+- Operations that a stop has interrupted, such as a compaction, are finished or undone. Segments whose offsets are too
+  far apart for an index are split (both in leftovers.py).
+- The log's end is found. After a clean shutdown, only the end of the last segment is read. After a crash, the segments
+  from the recovery point on are scanned (recovery.py), since only the offsets below it are known to be synced. The log
+  ends where its valid batches end, and the rest is deleted.
+- The leader epochs and the producer state are updated to that end.
+
+Damage to synced records never shortens the log. It becomes a hole, which other replicas can fill
+(damage/load_damage.py).
 
 It shares no state, so each log can load on any thread. Kafka's counterpart: LogLoader.
 """
@@ -64,8 +70,8 @@ class LoadedLog(NamedTuple):
 
 
 class LogLoader:
-    """Loads one log. `producer_state` and `leader_epochs` come as they were read from disk, and are right
-    afterwards."""
+    """Loads one log. The caller passes `producer_state` and `leader_epochs` as it read them from disk, and `load`
+    changes them in place to match the log."""
 
     def __init__(
         self,
@@ -159,6 +165,8 @@ class LogLoader:
         return f"{self._directory}/{name}"
 
     def _tidy(self) -> list[str]:
+        """Cleans up the folder, and returns the remaining file names. It looks for lost segments before the cleanup can
+        remove their traces."""
         names = self._files.list_dir(self._directory)
         if self._is_partition:
             clean_end = self._recovery_point if self._clean_shutdown else None
@@ -167,6 +175,8 @@ class LogLoader:
         return tidy(self._files, self._directory, names)
 
     def _load_segments(self, names: list[str]) -> list[Segment]:
+        """Returns the segments in order, with an empty placeholder for each lost one. Segments that recovery will not
+        scan get their holes and indexes here."""
         found: dict[int, set[str]] = {}
         for base_offset, suffix in segment_files(names):
             if suffix in SUFFIXES:
@@ -217,8 +227,8 @@ class LogLoader:
         return segment
 
     def _load_indexes(self, segment: Segment, suffixes: set[str], segments: list[Segment]) -> None:
-        """Rebuild the indexes that are missing. The others are read when they are needed, except for aborted
-        transactions, which are read now."""
+        """Rebuilds the segment's missing indexes, and reads its aborted transactions. The offset index and the time
+        index are read only when they are needed."""
         lacks_index = bool(segment.size) and not {INDEX, TIME_INDEX} <= suffixes
         # Most segments have no transaction index, so only other evidence shows that one is missing.
         lacks_aborted = lacks_index or segment.base_offset in self._manifest.with_aborts
@@ -240,6 +250,7 @@ class LogLoader:
             self._files.sync_dir(self._directory)
 
     def _rebuild_aborted(self, segment: Segment, segments: list[Segment]) -> None:
+        """Rebuilds the segment's transaction index, by replaying the log from the last producer snapshot before it."""
         state = self._rebuilt_state
         if state is None or state.map_end_offset != segment.base_offset:
             state = self._rebuilt_state = ProducerState(self._files, self._directory)
@@ -293,10 +304,11 @@ class LogLoader:
         return None
 
     def _confirm_end(self, segments: list[Segment], found: int | None) -> int | None:
-        """Returns the end of the log at the clean shutdown, with a hole for the records that are missing since.
+        """Returns the log's end after a clean shutdown, or None if the log needs recovery.
 
-        The checkpoint has no checksum, so it needs confirmation: the producer snapshot that the shutdown wrote at the
-        same offset, or the lack of any record."""
+        `found` is where its batches end now, and the checkpoint says where they ended at the shutdown. Records that
+        have gone missing in between become a hole. But the checkpoint has no checksum, so it is believed only if the
+        shutdown wrote a producer snapshot at the same offset, or if the last segment or all segments are gone."""
         expected = self._recovery_point
         is_confirmed = expected in self._producer_state.snapshots.offsets or not segments
         is_confirmed = is_confirmed or segments[-1].base_offset in self._damage.lost
@@ -410,6 +422,7 @@ class LogLoader:
         return sum(segment.base_offset <= self._recovery_point for segment in following)
 
     def _truncate(self, segments: list[Segment], number: int, scan: SegmentScan) -> None:
+        """Cuts the log off where the scan of segment `number` has stopped, and deletes all later segments."""
         segment = segments[number]
         lost_bytes = segment.size - scan.valid_bytes + sum(later.size for later in segments[number + 1 :])
         logger.warning(
@@ -429,7 +442,10 @@ class LogLoader:
         self._truncated_bytes += lost_bytes
 
     def _withdraw_run_state(self) -> None:
-        """Removes the proof that the crash lost nothing. After the cut, a later start could not see that it did."""
+        """Removes the file that claims that the crash lost nothing (broker/node/run_state.py).
+
+        This must precede the truncation. If the node were killed after it, the next start would find a log without
+        damage, and believe the file."""
         log_dir = self._directory.rpartition("/")[0]
         with suppress(FileNotFoundError):
             self._files.remove(f"{log_dir}/{RUN_STATE}")

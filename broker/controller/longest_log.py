@@ -1,7 +1,11 @@
 """Chooses the leader of a partition that has no eligible replica, from the log ends that its replicas report.
 
 Kafka assumes that replicas fail independently, and elects the last known leader once all have stopped uncleanly. After
-a power failure that may be the shortest log. Here the longest log leads:
+a power failure that may be the shortest log. Here each returning broker reports where its log ends, and the longest log
+leads.
+
+The question is how long to wait for brokers that have not returned. That depends on the *members*: the last in-sync
+replicas (ISR) and eligible leader replicas (ELR), which had all acknowledged records when they stopped.
 
 | the members of the last ISR and ELR                  | election             | records             |
 |------------------------------------------------------|----------------------|---------------------|
@@ -28,12 +32,16 @@ SHORT_WAIT_S: Final = 3.0
 
 
 class Completeness(Enum):
+    """The guarantee for the elected log. Unless it is COMPLETE, the election is stored as a loss."""
+
     COMPLETE = "it has every acknowledged record"
     LONGEST = "no replica has more, but all may have lost records"
     UNCLEAN = "an absent replica may have more"
 
 
 class ElectionState(NamedTuple):
+    """The controller's knowledge of one partition without a leader. Replicas are named by their broker ids."""
+
     replicas: tuple[int, ...]
     """In order of preference."""
     live: Collection[int]
@@ -51,7 +59,9 @@ class ElectionState(NamedTuple):
 def choose_leader(
     state: ElectionState, long_wait_s: float, *, allows_unclean: bool, is_forced: bool
 ) -> tuple[int, Completeness] | None:
-    """Returns None while the partition has to wait."""
+    """Returns the broker to elect and how complete its log is, or None while the partition has to wait.
+
+    `allows_unclean` permits a leader that may lack records of an absent replica. `is_forced` skips the waits."""
     reports = state.reports
     if not reports and len(state.replicas) == 1 and state.fallback is not None and state.fallback in state.live:
         # Either the broker was unfenced before its first report, or its log cannot be opened. Such a log has no proof,
@@ -94,8 +104,10 @@ def choose_leader(
 
 
 def _is_replaceable(broker_id: int, state: ElectionState) -> bool:
-    """Whether the log looks damaged, and that of another member is as good. No member ends within a real gap, because
-    only old records are compacted."""
+    """Whether to pass this replica over, because its end looks damaged and another member's log is as complete.
+
+    A flipped bit in the last offset can make a log seem the longest, with a gap before its last batch. Compaction
+    leaves gaps too, but only among old records, so no member's log would end within such a gap."""
     report = state.reports[broker_id]
     if report.suspect_end == UNKNOWN:
         return False
@@ -109,7 +121,7 @@ def _is_replaceable(broker_id: int, state: ElectionState) -> bool:
 
 
 def _extends(report: LogReport, last_epoch: int, end_offset: int) -> bool:
-    """Whether the reported log continues the one with this end."""
+    """Whether the reported log contains all of another log, which ends at `end_offset` in `last_epoch`."""
     if report.end_offset < end_offset:
         return False
     if last_epoch == UNKNOWN:
@@ -120,13 +132,17 @@ def _extends(report: LogReport, last_epoch: int, end_offset: int) -> bool:
 
 
 def _log_end(report: LogReport, reports: Collection[LogReport]) -> tuple[int, int]:
-    """A log that retention has emptied has no last record, but is not behind the logs that end before it."""
+    """Returns the leader epoch and the end offset by which logs are compared.
+
+    A log that retention has emptied has no last epoch. It takes the highest one of the logs that end no later, so that
+    it does not rank behind them."""
     if report.last_epoch != UNKNOWN:
         return report.last_epoch, report.end_offset
     return max(each.last_epoch for each in reports if each.end_offset <= report.end_offset), report.end_offset
 
 
 def add_loss(losses: tuple[Loss, ...], loss: Loss) -> tuple[Loss, ...]:
-    """A loss replaces the earlier ones that it includes."""
+    """Returns a partition's losses with a new one at the end. Earlier losses at the same or a higher offset are
+    dropped, because the new one covers them, and so are those at an unknown offset."""
     earlier = [each for each in losses if each.end_offset != UNKNOWN and not 0 <= loss.end_offset <= each.end_offset]
     return (*earlier, loss)[-LOSSES_MAX:]

@@ -1,7 +1,11 @@
-"""The partitions that may have lost acknowledged records, and the report of what this node has adjusted to them.
+"""Tracks the partitions that may have lost acknowledged records, and reports this node's adjustments to that.
 
-The controller stores each loss with its election, so every node knows the surviving end before the first new append.
-This publisher comes before those of the replicas and the coordinators' elections.
+A *loss* is a note in a partition's metadata: the controller has elected a leader that may lack records, and whose log
+ended at a given offset, the *surviving end*. New records reuse the offsets from there on, so coordinators must correct
+the committed offsets and the transactions that refer to the old ones.
+
+The controller stores a loss together with its election. This publisher gets each metadata change before the replicas
+and the coordinators do, so a node knows the surviving end before it appends anything after it.
 """
 
 from __future__ import annotations
@@ -40,6 +44,8 @@ class Adjustment(Enum):
 
 
 class Losses:
+    """The losses in the current metadata. `listeners` are called with the partitions that have a new one."""
+
     def __init__(self, node_id: int, clock: Clock) -> None:
         self._node_id = node_id
         self._clock = clock
@@ -53,11 +59,15 @@ class Losses:
         self._timer: asyncio.TimerHandle | None = None
 
     def of(self, topic: str, partition: int) -> tuple[Loss, ...]:
+        """Returns the losses of a partition, the oldest first."""
         partitions = self.by_topic.get(topic)
         return partitions.get(partition, ()) if partitions else ()
 
     def choose_commit_time(self, now_ms: int) -> int:
-        """An offset that is committed after a loss gets a later time, whatever the clock says."""
+        """Returns the timestamp to store with an offset that is committed now.
+
+        Offsets with a timestamp up to that of a loss are moved back. So the result is later than all known losses, even
+        if this node's clock is behind the controller's."""
         return max(now_ms, self.latest_ms + 1)
 
     def on_metadata(self, delta: MetadataDelta, image: MetadataImage, manifest: LoaderManifest) -> None:
@@ -82,6 +92,7 @@ class Losses:
             listener(changed)
 
     def report(self, adjustment: Adjustment, example: str | None) -> None:
+        """Counts an adjustment, for the log and for `doctor`. The first few examples of each kind are shown."""
         now_s = self._clock.monotonic()
         if now_s >= self._until_s:
             self._counts.clear()

@@ -1,8 +1,16 @@
-"""The file with which the next start proves that an unclean stop lost no acknowledged record.
+"""Keeps the file with which the next start proves that an unclean stop lost no acknowledged record.
 
-There are two proofs: the page cache has survived, or the topic was synced before each acknowledgement. A missing or
-unreadable file proves nothing. A proof is for one broker epoch, and the controller ignores it for any other. So a start
-that fails before its registration cannot hide an earlier power failure.
+From its logs alone, a broker cannot tell a harmless `kill -9` from a power failure that took their last records.
+Assuming a loss is safe, but aborts transactions and fences producers. So a running broker records two facts in each log
+directory, and either one is a *proof* that a log is complete:
+
+- An id of the page cache. If the next start finds the same id, there was no reboot or remount in between, so all
+  unsynced writes are still there.
+- The topics that are synced before each acknowledgement.
+
+A missing or unreadable file proves nothing. A proof names one broker epoch, that is, one registration with the
+controller, which ignores it for any other. So a start that fails before its registration cannot hide an earlier power
+failure.
 
 A start can be killed too, so it writes the file at each of these steps:
 
@@ -48,6 +56,8 @@ RETRY_S: Final = 1.0
 
 
 class SyncedTopics(msgspec.Struct, frozen=True):
+    """The set of topics that are synced before each acknowledgement, as a default and its exceptions."""
+
     by_default: bool = False
     exceptions: frozenset[str] = frozenset()
 
@@ -56,11 +66,15 @@ class SyncedTopics(msgspec.Struct, frozen=True):
 
 
 class PendingRegistration(msgspec.Struct, frozen=True):
+    """Identifies a process that is about to register, and so does not know its broker epoch yet."""
+
     incarnation: Uuid
     page_cache_id: str | None
 
 
 class RunState(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The content of the file."""
+
     broker_epoch: int
     page_cache_id: str | None
     synced: SyncedTopics
@@ -73,13 +87,16 @@ _NO_PROOF: Final = RunState(-1, None, SyncedTopics())
 
 
 def _resolve_registration(state: RunState, registration: BrokerRegistration | None) -> RunState:
-    """Returns the state that the file's writer was about to store, if the controller has registered that process."""
+    """Corrects the state of a process that was killed after the controller had registered it, but before it could store
+    its new epoch. Returns the state that it would have stored, or any other state unchanged."""
     if state.pending is None or registration is None or state.pending.incarnation != registration.incarnation_id:
         return state
     return RunState(registration.epoch, state.pending.page_cache_id, SyncedTopics())
 
 
 class RunStateFile:
+    """Checks the previous run's proof at a start, and then keeps that of the current run up to date."""
+
     def __init__(
         self,
         environment: Environment,
@@ -88,7 +105,8 @@ class RunStateFile:
         replicas: ReplicaManager,
         is_synced: Callable[[str], bool],
     ) -> None:
-        """`is_synced` takes the name of a topic, which need not exist."""
+        """`is_synced` says whether a topic is synced before each acknowledgement. For a name that does not exist, it
+        returns the default."""
         self._files = environment.files
         self._executor = environment.executor.lane("run-state")
         self._node_id = node_id
@@ -107,7 +125,10 @@ class RunStateFile:
     # ---- the previous run
 
     async def prepare_load(self, clean_epoch: int) -> None:
-        """Call this before the logs are loaded. `clean_epoch` is that of a clean stop, or else negative."""
+        """Reads the previous run's files. Call this before the logs are loaded.
+
+        `clean_epoch` is the broker epoch of a clean stop, or else negative. Loading removes the marker file of a clean
+        stop, so this first stores an equivalent proof, in case the start is killed."""
         if clean_epoch < 0:
             await self._executor.run(self._read_previous)
             return
@@ -126,8 +147,10 @@ class RunStateFile:
                 self._previous[directory.path] = msgspec.json.decode(data, type=RunState)
 
     async def find_intact_logs(self, image: MetadataImage, shortened: set[TopicPartition]) -> IntactLogs | None:
-        """Verifies the proof once the logs are recovered, and stores what remains of it for the next start.
-        The caller already knows that the `shortened` logs have lost records."""
+        """Returns the logs that provably lost nothing, or None without a proof. Call this once the logs are recovered.
+
+        The caller already knows that the `shortened` logs have lost records. The result is also stored, so that the
+        next start comes to the same one if this start is killed."""
         # The file is rewritten only after a topic's setting has changed, so the setting must agree with it.
         synced = set(filter(self._is_synced, image.topics.by_name))
         try:
@@ -168,7 +191,9 @@ class RunStateFile:
         return IntactLogs(states[0].broker_epoch, {key: frozenset(each) for key, each in intact.items()})
 
     def _pass_on(self, states: dict[LogDirectory, RunState], damaged: set[TopicPartition]) -> None:
-        """Keeps the page cache ids as they were found, so that one that failed the check fails the next one too."""
+        """Stores the previous run's proof again, with the `damaged` logs excluded from it.
+
+        The page cache ids stay as they were found. Storing the current ones would hide a reboot from the next start."""
 
         def after_recovery(directory: LogDirectory) -> RunState:
             pending = self._pending_registration(directory)
@@ -182,7 +207,7 @@ class RunStateFile:
         return PendingRegistration(self._incarnation, self._page_cache_id(directory))
 
     def _find_shortened_logs(self) -> set[TopicPartition]:
-        """Returns the logs that end before a checkpoint. That overrules either proof."""
+        """Returns the logs that show signs of a loss, such as ending before a checkpoint. No proof applies to them."""
         logs = self._directories.logs
         found = {name for name, log in logs.items() if log.missing is not None} | self._directories.corrupt.keys()
         found |= {name for name, log in logs.items() if log.is_end_unknown}
@@ -200,6 +225,7 @@ class RunStateFile:
     # ---- this run
 
     async def begin(self, broker_epoch: int) -> None:
+        """Starts the proof for this run, once the controller has assigned its broker epoch."""
         self._broker_epoch = broker_epoch
         await self._executor.run(self._write, broker_epoch, self._written, False)
 
@@ -236,6 +262,7 @@ class RunStateFile:
         return self._write_states(lambda each: RunState(broker_epoch, self._page_cache_id(each), synced), is_durable)
 
     def _write_states(self, state_of: Callable[[LogDirectory], RunState], is_durable: bool) -> bool:
+        """Writes the file in each online directory, synced if `is_durable`. Returns whether all were written."""
         if self._is_withdrawn:
             return False
         try:
@@ -263,7 +290,8 @@ class RunStateFile:
         return self._executor.run(self._remove)
 
     def _remove(self) -> None:
-        """A proof needs the files of all directories, so it ends even if the failed disk refuses the removal."""
+        """Removes the file wherever that is possible. A proof needs the files of all directories, so removing one is
+        enough if a failed disk refuses."""
         for directory in (*self._directories.online, *self._directories.offline):
             with suppress(OSError):
                 self._files.remove(directory.file(RUN_STATE))

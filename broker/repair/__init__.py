@@ -1,11 +1,13 @@
 """Finds damage in this broker's replicas, and repairs it from the other replicas.
 
-    scrubber ----------------+
-    readers, cleaner, backup +-> service -> segment_checks -> holes -> log_repair <- peers
-    loading a log -----------+
+The scrubber (scrubber.py), a reader, or the loading of a log suspects a segment. The repair service (service.py) then
+schedules an attempt (log_repair.py), which verifies the segment, marks its damaged offsets as *holes*, and fills them
+with batches from other brokers (peers.py). `storage/damage` defines the terms, and works on the files.
 
-The rule: damage on one replica never removes a committed batch from another, and the damaged one gets it back. Its
-first half does not depend on this package: a log keeps its start and its end, and refuses to read across a hole
-(`storage/damage/holes.py`). So the replica stays in the ISR, and no election is needed.
+Damage on one replica must never remove a committed batch from another. That would happen if a damaged leader shortened
+its log, because its followers would do the same. So a damaged log keeps its start and its end, and only refuses to read
+across a hole. The replica stays in the ISR, and no election is needed. That much holds without this package, whose job
+is to get the records back.
+
 Apache Kafka has no counterpart.
 """

@@ -1,4 +1,6 @@
-"""What the scrubber and the repairs remember across restarts. Losing it only repeats a pass."""
+"""Stores the scrubber's position and the recent repairs across restarts. If the file is lost, the scrubber starts over,
+and earlier repairs no longer count towards a failing disk.
+"""
 
 from __future__ import annotations
 
@@ -40,6 +42,7 @@ class History(msgspec.Struct):
         self.repairs = [*self.recent_repairs(repair.time_ms), repair][-REPAIRS_KEPT:]
 
     def is_failing(self, directory_id: Uuid | None, now_ms: int) -> bool:
+        """Whether this directory has needed so many repairs within a day that its disk should be replaced."""
         recent = self.recent_repairs(now_ms) if directory_id is not None else ()
         faults = Counter(each.segment for each in recent if each.directory_id == directory_id)
         return faults.total() >= FAULTS_PER_DISK_MAX or max(faults.values(), default=0) >= FAULTS_PER_SEGMENT_MAX

@@ -1,7 +1,12 @@
-"""Checks and repairs the segments of one replica. Disk access runs on the directory's scrub lane.
+"""Checks and repairs the segments of one replica.
 
-Compacted replicas differ, so a compacted log takes only batches of exactly the damaged size. Otherwise it merges its
-closed segments with those of an in-sync replica (storage/damage/segment_merge.py).
+In an ordinary log, all replicas have the same batches, so any of them can fill a hole. Replicas of a compacted log
+differ, because each compacts on its own. There, fetched batches fill a hole directly only if they have exactly the size
+of the damaged bytes. Otherwise the closed segments are merged with those of an in-sync replica
+(storage/damage/segment_merge.py).
+
+Disk access runs in a separate lane of the executor, while the log stays in use. Any step can therefore find that the
+log has changed, and raise LogChangedError.
 """
 
 from __future__ import annotations
@@ -51,6 +56,8 @@ class LogChangedError(Exception):
 
 
 class LogRepair:
+    """One attempt to check or repair a replica. After a LogChangedError, the caller needs a new instance."""
+
     def __init__(self, manager: ReplicaManager, replica: Replica, on_repair: OnRepair) -> None:
         self._manager = manager
         self._replica = replica
@@ -138,7 +145,8 @@ class LogRepair:
                 await self._fill(segment, await self._lane.run(widen_gaps, segment, report.doubts), peers)
 
     async def _close(self, segment: Segment) -> None:
-        """Ends and syncs the segment. Recovery would take damage in an unsynced one for the end of the log."""
+        """Starts a new segment if this is the active one, and syncs the log. If a damaged segment stayed unsynced,
+        recovery after a crash would take the damage for a torn write, and delete all later records."""
         log = self._log
         clock = self._manager.clock
         await self._change(segment, lambda: log.roll(clock.wall_ms()) if segment.is_active else None)
@@ -156,7 +164,8 @@ class LogRepair:
             log.replace_lost_segment(segment, holes[0], self._manager.clock.wall_ms())
 
     async def rebuild_epochs(self) -> None:
-        """Rebuilds the leader epochs from the batches, without the epochs that the partition has not reached."""
+        """Rebuilds the log's leader epochs from its batches. Epochs above the partition's current one can only come
+        from damage, and are left out."""
         log = self._log
         epoch_max = self._replica.state.leader_epoch
 
@@ -251,7 +260,8 @@ class LogRepair:
         return self._replica.state.is_leader or self._replica.state.is_follower_in_isr
 
     async def _fill(self, segment: Segment, defects: Sequence[Defect], peers: Peers) -> str:
-        """Replaces the segment if any of its defects can be filled. Returns why the last of the others cannot."""
+        """Replaces the segment with a repaired copy, if other replicas can supply any of its defects. Returns the
+        reason for the last defect that they cannot supply, or an empty string."""
         log = self._log
         problem = ""
         fillable = []
@@ -282,8 +292,8 @@ class LogRepair:
     async def _may_be_compaction(self, segment: Segment, gaps: Sequence[Defect], peers: Peers) -> bool:
         """Whether compaction may have left the gaps, although the topic is no longer compacted.
 
-        A replica that was added after its topic was last compacted has copied the gaps. Filling them from a less
-        compacted one could bring values back without their tombstones."""
+        A replica that was added after compaction was turned off has copied the gaps, without knowing their cause.
+        Filling them from a replica that was compacted less could bring deleted values back without their tombstones."""
         log = self._log
         if await self._lane.run(shows_compaction, log.segments):
             log.note_compacted()
@@ -327,6 +337,7 @@ class LogRepair:
         log.end_merge()
 
     def _report(self, segment: Segment, defects: Sequence[Defect], peers: Peers) -> None:
+        """Logs a finished repair, and passes it to `on_repair`."""
         defects = [each for each in defects if each.end_offset > self._log.log_start_offset]
         if not defects:
             return  # They were trimmed away, and nothing was fetched.
@@ -368,7 +379,8 @@ class LogRepair:
         await self._store_manifest()
 
     async def restore_producers(self) -> None:
-        """Rebuilds the producer state and the transaction indexes that were derived from a log with holes."""
+        """Rebuilds the producer state and the transaction indexes once all holes are filled. If they were derived while
+        the log had holes, they lack the effects of the missing batches."""
         log = self._log
         offset = self._log.replay_offset
         if offset is None or log.holes:

@@ -33,7 +33,9 @@ class OfflineLeaders:
         """The handovers that the metadata does not show yet, each with the replica's real directory."""
 
     def hand_over(self) -> None:
-        """Call this periodically. The next start that opens the log assigns it to its directory again."""
+        """Gives up the leadership of each offline log that has a successor. Call this periodically.
+
+        The next start that can open the log assigns it to its real directory again."""
         manager = self._manager
         own_id = manager.fetchers.settings.broker_id
         earlier = self._requested

@@ -1,6 +1,7 @@
 """Fetches committed batches from the other replicas of a partition.
 
-It uses the replica id of Kafka's debugging tools, which any replica answers, also one of Apache Kafka.
+A follower's ordinary fetch must go to the leader, but the leader may be the damaged replica. So these fetches carry the
+replica id of Kafka's debugging tools, which any replica answers, also one of Apache Kafka.
 """
 
 from __future__ import annotations
@@ -27,15 +28,20 @@ TIMEOUT_S: Final = 10.0
 
 
 class NoSourceError(Exception):
-    """No replica has given the batches."""
+    """No other replica could supply the batches. The message says why."""
 
 
 class DamagedSourceError(NoSourceError):
+    """The replica that was asked has damage at the same offset."""
+
     def __init__(self) -> None:
         super().__init__("damaged too")
 
 
 class Peers:
+    """Connections to the other replicas of one partition. `ids` are their brokers, and `in_sync` the ones in the
+    ISR."""
+
     def __init__(self, manager: ReplicaManager, replica: Replica) -> None:
         self._manager = manager
         self._replica = replica
@@ -56,11 +62,14 @@ class Peers:
     async def read(
         self, offset: int, end_offset: int, ids: Sequence[int], *, allows_gaps: bool
     ) -> AsyncIterator[list[RecordBatch] | range]:
-        """Yields the batches of a range, each from the first of these brokers that has it, and the offsets for which
-        they have only damaged ones. Raises NoSourceError after any other failure.
+        """Fetches a range of offsets. For each part, it asks the brokers in `ids` in order, until one has it.
 
-        A gap is believed only if all of them have it. In a compacted log the first one decides, and only damage makes
-        the next one take its place."""
+        It yields lists of batches. With `allows_gaps`, it also yields a `range` for offsets that are damaged on the
+        brokers that might have them. Any other failure raises NoSourceError.
+
+        A broker that skips offsets may have lost them, so they are skipped only if all brokers do. In a compacted log,
+        gaps are normal, and replicas must not be mixed needlessly: the first broker decides, and the next one is asked
+        only where the first has damage."""
         is_compacted = self._replica.log.may_have_gaps
         while offset < end_offset:
             problems = []
@@ -105,7 +114,8 @@ class Peers:
         return sum(int.from_bytes(each[:8]) > gap.start_offset for each in responses) if all(responses) else None
 
     async def _find_end_of_damage(self, broker_id: int, start_offset: int, end_offset: int) -> int:
-        """No response tells where a hole ends, so this is an exponential search."""
+        """Returns the offset at which another broker's hole ends, or at most `end_offset`. No response says where that
+        is, so this probes offsets in an exponential search."""
         bad = start_offset
         good = end_offset
         step = 1
@@ -122,7 +132,10 @@ class Peers:
         return good
 
     def _usable(self, records: Buffer, offset: int, end_offset: int, allows_gaps: bool) -> list[RecordBatch]:
-        """Returns the intact batches at the beginning of a response, or only its first if that is after the range."""
+        """Returns the leading batches of a response that are intact, lie within the range, and fit this log's epochs.
+
+        If the first batch lies after the range, it is returned alone, to show that the broker has a gap there. Raises
+        NoSourceError if nothing is usable."""
         log = self._replica.log
         usable = list[RecordBatch]()
         with suppress(DecodeError):
@@ -160,7 +173,8 @@ class Peers:
     async def fetch_partition(
         self, broker_id: int, offset: int, max_bytes: int, leader_epoch: int = -1
     ) -> FetchResponse.PartitionData:
-        """Raises NoSourceError for any error, also if a leader epoch is given and the broker is in another."""
+        """Sends one Fetch to a broker, within the replication quota. Raises NoSourceError for any error, also if
+        `leader_epoch` is given and the broker is in another epoch."""
         manager = self._manager
         name = self._replica.topic_partition
         fetchers = manager.fetchers

@@ -1,8 +1,11 @@
 """Copies the log of a follower again, because its leader has removed tombstones or markers that the follower lacks.
 
-`broker/replication/removed_tombstones.py` finds such followers. One does not fetch meanwhile, so it stays out of the
-ISR. Its old log stays in place, for an unclean election, until the copy is synced and has reached the leader's high
-watermark. The copy's folder is named like a deleted log, so every start removes an unfinished one, also Apache Kafka's.
+This happens after a follower's disk was returned to an old snapshot. If it simply caught up, it would keep deleted keys
+and open transactions forever. `broker/replication/removed_tombstones.py` finds such followers.
+
+The follower's normal fetching pauses during the copy, so it stays out of the ISR. An unclean election may still need
+its old log, so that stays until the copy is synced and has reached the leader's high watermark. The copy's folder is
+named like a deleted log, so any start, also of Apache Kafka, removes an unfinished copy.
 """
 
 from __future__ import annotations
@@ -30,7 +33,7 @@ ReplaceLog = Callable[[Replica, Log, Callable[[], bool]], Awaitable[bool]]
 
 
 class LogRecopy:
-    """One attempt, in one leader epoch."""
+    """One attempt to copy a log from its leader. It is abandoned if the leader epoch changes."""
 
     def __init__(self, manager: ReplicaManager, replica: Replica, replace_log: ReplaceLog) -> None:
         self._manager = manager
@@ -46,7 +49,8 @@ class LogRecopy:
         return not self._replica.is_stopped and self._replica.state.leader_epoch == self._leader_epoch
 
     async def run(self) -> None:
-        """Raises NoSourceError, ApiError, StorageError or OSError, and then leaves the old log as it was."""
+        """Copies the log, and replaces the old one with it. After NoSourceError, ApiError, StorageError or OSError, the
+        old log is unchanged."""
         manager = self._manager
         await self._lane.run(check_space_for_copy, self._old.space, self._old.size_bytes)
         copy = await self._lane.run(manager.directories.begin_copy(self._old, manager.clock.wall_ms()))
@@ -81,7 +85,8 @@ class LogRecopy:
                 await asyncio.sleep(PAUSE_S)
 
     def _is_complete(self, copy: Log, high_watermark: int) -> bool:
-        """The high watermark alone is not enough, because that of a leader that has just started can be too low."""
+        """Whether the copy may replace the old log. Reaching the leader's high watermark is not enough, because a
+        leader that has just started can report too low a one."""
         return copy.log_end_offset >= max(high_watermark, self._removed_end, self._old.log_end_offset)
 
     def _append(self, copy: Log, data: FetchResponse.PartitionData, offset: int, now_ms: int) -> None:

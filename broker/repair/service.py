@@ -43,6 +43,8 @@ RECHECK_BYTES_PER_S: Final = 8 << 20
 
 @dataclass(slots=True)
 class _Case:
+    """The repair state of one replica, from the first suspicion until nothing is left to check or repair."""
+
     suspects: set[int] = field(default_factory=set)
     """The base offsets of the segments to check."""
     attempt: asyncio.Task[None] | None = None
@@ -55,8 +57,8 @@ class _Case:
 
 
 def _has_impossible_epoch(replica: Replica) -> bool:
-    """Whether a follower's log has a later epoch than its leader, which then refuses its fetches. That takes a damaged
-    batch or checkpoint: no checksum covers leader epochs after a crash."""
+    """Whether a follower's log has a later leader epoch than the partition itself, so that the leader refuses its
+    fetches. Only damage to a batch or a checkpoint causes that, and no checksum reveals it."""
     return 0 <= replica.state.leader_epoch < replica.log.leader_epochs.latest and not replica.state.is_leader
 
 
@@ -67,6 +69,7 @@ def _describe_accepted(log: Log) -> str:
 
 
 def _describe_blockage(replica: Replica) -> Blockage:
+    """Returns the facts from which `doctor` chooses a remedy for a hole, such as whether a trim can remove it."""
     log = replica.log
     end_offset = log.holes[-1].end_offset
     is_state = log.config.is_compacted or log.topic_partition.topic in INTERNAL_TOPICS
@@ -113,6 +116,7 @@ class RepairService:
             self._loop.call_soon_threadsafe(self._suspect, name, base_offset)
 
     def _suspect(self, name: TopicPartition, base_offset: int) -> None:
+        """Schedules a check of a segment that a reader suspects of damage, unless it was checked very recently."""
         replica = self._manager.find(*name)
         if replica is not None and (name, base_offset) not in self._checked_until_s:
             size = sum(each.size for each in replica.log.segments if each.base_offset == base_offset)
@@ -120,7 +124,7 @@ class RepairService:
             self.request(replica, base_offset)
 
     def request(self, replica: Replica, *base_offsets: int) -> None:
-        """Checks these segments, and repairs the log."""
+        """Schedules an attempt that checks the segments with these base offsets, and repairs the replica's log."""
         case = self._cases.setdefault(replica, _Case())
         case.suspects.update(base_offsets)
         if case.attempt is None and not self._is_stopped:
@@ -142,7 +146,11 @@ class RepairService:
         return sum(bool(each.suspects) for each in self._cases.values())
 
     async def survey(self) -> None:
-        """Finds the logs that were loaded with holes, and the offsets that a follower or consumer does not get past."""
+        """Looks for work, and updates the reports. Call this periodically.
+
+        It picks up the logs that were loaded with holes. It also checks the offsets at which followers or consumers
+        have stopped: a broker sends batches unchecked, so a reader that gets no further may be the only sign of
+        damage."""
         manager = self._manager
         lagging = set()
         missing = {}
@@ -229,6 +237,7 @@ class RepairService:
             replica.storage_failed(error)
 
     async def _repair(self, replica: Replica, case: _Case) -> None:
+        """Checks the suspected segments, and fills the holes. The reason for a failure is left in `case.problem`."""
         from broker.repair.log_repair import LogChangedError, LogRepair  # Most nodes never need these.
         from broker.repair.peers import NoSourceError, Peers
         from storage.damage.segment_copy import BadCopyError
@@ -290,9 +299,11 @@ class RepairService:
         return self._history.content.is_failing(directory.id, self._manager.clock.wall_ms())
 
     def _place_leadership(self, replica: Replica, case: _Case) -> None:
-        """Assigns the replica to Kafka's LOST directory while it should not lead, which every controller respects.
+        """Hands the leadership to another replica while this broker cannot fill its holes, and undoes that afterwards.
 
-        Without another replica in sync, that would leave no leader, or cause an unclean election."""
+        Kafka has no request with which a leader resigns from one partition. Instead the broker assigns the replica to
+        the LOST directory, which keeps any controller from making it the leader. It does so only while another replica
+        is in sync; otherwise the partition would get no leader, or an unclean election."""
         manager = self._manager
         known = manager.registration(replica)
         own_id = manager.fetchers.settings.broker_id

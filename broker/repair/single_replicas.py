@@ -1,7 +1,8 @@
 """Decides which logs continue by themselves without their first or last segments (storage/damage/lost_ends.py).
 
-A lost end is given up only while the node starts. The broker first registers without a proof for that log, so the
-controller stores a loss, and the coordinators adjust transactions and offsets as after a power failure.
+A lost end is given up only while the node starts, because committed offsets and transactions may refer to it. The
+broker's registration then does not list that log as intact (broker/node/run_state.py). So the controller stores a loss,
+and the coordinators adjust transactions and offsets as after a power failure.
 """
 
 from __future__ import annotations
@@ -19,8 +20,10 @@ logger = logging.getLogger(__name__)
 
 
 def may_accept_loss(topic: str, replicas: tuple[int, ...], node_id: int, *, is_tiered: bool) -> bool:
-    """`replicas` are the assigned ones: a replica that is down or out of sync may still have the records. So may tiered
-    storage. An internal topic has state that the cluster must not forget without the operator's consent."""
+    """Whether a log may give up missing records without asking the operator.
+
+    It may not if they could still exist elsewhere: in tiered storage, or on any of the assigned `replicas`, even one
+    that is down or out of sync. Nor may an internal topic, because the cluster would silently forget state."""
     return replicas == (node_id,) and not is_tiered and topic not in INTERNAL_TOPICS
 
 

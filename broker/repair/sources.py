@@ -1,4 +1,4 @@
-"""Compares what the other replicas have of the holes of a compacted log."""
+"""Chooses the replicas from which a compacted log is repaired, by comparing how much of its holes each one has."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from storage.log import Log
 
 
 class Content(NamedTuple):
-    """What a replica has of a range. More is better, because one that lacks records may have lost them."""
+    """A replica's records in a range of offsets. A greater tuple is better, because fewer records may mean a loss."""
 
     is_intact: bool
     records: int
@@ -18,6 +18,8 @@ class Content(NamedTuple):
 
 
 class Source(NamedTuple):
+    """A replica that can help with the repair. The fields are in the order in which sources are ranked."""
+
     records_in_holes: int
     of_log: Content
     broker_id: int

@@ -108,7 +108,8 @@ class LeaderEpochCheck:
             self._report_batch(self._suspect)
 
     def _judge(self, suspect: _EpochSample, *, is_alone: bool) -> None:
-        """Blames the batch or the file. `is_alone` says that the next batch has the expected epoch again."""
+        """Decides whether the batch or the checkpoint file is wrong, where the two disagree. `is_alone` says that the
+        next batch has the expected epoch again."""
         if is_alone or suspect.epoch < self._epoch:
             self._report_batch(suspect)
         elif (recorded := self.epoch_at(suspect.offset)) is not None:

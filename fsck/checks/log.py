@@ -318,7 +318,8 @@ class LogCheck:
             self._findings.add(FindingKind.DAMAGE, path, problem, SCRUB_OR_REPAIR, offset=base_offset)
 
     def _is_marked_unsealed(self, segment: SegmentFiles) -> bool:
-        """Mirrors Segment.is_marked_unsealed."""
+        """Whether the segment is marked as closed but not yet synced, so that a power failure may have taken its end.
+        This is the test of `Segment.is_marked_unsealed`, for a log that is not open."""
         sizes = {suffix: self._files.file_size(f"{self._directory}/{name}") for suffix, name in segment.names.items()}
         return sizes.get(TRANSACTION_INDEX) == 0 and not sizes.get(TIME_INDEX)
 

@@ -1,5 +1,7 @@
-"""Finds the losses that only a directory's manifest shows. A repair removes the log from the manifest, so they must be
-known before."""
+"""Finds lost segments whose only trace is the directory's manifest (storage/manifest.py).
+
+A repair removes the log from the manifest, so the check has to find these losses first, or they would go unreported.
+"""
 
 from __future__ import annotations
 

@@ -127,7 +127,8 @@ class ProducerCheck:
         return None
 
     def _problem_with_missing(self, producer_ids: set[int]) -> str | None:
-        """Idle producers expire, but not while they have an open transaction."""
+        """Returns a problem if a snapshot with these producers omits one that has an open transaction. Other producers
+        may be missing because they have expired."""
         for producer_id, known in self._state.producers.items():
             if known.current_txn_first_offset is not None and producer_id not in producer_ids:
                 return f"producer {producer_id} is missing, whose transaction is open"

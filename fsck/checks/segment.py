@@ -127,8 +127,8 @@ class SegmentCheck:
         self._findings.add(kind, self._path, problem, remedy, position=batch.position, offset=batch.base_offset)
 
     def _check_length(self, next_offset: int) -> None:
-        """Indexes cannot represent offsets too far from the base offset. Compaction in old Kafka versions produced such
-        segments."""
+        """Reports a segment whose last offset is too far from its base offset for an index to represent. Compaction in
+        old Kafka versions produced such segments."""
         if next_offset - 1 - self._segment.base_offset <= RELATIVE_OFFSET_MAX:
             return
         problem = f"its last offset, {next_offset - 1}, is too far from its first"

@@ -1,8 +1,9 @@
 """Repairs one log: rewrites its damaged segments, then runs crash recovery on the whole log.
 
-An interrupted repair can be run again. Segments are first replaced one by one, atomically and without their indexes.
-The recovery point is kept meanwhile, so that no start truncates at remaining damage. Then it is removed, and the next
-repair or start rebuilds the rest.
+The order of the steps makes an interruption harmless. First the segments are replaced one by one, atomically and
+without their indexes. The log keeps its recovery point meanwhile, because a start would otherwise take the remaining
+damage for a torn write, and cut the log off there. Then the recovery point is removed. That makes recovery scan the
+whole log and rebuild its other files, in this repair or else in the next repair or start.
 """
 
 from __future__ import annotations
@@ -119,7 +120,7 @@ class LogStep:
 
     @cached_property
     def _cut_by_a_start(self) -> list[str]:
-        """The segments that recovery truncates or removes at the end of the valid batches."""
+        """Returns the names of the segments that recovery will truncate or remove, where the valid batches end."""
         plan = plan_salvage(self._files, self.path)
         return [*(each.name for each in plan.segments if each.is_changed), *(name for name, _ in plan.removed)]
 
@@ -225,7 +226,8 @@ class LogStep:
 
 
 def _out_of_the_way(files: Files, path: str, segments: Sequence[SegmentPlan]) -> list[SegmentPlan]:
-    """Renames files whose names other segments need. A later repair also finds them without the leading zeros."""
+    """Gives a temporary name to each misnamed segment whose current name another segment needs, and returns the updated
+    plans. That name is the offset without leading zeros, which a repeated repair still recognizes."""
     wanted = {segment.new_name for segment in segments}
     found = []
     for segment in segments:

@@ -291,7 +291,8 @@ class _Salvage:
     # leader epochs
 
     def _repair_epochs(self) -> None:
-        """Epochs never decrease in a log, so a single outlier has a damaged epoch."""
+        """Plans to correct each single batch whose leader epoch does not fit between those of its neighbours. Epochs
+        never decrease in a log, so such an epoch is damaged."""
         before = _NO_EPOCH
         for run, following in zip_longest(self._runs, self._runs[1:]):
             after = None if following is None else following.epoch

@@ -1,5 +1,14 @@
 """Finds damaged or missing records in a log, and writes repaired segments. `broker/repair` decides when.
 
+ARCHITECTURE.md follows a repair from beginning to end. The modules use these terms:
+
+- A *gap* is a range of offsets without batches. It need not be damage, because compaction leaves gaps too.
+- A *defect* is a range of offsets with some evidence of damage.
+- A *hole* is a defect whose records are certainly damaged or missing. Reads stop there.
+- A *doubt* is a defect that may be harmless. It is served, and compared with other replicas.
+- The *recovery point* is the offset below which a log is known to be synced. A crash cannot explain damage below it.
+- The *manifest* lists the synced segments of each log, so that a deleted one is noticed (storage/manifest.py).
+
 What a log knows about its damage:
 
     holes.py             the kinds of evidence, and the table of what follows from each

@@ -131,6 +131,8 @@ class BatchChain:
         return Defect(Evidence.DAMAGED_BYTES, *place, first.problem)
 
     def _check_offset(self, batch: RecordBatch) -> RecordBatch | str:
+        """Judges a batch that does not begin at the expected offset. Returns the batch if it follows a plausible gap,
+        or the problem if its neighbours show that its offset is damaged."""
         if batch.base_offset < self.next_offset:
             return f"a batch with the offsets {batch.base_offset} to {batch.last_offset} is behind later ones"
         following = self._peek(self.position)
@@ -152,7 +154,11 @@ class BatchChain:
         return not self.is_epoch_outlier(epoch, before, self.position, last)
 
     def is_epoch_outlier(self, epoch: int, before: int, end_position: int, last: int = -1) -> bool:
-        """Whether the epochs around a batch are in order only without it. `before` is that of the previous batch."""
+        """Whether a batch's leader epoch is damaged, judging by its neighbours: epochs never decrease, and theirs are
+        in order only if this one is left out.
+
+        `before` is the epoch of the previous batch, `end_position` is where the next one begins, and `last` is the
+        log's latest epoch, if known."""
         following = self._peek(end_position)
         if following is None or following.partition_leader_epoch < max(before, 0):
             return False
@@ -188,7 +194,10 @@ class BatchChain:
         return self._validate(batch, position)
 
     def _next_chunk_bytes(self, start: int) -> int:
-        """A batch at the end of a chunk is read twice, so the chunk gets a multiple of the next batch's size."""
+        """Returns how many bytes to read next.
+
+        A batch that crosses the end of a chunk has to be read twice. Batches often have equal sizes, so a multiple of
+        the next one's size tends to avoid that."""
         if 0 <= start <= len(self._chunk) - _PREFIX.size:
             size: int = _PREFIX.unpack_from(self._chunk, start)[1] + LOG_OVERHEAD_BYTES
             if 0 < size < CHUNK_BYTES:
@@ -257,6 +266,7 @@ class BatchChain:
         return self._size
 
     def _looks_like_batch(self, piece: bytes, start: int) -> bool:
+        """Whether these bytes are a plausible batch header. This spares most candidates the more expensive CRC."""
         offset, length, epoch, _, _, attributes, delta, _, _, _, _, _, count = HEADER.unpack_from(piece, start)
         is_one: bool = (
             0 <= offset - self.next_offset <= RELATIVE_OFFSET_MAX

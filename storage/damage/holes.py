@@ -1,4 +1,4 @@
-"""The evidence that a log lacks records, and the one table that says what follows from it.
+"""Defines the kinds of evidence that a log lacks records, and the table of how a node reacts to each.
 
 A *hole* is a range of offsets that should be in a segment and is not intact. A gap in the offsets proves nothing,
 because compaction and `fsck --repair` leave gaps too.
@@ -14,6 +14,8 @@ from protocol.errors import ApiError, ErrorCode
 
 
 class Evidence(Enum):
+    """The reason to believe that some offsets are damaged or missing. The values are shown to users."""
+
     DAMAGED_BYTES = "the batches are damaged"
     UNREADABLE = "the disk cannot read them"
     LOST_SEGMENT = "the segment file is missing or empty"
@@ -28,6 +30,8 @@ class Evidence(Enum):
 
 
 class Verdict(Enum):
+    """The reaction to a defect, which depends on how strong its evidence is."""
+
     HOLE = auto()
     """Reads stop there until another replica has filled it, or an operator has accepted the loss."""
     COMPARE = auto()
@@ -55,7 +59,10 @@ assert VERDICTS.keys() == set(Evidence)
 
 
 class Defect(NamedTuple):
-    """Offsets that are missing or in doubt, and the bytes of the segment in their place. Both ends are exclusive."""
+    """A range of offsets that is missing or in doubt.
+
+    `position` and `end_position` delimit the bytes that the segment file has in their place, which may be none. Both
+    ranges exclude their ends."""
 
     evidence: Evidence
     start_offset: int
@@ -97,7 +104,10 @@ def check_holes(holes: Iterable[Defect], base_offset: int, size: int) -> None:
 
 
 class HoleError(ApiError):
-    """Clients retry after this code, and look for another leader. The log directory stays online."""
+    """A read has reached a hole.
+
+    Clients get KAFKA_STORAGE_ERROR, which makes them refresh their metadata and retry. Unlike a StorageError, this does
+    not take the log directory offline."""
 
     def __init__(self, cause: object) -> None:
         super().__init__(ErrorCode.KAFKA_STORAGE_ERROR, f"this replica cannot read {cause}")

@@ -36,19 +36,23 @@ _FOLDER_CHARACTERS_MAX: Final = 200
 
 
 class LeftoverSearch:
+    """Finds the leftover segments in one log's folder, before the log is loaded."""
+
     def __init__(self, files: Files, directory: str, manifest: LogManifest) -> None:
         self._files = files
         self._directory = directory
         self._manifest = manifest
 
     def run(self, names: list[str], clean_end: int | None) -> list[str]:
-        """Returns the names that stay in the folder. `clean_end` is the log's end at a clean shutdown."""
+        """Moves the leftovers away, and returns the names that stay in the folder. `clean_end` is the log's end offset
+        if the node stopped cleanly, and otherwise None."""
         if clean_end is not None and (omitted := self._find_omitted(names, clean_end)):
             self._set_aside(omitted, "the node did not have it when it stopped")
             names = self._files.list_dir(self._directory)
         return self._files.list_dir(self._directory) if self._set_covered_aside(names) else names
 
     def _find_omitted(self, names: Sequence[str], clean_end: int) -> list[str]:
+        """Returns the files that, according to the manifest, the log did not have at its clean shutdown."""
         manifest = self._manifest
         if manifest.epochs_checksum is None:
             return []  # The log was still open when this manifest was written.
@@ -67,7 +71,10 @@ class LeftoverSearch:
         return omitted if omitted and self._is_whole(closed, active, clean_end) else []
 
     def _is_whole(self, closed: dict[int, int], active: int, clean_end: int) -> bool:
-        """Whether the folder has the manifest's log. One from another instant or broker needs its other segments."""
+        """Whether the folder has all segments of the manifest, at their recorded sizes.
+
+        If not, the folder was copied at another time or from another broker. Its unlisted segments may then be the only
+        ones with their records, and must stay."""
         return (
             all(self._size(base_offset) == size for base_offset, size in closed.items())
             and self._files.exists(self._path(active))
@@ -75,7 +82,8 @@ class LeftoverSearch:
         )
 
     def _set_covered_aside(self, names: Sequence[str]) -> bool:
-        """Returns whether any segment was covered."""
+        """Moves away each segment whose first offsets the previous segment also has, as it does after compaction has
+        merged the two. Returns whether there was any."""
         bases = sorted({base_offset for base_offset, suffix in segment_files(names) if suffix in (LOG, TIME_INDEX)})
         sizes = dict(self._manifest.sizes)
         neighbours = set(pairwise(self._manifest.segments))
@@ -137,7 +145,8 @@ class LeftoverSearch:
         return True
 
     def _set_aside(self, names: Sequence[str], reason: str) -> None:
-        """Moves the files with records, and removes the indexes, which alone would look like a lost segment."""
+        """Moves the segment files among `names` into the log directory, and deletes their indexes. An index without its
+        segment would be taken as evidence of a lost segment."""
         files = self._files
         log_dir, _, folder = self._directory.rpartition("/")
         for name in sorted(names, key=lambda each: LOG in each):

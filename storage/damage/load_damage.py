@@ -1,5 +1,8 @@
-"""Finds the holes of a log while it is loaded. It reads batches only where something points to damage, and in the
-synced part of the segments that recovery reads anyway. The scrubber finds the rest."""
+"""Finds the holes of a log while it is loaded.
+
+Reading every batch would make a start too slow. So this reads a segment only if its file size, its indexes or the
+manifest point to damage, or if crash recovery reads it anyway. The scrubber finds the remaining damage later.
+"""
 
 from __future__ import annotations
 
@@ -22,6 +25,8 @@ from storage.segment import INDEX, LOG, TIME_INDEX, Segment, file_name
 
 
 class DamageSearch:
+    """The damage checks of one `LogLoader`. `lost` collects the base offsets of segments whose files are gone."""
+
     def __init__(
         self, files: Files, directory: str, manifest: LogManifest | None, epochs: LeaderEpochs, *, is_compacted: bool
     ) -> None:
@@ -37,6 +42,7 @@ class DamageSearch:
         self._outdated: list[int] = []
 
     def refuse_unless_repairable(self, problem: str) -> None:
+        """Raises CorruptLogError if this kind of log cannot have holes, because nothing would fill them."""
         if self._manifest is None:
             raise CorruptLogError(self._directory, f"{problem}. {repair_advice(self._directory)}")
 
@@ -92,8 +98,11 @@ class DamageSearch:
         return segment.base_offset in (*self.lost, *self._shortened, *known) or not {INDEX, TIME_INDEX} <= suffixes
 
     def find_holes(self, segment: Segment, end_offset: int | None, synced_end: int, *, is_short: bool = False) -> None:
-        """Sets the holes that begin below `synced_end`. Later damage may be a torn write, which recovery cuts off.
-        `end_offset` is None if the segment may have had records beyond the synced ones."""
+        """Reads the segment, and records on it the holes that begin below `synced_end`. Later damage may be a write
+        that the crash interrupted, which recovery cuts off instead.
+
+        `end_offset` is where the segment should end, or None if it may have had records beyond the synced ones.
+        `is_short` says that offsets missing at its end are lost, rather than removed by compaction."""
         if self._manifest is None:
             return
         size = segment.size

@@ -23,6 +23,8 @@ from storage.transaction_index import AbortedTransaction
 
 
 class SegmentReport(NamedTuple):
+    """The result of verifying one segment. If it has holes, neither doubts nor wrong indexes are reported."""
+
     holes: list[Defect]
     doubts: list[Defect]
     has_wrong_indexes: bool
@@ -31,7 +33,8 @@ class SegmentReport(NamedTuple):
 
 
 def shows_compaction(segments: Sequence[Segment]) -> bool:
-    """Returns whether a batch lacks some of its records, or a segment has many gaps. This reads all batches."""
+    """Whether the log was evidently compacted at some time: a batch lacks some of its records, or a segment has many
+    gaps. This may read all batches."""
     for segment in segments:
         gaps, expected = 1, segment.base_offset  # One may follow the last batch.
         for batch in segment.intact_batches(0):
@@ -56,8 +59,11 @@ def widen_gaps(segment: Segment, doubts: Sequence[Defect]) -> list[Defect]:
 
 
 def _has_wrong_index_ends(segment: Segment, size: int, end_offset: int, max_timestamp: int) -> bool:
-    """The arguments describe the verified part of the active segment, which may have grown since. Its indexes may have
-    been loaded from damaged files."""
+    """Whether the last index entries of the active segment contradict its batches, as they can if they were loaded from
+    damaged files.
+
+    The arguments describe the part of the segment that was verified. The segment may have grown since, so later entries
+    are allowed, but they must point beyond that part."""
     offsets = segment.offset_index.tail
     times = segment.time_index.tail
     later_positions = offsets.positions[len(offsets.truncated_to(end_offset)) :]
@@ -70,7 +76,10 @@ def _has_wrong_index_ends(segment: Segment, size: int, end_offset: int, max_time
 
 
 class LogVerifier:
-    """Remembers the open transactions from one segment to the next."""
+    """Verifies segments of one log.
+
+    Checking a transaction index requires the transactions that are open at the segment's start. The verifier carries
+    them over from the previous segment, so verifying segments in order is cheapest."""
 
     def __init__(self, log: Log, *, bypasses_cache: bool = False) -> None:
         self._log = log
@@ -88,8 +97,10 @@ class LogVerifier:
             raise HoleError(self.report.holes[0] if self.report.holes else f"the indexes of {segment.path()}")
 
     def steps(self, segment: Segment, size: int, end_offset: int) -> Iterator[int]:
-        """Yields numbers of read bytes, and then sets `report`. The segment may also be one that will replace another.
-        Without a producer snapshot at its start, earlier segments are read too."""
+        """Verifies the segment, and sets `report`. It yields the number of bytes read in each step, so that the caller
+        can pause. The segment may also be a repaired copy that is not yet part of the log.
+
+        If no producer snapshot gives the open transactions at its start, earlier segments are read too."""
         segments = self._log.segments
         first = number = floor_of(segments, segment.base_offset)
         while not self._find_open_transactions(segments, first):
@@ -100,6 +111,8 @@ class LogVerifier:
         yield from self._verify(segment, size, end_offset)
 
     def _find_open_transactions(self, segments: list[Segment], number: int) -> bool:
+        """Sets `_open` to the transactions that are open at the start of this segment. Returns False if that requires
+        reading the previous segment first."""
         # A snapshot names transactions that compaction has removed since, with their markers.
         if not self._log.may_have_gaps:
             with suppress(FileNotFoundError, DecodeError):
@@ -155,6 +168,7 @@ class LogVerifier:
             open_uncached(self._log.files, f"{self._log.log_dir}/{META_PROPERTIES}").pread(1, 0)
 
     def _is_removed(self, offset: int) -> bool:
+        """Whether retention or compaction may have removed the batch at this offset."""
         log = self._log
         segments = self._log.segments
         if offset < max(segments[0].base_offset, log.first_dirty_offset or 0):
@@ -166,7 +180,7 @@ class LogVerifier:
         return False
 
     def _read_indexes(self, segment: Segment, end_offset: int) -> tuple[OffsetIndex, TimeIndex] | None:
-        """Returns None if a file is missing or cannot be right."""
+        """Returns the segment's offset index and time index, or None if an index file is missing or cannot be right."""
         if segment.is_active or segment.awaits_seal or not segment.size:
             with suppress(CorruptIndexError):
                 offsets, times = segment.read_indexes()

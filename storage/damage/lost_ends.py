@@ -39,6 +39,7 @@ def count_lost_first_segments(log: Log) -> int:
 
 
 def accept_lost_start(log: Log, now_ms: int) -> None:
+    """Moves the log's start past its lost first segments, and remembers them in case their files are put back."""
     if count := count_lost_first_segments(log):
         start_offset = log.log_start_offset
         earlier = log.damage.find_lost_start(log.local_start_offset)
@@ -52,10 +53,11 @@ def accept_lost_start(log: Log, now_ms: int) -> None:
 
 
 def find_lost_end(log: Log, high_watermark: int) -> range:
-    """Returns the offsets from the end of the surviving batches to the highest recorded end, for a log that has just
-    been loaded. `high_watermark` is that of the checkpoint.
+    """Returns the offsets that a log has lost with its last files, or an empty range. Call this right after loading.
 
-    A high watermark beyond the log's end is not enough: an ordinary power failure leaves that too."""
+    The range begins after the surviving batches, and ends at the highest offset that any file has recorded, including
+    `high_watermark` from the checkpoint. A high watermark beyond the log's end does not by itself show that files are
+    missing, because an ordinary power failure leaves that too."""
     start_offset = log.log_end_offset
     holes = [(each, hole) for each in log.segments for hole in each.holes]
     for segment, hole in reversed(holes):
@@ -87,9 +89,11 @@ def _is_incomplete_batch(segment: Segment, hole: Defect) -> bool:
 
 
 def accept_lost_end(log: Log, lost: range, now_ms: int) -> None:
-    """Continues the log after the result of `find_lost_end`. The producer state is that of the surviving batches.
+    """Fills the range from `find_lost_end` with an empty batch, so that new records get later offsets. The producer
+    state becomes that of the surviving batches.
 
-    The checkpoints are not lowered first, unlike for other truncations: after a crash, they show the loss again."""
+    Other truncations lower the checkpoints first. This one does not, so that the next start finds the same loss if the
+    node crashes in between."""
     assert lost.start <= log.log_end_offset <= lost.stop, (lost, log)
     log_start_offset = log.log_start_offset
     if not log.truncate_to(lost.start, now_ms) and log.damage.has_lost_active_segment:

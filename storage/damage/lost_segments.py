@@ -2,8 +2,10 @@
 
 Their offsets would look like a gap that compaction has left, so consumers would skip them. A leader that has lost its
 first or last segment would even make its followers delete their copies.
-The evidence is the time index: it gets its entries after the batches are on disk, and is deleted before them. If the
-manifest or a running node knows that a segment is lost, `mark_lost` leaves that same evidence, for `fsck` too.
+
+A time index with entries proves that its segment had records, because a node writes the entries after the batches are
+on disk, and deletes the index before the batches. If the index is gone too, only the manifest or a running node knows
+of the segment. `mark_lost` then writes a new time index, so that later starts and `fsck` see the loss.
 """
 
 from __future__ import annotations
@@ -31,7 +33,8 @@ TIME_INDEX_ENTRY: Final = Struct(">qi")
 def find_lost_segments(
     files: ReadableFiles, directory: str, names: Sequence[str], log_start_offset: int, *, is_clean: bool
 ) -> list[int]:
-    """Returns their base offsets. `names` is the directory's content before any cleanup."""
+    """Returns the base offsets of the segments whose `.log` file is missing or empty although their time index has
+    entries. `names` is the directory's content before any cleanup."""
     if any(name.endswith(SWAP) for name in names):
         return []  # An interrupted swap leaves any subset of the old files.
     present = set(names)
@@ -53,7 +56,8 @@ def find_lost_segments(
 def find_absent_segments(
     files: ReadableFiles, directory: str, sizes: Mapping[int, int], listed: Iterable[int], synced: range
 ) -> list[int]:
-    """Returns the manifest's segments whose synced offsets are in no file. `sizes` are those of the files."""
+    """Returns the base offsets of the segments that the manifest lists, but whose synced offsets are in no file.
+    `sizes` maps the base offset of each existing file to its size."""
     present = sorted(each for each, size in sizes.items() if size)
     absent = []
     end_of = cache(lambda base_offset: end_of_file(files, directory, base_offset))
@@ -95,8 +99,8 @@ def find_shortened_segments(
 ) -> list[int]:
     """Returns the base offsets of the closed segments that have lost their last batches.
 
-    After a crash, pass the recovery point: a later segment may have the index from before a truncation. `sizes` are
-    those in the manifest."""
+    After a crash, pass the recovery point as `synced_end`. Segments beyond it are not checked, because they may still
+    have an index from before a truncation. `sizes` are the base offsets and file sizes in the manifest."""
     if any(name.endswith(SWAP) for name in names):
         return []
     stored_sizes = dict(sizes)
@@ -110,10 +114,12 @@ def find_shortened_segments(
 
 
 def find_outdated_segments(files: ReadableFiles, directory: str, names: Sequence[str], from_offset: int) -> list[int]:
-    """Returns the closed segments after which a gap is not the result of compaction, from the one with this offset on.
+    """Returns the base offsets of closed segments that are followed by lost records, in a copy of a compacted log. It
+    checks the segments from the one with `from_offset` on.
 
-    If compaction merges segments while one of them is being copied, the copy lacks the later ones. That segment then
-    has the time index of the merged one, or none. The manifest shows such a loss only below the recovery point."""
+    Suppose that a copy has taken segment A, and compaction then merges A and B into a new A. The copy gets no B, and
+    the gap looks like ordinary compaction. But the copy's time index for A is that of the merged segment, or is
+    missing, which reveals the loss. The manifest shows such a loss only below the recovery point."""
     present = set(names)
     ends = dict(pairwise(base_offsets_of(names)))
     outdated = find_shortened_segments(files, directory, names, from_offset)

@@ -38,6 +38,8 @@ def check_space_for_copy(space: DiskSpace, size: int) -> None:
 
 
 class SegmentCopy:
+    """A new file for a damaged segment. Call `create`, add old bytes and fetched batches in order, and `finish`."""
+
     def __init__(self, log: Log, old: Segment, end_offset: int) -> None:
         self._log = log
         self._old = old
@@ -72,14 +74,18 @@ class SegmentCopy:
                 self.append(file.pread(size, start).ljust(size, b"\0"))
 
     def keep_defect(self, defect: Defect) -> None:
+        """Copies the bytes of a defect that could not be repaired. A hole stays a hole in the copy."""
         position = self.new.size
         self.keep(defect.position, defect.end_position)
         if defect.is_hole:
             self.new.set_holes([*self.new.holes, defect._replace(position=position, end_position=self.new.size)])
 
     def keep_part(self, hole: Defect, offsets: range) -> None:
-        """Leaves a smaller hole. Only damaged bytes tell it from a gap: those of the old hole, or else a header
-        of an unknown format. Zeros would crash librdkafka if another release served them."""
+        """Keeps `offsets` as a hole in the copy, when other replicas could supply only the rest of `hole`.
+
+        The file needs invalid bytes there, or the next scan would take the missing offsets for an ordinary gap. These
+        are the bytes of the old hole, or else a batch header of an unknown format. They are not zeros, which would
+        crash librdkafka if another release served them."""
         new = self.new
         position = new.size
         if all(each.end_offset <= hole.start_offset for each in new.holes):

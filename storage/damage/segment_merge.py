@@ -1,12 +1,15 @@
 """Merges another replica's batches into a compacted log that has holes. All of this blocks on the disk.
 
-Each replica compacts on its own, so filling only the hole could bring a deleted key back:
+The other replica is the *source*. Each replica compacts on its own schedule, so copying only the hole's offsets could
+bring a deleted key back, in two ways:
 
-    a later tombstone is gone here, and the source still has the value    all its later batches are added too
-    the hole had a tombstone or marker that is gone at the source         batches before it that are gone there go too
+- The source still has an old value at the hole's offsets, and this log has already removed the later tombstone for it.
+  So the merge also adds the source's batches after the hole, which include that tombstone.
+- The hole had a tombstone or a transaction marker that the source has already removed, and this log still has the
+  earlier records to which it applied. So the merge removes the earlier batches that the source no longer has.
 
-The second rule is the only one that removes intact batches, and a source that has accepted a loss looks the same. So it
-applies only if compaction here had not reached the hole, or to the offsets of a transaction that is open there.
+Only the second rule removes intact batches. It is risky, because a source that has lost those batches looks like one
+that has compacted them. So it applies only to the *dependent* offsets, which `find_dependent_offsets` returns.
 """
 
 from __future__ import annotations
@@ -45,8 +48,11 @@ def find_dependent_offsets(log: Log, holes: Sequence[Defect]) -> range:
 
 
 class SegmentMerge:
+    """Writes one segment's copy from two ordered streams of batches: the local ones, and those of the source."""
+
     def __init__(self, old: Segment, copy: SegmentCopy, dependent: range, clean_end: int) -> None:
-        """Below `clean_end`, no local batch needs a local tombstone any more."""
+        """Within `dependent`, local data batches that the source lacks are dropped. `clean_end` is how far this log has
+        been compacted; below it, no local batch needs a local tombstone any more."""
         self._holes = old.holes
         self._copy = copy
         self._dependent = dependent
@@ -80,6 +86,7 @@ class SegmentMerge:
                 yield batch
 
     def _merge(self, batches: Sequence[RecordBatch]) -> Iterator[RecordBatch]:
+        """Yields the source's batches and the local ones in order of offset, and only one where both have a batch."""
         for batch in batches:
             yield from self._take_local(batch.base_offset, self._dependent)
             local = self._next

@@ -16,7 +16,10 @@ class LostStart(NamedTuple):
 
 
 class DamageState:
-    """Only its methods and `Log` change it. The defaults are class attributes, since nearly all logs keep them."""
+    """The missing offsets of one log, and the progress of its repair.
+
+    Only its methods and `Log` change it. The defaults are class attributes, which saves memory, since nearly all logs
+    keep them."""
 
     missing: Defect | None = None
     """The last offsets that were found missing, on evidence that is too weak for a hole. Readers skip them."""
@@ -35,6 +38,7 @@ class DamageState:
     """Whether the manifest showed at the load that another segment had followed the last one."""
 
     def note_missing(self, defect: Defect, local_start_offset: int) -> None:
+        """Records offsets that seem to be missing, so that the repair service compares or reports them."""
         assert defect.verdict is not Verdict.HOLE, defect
         self._missing_until = max(defect.end_offset, local_start_offset + 1)
         self.missing = defect

@@ -1,7 +1,9 @@
-"""The end of a recovered log, if its offsets or leader epochs may be damaged. No checksum covers them.
+"""Describes the last batches of a recovered log, if their offsets or leader epochs may be damaged.
 
-That is the last batch if it follows a gap or begins an epoch, since compaction and elections leave the same bytes as
-damage does. If two epochs are out of order, either may be wrong, and the tail begins with those batches.
+No checksum covers those two fields. Within a log, the next batch reveals a wrong value, but the last batch has no next
+one. If it follows a gap or begins a new epoch, that may be compaction or an election, or it may be a flipped bit. Such
+a batch is the *unconfirmed tail*. If two unsynced batches have epochs that are out of order, either may be wrong, and
+the tail reaches from them to the end of the log.
 
 Recovery keeps the tail, because it may be the only copy. A follower replaces it unless it matches the leader's log.
 """
@@ -30,11 +32,12 @@ class UnconfirmedTail(NamedTuple):
 
     @property
     def is_suspect(self) -> bool:
-        """A new epoch alone is usual."""
+        """Whether damage is likely. A new epoch alone does not suggest it, because every election causes one."""
         return self.gap > 0 or self.is_out_of_order
 
     def matches(self, records: Buffer) -> bool | None:
-        """Compares the tail with the leader's records from `previous_end` on. Returns None if those are damaged."""
+        """Returns whether the follower may keep its tail, given the leader's `records` from `previous_end` on. Returns
+        None if those are damaged, and so decide nothing."""
         try:
             batches = list(iter_batches(records, partial_tail=True))
         except DecodeError:

@@ -31,6 +31,9 @@ _NEW_TRANSACTIONS: Final = array("q", bytes(16 * 64))
 
 
 class SegmentVerification:
+    """One pass over a segment file. Call the `expect_` methods to have its indexes checked too, and then `run` or
+    `steps`. The results are in the public attributes."""
+
     def __init__(
         self,
         file: PositionalReader,
@@ -85,7 +88,7 @@ class SegmentVerification:
         return self
 
     def steps(self) -> Iterator[int]:
-        """Yields the number of newly read bytes, about once per megabyte."""
+        """Runs the verification. It yields the number of newly read bytes, about once per megabyte."""
         batches = self._chain
         expected = self._base_offset
         reported = 0
@@ -111,7 +114,7 @@ class SegmentVerification:
         yield batches.position - reported
 
     def _note(self, defect: Defect) -> None:
-        """Files the defect under its verdict."""
+        """Adds the defect to `holes` or `doubts`, according to its verdict. A gap in a compacted log is ignored."""
         if defect.verdict is Verdict.HOLE:
             self.holes.append(defect)
         elif defect.verdict is Verdict.COMPARE:
@@ -120,6 +123,7 @@ class SegmentVerification:
                 self.doubts.append(defect)
 
     def _add(self, batch: RecordBatch) -> None:
+        """Checks a valid batch against the leader epochs and the indexes, and tracks its transaction."""
         position = batch.position
         offsets = self._offset_index
         times = self._time_index
@@ -146,6 +150,7 @@ class SegmentVerification:
             self.open_transactions.setdefault(batch.producer_id, batch.base_offset)
 
     def _end_transaction(self, marker: RecordBatch) -> None:
+        """Ends the marker's transaction. For an abort, adds the entry that the transaction index should have."""
         first_offset = self.open_transactions.pop(marker.producer_id, None)
         if not any(decode_control_key(record.key) == ControlRecordType.ABORT for record in marker.records()):
             return
@@ -162,6 +167,7 @@ class SegmentVerification:
             self.aborted.append(AbortedTransaction(marker.producer_id, first_offset, offset, stable_offset))
 
     def _take_fast_path(self, last: RecordBatch) -> None:
+        """Lets the C code verify the buffered batches after `last`, until it meets anything unusual."""
         batches = self._chain
         offsets = self._offset_index
         times = self._time_index

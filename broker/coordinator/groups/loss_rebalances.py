@@ -1,5 +1,8 @@
 """Rebalances the classic groups that need it to read their corrected offsets after a log has lost records.
 
+A running consumer keeps its position in memory, so moving its committed offset back (lost_offsets.py) does not reach
+it. It reads that offset only when a rebalance begins a new *generation* of its group.
+
 A rebalance has costs. It waits for dead members, and returns partitions without a committed offset to
 `auto.offset.reset`, which can skip records. So groups that correct their own positions are left alone, and one that
 lacks an offset rebalances only if it has provably read lost records. Before that, its empty partitions get their start
@@ -51,6 +54,8 @@ class _OldGeneration:
 
 
 class LossRebalances:
+    """Tracks the groups of one shard whose generation has to end because of a loss, and starts their rebalances."""
+
     def __init__(
         self,
         losses: Losses,
@@ -83,6 +88,7 @@ class LossRebalances:
         return 0 <= (old.group.generation_id if generation is None else generation) <= old.id
 
     def end_generation(self, group: ClassicGroup, since_ms: int, has_read_lost_records: Callable[[], bool]) -> None:
+        """Schedules a rebalance for the losses from `since_ms` on, if the group needs one and would benefit from it."""
         if not (self._can_reload_offsets(group) and self._needs_rebalance(group, has_read_lost_records)):
             return
         old = self._find(group.group_id)
@@ -93,14 +99,19 @@ class LossRebalances:
         self._schedule_check(group.group_id, 0)
 
     def stop_waiting(self, group_id: str) -> None:
+        """Lets the group rebalance at its next check, without waiting for commits in its remaining partitions."""
         self.by_group[group_id].wait_ms = 0
 
     def _can_reload_offsets(self, group: ClassicGroup) -> bool:
-        """Cooperative members keep their positions. While a topic is missing, some clients would assign nothing."""
+        """Whether a rebalance would make the members continue at their committed offsets.
+
+        It would not in a cooperative group, whose members keep their positions. Nor would it while a subscribed topic
+        is missing, because some clients then assign no partitions at all."""
         topic_ids = map(self._topics.id_of, group.subscribed_topics or ())
         return group.protocol_name != COOPERATIVE_ASSIGNOR and None not in topic_ids
 
     def _needs_rebalance(self, group: ClassicGroup, has_read_lost_records: Callable[[], bool]) -> bool:
+        """Whether the group is more likely to skip records without a rebalance than with one."""
         has_all_offsets = self._classic.rebalances.has_all_offsets(group)
         if not group.validates_positions:
             return has_all_offsets or has_read_lost_records()
@@ -114,6 +125,8 @@ class LossRebalances:
         self._timers.schedule(("lost-records", group_id), delay_ms, partial(self._check, group_id))
 
     def _check(self, group_id: str, now_ms: int) -> CoordinatorResult[None]:
+        """Takes the next step towards the group's rebalance: commits the starts of its empty partitions, waits for its
+        own commits in the others, or starts the rebalance."""
         old = self._find(group_id)
         if old is None or old.id != old.group.generation_id or now_ms >= self._losses.latest_ms + RECENT_MS:
             return NOTHING
@@ -134,6 +147,7 @@ class LossRebalances:
         return self._classic.rebalances.reload_offsets(old.group, "a subscribed topic may have lost records", now_ms)
 
     def _find_uncommitted(self, group: ClassicGroup) -> dict[TopicPartition, Uuid]:
+        """Returns the subscribed partitions that have no committed offset, with their topic ids."""
         topics = filter(None, map(self._topics.image.by_name.get, sorted(group.subscribed_topics or ())))
         return {
             TopicPartition(topic.name, index): topic.id
@@ -145,7 +159,10 @@ class LossRebalances:
     def _commit_empty(
         self, old: _OldGeneration, missing: dict[TopicPartition, Uuid], now_ms: int
     ) -> list[CoordinatorRecord]:
-        """Only in an empty partition is a member's position known, whatever its `auto.offset.reset`."""
+        """Returns the records that commit the start offsets of the empty partitions among `missing`.
+
+        In an empty partition, the start is also the end, so the member must be there whatever its `auto.offset.reset`.
+        In any other, the coordinator cannot know its position."""
         if old.lookup is None or not old.lookup[1].done():
             return []
         (topic_ids, found), old.lookup = old.lookup, None

@@ -1,7 +1,10 @@
 """Moves a group's offsets back to the surviving end of a log that has lost records, so that it skips no new ones.
 
-A stored offset is from before a loss if its commit time is; later commits get a later time regardless of the clock. It
-is corrected whenever it is read, until a sweep has stored the correction.
+For example, a group has committed offset 100, and a power failure shortens the log to 90. New records get the offsets
+from 90 on, so the group has to continue at 90. `broker/metadata/losses.py` announces such losses.
+
+A stored offset predates a loss if its commit time does; later commits get a later time regardless of the clock. A
+background sweep stores the corrections. Until it has finished, offsets are also corrected whenever they are read.
 
 A consumer that survives the loss may commit an old position later. Its leader epoch shows that. Many clients send none,
 so a classic group may also have to rebalance (loss_rebalances.py), and the commits of its previous generation then
@@ -46,6 +49,8 @@ LATEST: Final = -1
 
 
 class LostOffsets:
+    """Corrects the stored offsets and the incoming commits of one shard."""
+
     def __init__(
         self,
         losses: Losses,
@@ -69,6 +74,7 @@ class LostOffsets:
         self._is_sweep_due = False
 
     def on_loaded(self) -> None:
+        """Handles the losses from before this broker became the coordinator, which its predecessor may have missed."""
         if not self.losses.by_topic:
             return
         latest = {
@@ -81,6 +87,8 @@ class LostOffsets:
         self._schedule_sweep(0)
 
     def on_losses(self, partitions: Set[TopicPartition], end_offset: int) -> None:
+        """Handles new losses in these partitions. `end_offset` is the current end of this shard's own log: all commits
+        below it were accepted without knowledge of the losses."""
         new = {each: losses[-1] for each in partitions if (losses := self.losses.of(*each))}
         self._known_from = {key: each for key, each in self._known_from.items() if self.losses.of(*key)}
         self._known_from |= {key: (loss.time_ms, end_offset) for key, loss in new.items()}
@@ -113,6 +121,7 @@ class LostOffsets:
     # ---- stored offsets
 
     def correct(self, topic: str, partition: int, stored: OffsetAndMetadata) -> OffsetAndMetadata:
+        """Returns a stored offset as clients should see it: no higher than the surviving end of any later loss."""
         losses = self.losses.of(topic, partition)
         if not losses:
             return stored
@@ -133,7 +142,8 @@ class LostOffsets:
         return msgspec.structs.replace(stored, committed_offset=offset, leader_epoch=NO_EPOCH)
 
     def _was_moved_back(self, key: OffsetKey) -> bool:
-        """An earlier coordinator may have stored the correction, and stopped before the rebalance."""
+        """Whether this offset appears to have been corrected already. An earlier coordinator may have done that, and
+        stopped before it could rebalance the group."""
         return any(
             each.committed_offset == loss.end_offset >= 0 and each.commit_timestamp_ms > loss.time_ms
             for loss in self.losses.of(key.topic, key.partition)[-1:]
@@ -152,6 +162,7 @@ class LostOffsets:
             self._timers.schedule(SWEEP_KEY, delay_ms, self._sweep)
 
     def _sweep(self, now_ms: int) -> CoordinatorResult[None]:
+        """Begins a pass over the offsets of the affected topics, which stores their corrections in slices."""
         self._is_sweeping, self._is_sweep_due = True, False
         moved: dict[OffsetKey, str] = {}
 
@@ -187,7 +198,8 @@ class LostOffsets:
     # ---- commits
 
     def correct_commit(self, request: OffsetCommitRequest | TxnOffsetCommitRequest, now_ms: int) -> int:
-        """Moves the request's positions from before a loss back. Returns the time to store with them."""
+        """Moves the request's offsets back, in place, if they are positions from before a loss. Returns the commit time
+        to store with them."""
         if now_ms >= self.losses.latest_ms + RECENT_MS:
             return now_ms
         for topic in request.topics:
@@ -203,12 +215,13 @@ class LostOffsets:
         return self.losses.choose_commit_time(now_ms)
 
     def _report_commit(self, key: OffsetKey, offset: int, loss: Loss) -> None:
-        """A consumer may repeat its old position, which counts as one adjustment."""
+        """Reports a corrected commit. A consumer that repeats its old position counts only once."""
         stored = self._store.committed.get(*key)
         if stored is None or stored.committed_offset != loss.end_offset:
             self.losses.report(Adjustment.OFFSET, _describe(key, offset, loss.end_offset))
 
     def _predates(self, group_id: str, generation: int, loss: Loss) -> bool:
+        """Whether this is the group's current generation, and began before the loss."""
         group = self._classic.groups.get(group_id)
         if group is None or generation != group.generation_id:
             return False
@@ -224,6 +237,10 @@ class LostOffsets:
         loss: Loss,
         now_ms: int,
     ) -> bool:
+        """Whether a commit is a position among the lost records, rather than among the new ones at the same offsets.
+
+        Raises ILLEGAL_GENERATION for a transaction if either is possible, since a wrong guess would break exactly-once
+        processing."""
         if loss.end_offset < 0 or (offset <= loss.end_offset and offset != LATEST):
             return False
         stored = self._store.committed.get(*key)

@@ -1,16 +1,19 @@
 """Keeps a running consumer from committing its position in a deleted topic onto a new topic of the same name.
 
-Before version 10, OffsetCommit names no topic id. But members take their positions when a generation or epoch begins.
-So if a subscribed topic is deleted during one, its commits for that name are stale, and store the start of the new
-topic instead. Storing nothing would make a member with `auto.offset.reset=latest` skip records at its next rebalance.
-Apache Kafka stores stale commits as they are, and the group skips records.
+Before version 10, OffsetCommit names no topic id, so a commit does not say which of the two topics it means. But
+members take their positions when a generation or epoch of their group begins. So if a subscribed topic is deleted
+during a generation, all commits of that generation for that name are *stale*, and the start of the new topic is stored
+instead. Storing nothing would make a member with `auto.offset.reset=latest` skip records at its next rebalance. Apache
+Kafka stores stale commits as they are, and the group skips records.
 
 A rebalance ends such a generation, but only once all its deleted topics exist again: while a subscribed topic is
-unknown, kafka-go and Sarama cannot complete one, and would stop reading their other topics too. There is none if
-it would only cost the members their positions in other topics. Then a commit's leader epoch says whether it is stale.
+unknown, kafka-go and Sarama cannot complete one, and would stop reading their other topics too. The rebalance is left
+out if the members find the new start by themselves, and would lose their positions in other topics. Then a commit's
+leader epoch says whether it is stale.
 
-A member need not commit before that rebalance, so the first generation with the new topic reads a missing offset as
-its start. Nothing is stored for it: a group that never commits would return there at every restart.
+A member may not have committed anything before that rebalance. So when the first generation with the new topic asks for
+an offset that is missing, it gets 0. That answer is not stored, or a group that never commits would return to 0 at
+every restart.
 """
 
 from __future__ import annotations
@@ -95,7 +98,7 @@ class StaleCommits:
             yield
 
     def on_topics_deleted(self, names: Collection[str]) -> None:
-        """Call this before their offsets are removed."""
+        """Notes which groups were reading the deleted topics. Call this before their offsets are removed."""
         for classic in self._classic.groups.values():
             self._note(classic, classic.generation_id, classic.subscribed_topics or (), names)
         for consumer in self._consumer.groups.values():
@@ -178,8 +181,10 @@ class StaleCommits:
         return self._classic.rebalances.reload_offsets(self._classic.groups[group_id], reason, now_ms)
 
     def withhold_partitions(self, group: ConsumerGroup, member: ConsumerMember, now_ms: int) -> Partitions:
-        """The consumer protocol's form of the wait in `ClassicRebalancer.reload_offsets`. It begins when a member gives
-        up a deleted topic, and delays only the new topic's partitions that have a committed offset."""
+        """Returns the partitions that a member with `group.protocol=consumer` must not be assigned yet.
+
+        This is the counterpart of the wait in `ClassicRebalancer.reload_offsets`. It begins when a member gives up a
+        deleted topic, and delays only the new topic's partitions that have a committed offset."""
         image = self._topics.image
         waits = {name: end for name, end in group.resetting_until_ms.items() if 0 < end - now_ms <= RESET_WAIT_MS}
         if any(topic_id not in image.by_id for topic_id in member.revoking):
@@ -200,6 +205,7 @@ class StaleCommits:
     # ---- offsets
 
     def fill_missing_offsets(self, group_id: str, topics: Iterable[FetchedTopic]) -> None:
+        """Changes an OffsetFetch response so that the group begins a recently recreated topic at offset 0."""
         known = self._find_deletions(self._classic.groups.get(group_id) or self._consumer.groups.get(group_id))
         if known is None or known.group.is_empty or not known.recent:
             return
@@ -216,6 +222,8 @@ class StaleCommits:
                         each.committed_offset = 0
 
     def replace_stale_offsets(self, group: Group | None, request: OffsetCommitRequest) -> OffsetCommitRequest:
+        """Returns the request, with each position in a deleted topic replaced by the group's offset in the new one, or
+        by 0 if it has none."""
         stale = self._find_stale_topics(group, request.generation_id_or_member_epoch)
         if not stale:
             return request
@@ -234,8 +242,10 @@ class StaleCommits:
         return replace(request, topics=topics)
 
     def drop_default_epochs(self, request: OffsetCommitRequest | TxnOffsetCommitRequest) -> None:
-        """Sarama and kafka-go send leader epoch 0 if they have none. In a recreated topic that epoch ends at offset 0,
-        so a Java consumer would return there."""
+        """Replaces leader epoch 0 with "no epoch" in commits for a recreated topic.
+
+        Sarama and kafka-go send 0 if they have no epoch. In a recreated topic that epoch ends at offset 0, so a Java
+        consumer that read the commit would return there."""
         deleted = self._topics.image.deleted_epochs
         for topic in request.topics if deleted else ():
             for each in topic.partitions if topic.name in deleted else ():

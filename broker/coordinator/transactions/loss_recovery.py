@@ -1,10 +1,16 @@
-"""Decides what becomes of a shard's transactions after a log may have lost its end.
+"""Decides the outcome of a shard's transactions after a log may have lost its last records.
 
-- If a partition has, every undecided transaction that includes it is aborted, in a new epoch.
-- If the shard's own log has, it may have forgotten epochs, partitions and decisions. So every producer id from before
-  the loss is retired: it gets the last epoch, and the next producer a new id, whose commits cannot cover old records.
-  The shard sends no markers for it, since a marker ends whichever transaction is open. Instead each leader asks about
-  its open transactions (open_transactions.py), and commits only those that the stored `Commit` covers.
+If the log is that of a data partition, an open transaction may have lost some of its records, and must not commit. So
+every undecided transaction that includes the partition is aborted, in a new producer epoch.
+
+If the log is the shard's own, the coordinator may have forgotten epochs, partitions and decisions. So it *retires*
+every producer id from before the loss: it gives the id the highest possible epoch, which fences its producer. The next
+producer gets a new id, and so cannot commit old records by accident.
+
+The shard sends no markers for a retired id, because a marker ends whichever transaction is open in a partition, and
+that may be a later one than the shard remembers. Instead each partition's leader asks about its open transactions
+(open_transactions.py). They are committed only if the stored `Commit`, which says which records the last commit
+included, covers them.
 
 Everything follows from the log and the metadata, so the next coordinator continues an interrupted recovery.
 """
@@ -29,6 +35,8 @@ from protocol.ids import TopicPartition
 
 
 class LossRecovery:
+    """Collects the transactional ids that the shard has to retire or abort, and answers the leaders' questions."""
+
     def __init__(self, log: TopicPartition, transactions: Mapping[str, Transaction], partitions: Partitions) -> None:
         self._transactions = transactions
         self._partitions = partitions
@@ -43,6 +51,7 @@ class LossRecovery:
         return transactional_id in self.to_retire or transactional_id in self.to_abort
 
     def on_replay(self, transactional_id: str, offset: int) -> None:
+        """Updates the pending work after the shard has applied this id's record at `offset` of its own log."""
         transaction = self._transactions.get(transactional_id)
         if transaction is None or transaction.state is not TransactionState.ONGOING:
             self.to_abort.pop(transactional_id, None)
@@ -53,7 +62,8 @@ class LossRecovery:
             self.to_retire[transactional_id] = None
 
     def on_loaded(self, transaction: Transaction) -> bool:
-        """Returns whether a decided transaction is to be completed with markers, as usual."""
+        """Plans the recovery of a transaction that the shard has just loaded. Returns whether the shard should complete
+        it with markers as usual, if it is decided."""
         self._is_loaded = True
         if transaction.transactional_id not in self.to_retire:
             losses = (loss for each in transaction.partitions for loss in self._partitions.losses.of(*each))
@@ -67,7 +77,10 @@ class LossRecovery:
         return _is_commit_without_evidence(transaction)
 
     def _wait_for_markers(self, transaction: Transaction, commit: Commit) -> None:
-        """The next commit would replace the evidence, so the id stays blocked until no partition needs that."""
+        """Polls the partitions of a decided commit until each has written its marker, and then lets the id be retired.
+
+        Only the last commit of an id is stored. If a new producer could commit earlier, it would overwrite the evidence
+        that a slow partition still needs."""
 
         def accept(found: CheckResult) -> bool:
             if found is None or any(map(commit.covers, found)):
@@ -78,6 +91,7 @@ class LossRecovery:
         check_until(partial(self._partitions.check, commit.producer_id, transaction.partitions, syncs=True), accept)
 
     def on_losses(self, ongoing: Iterable[str], partitions: Set[TopicPartition]) -> None:
+        """Adds the ongoing transactions that include one of these partitions to `to_abort`."""
         for each in ongoing:
             if each not in self.to_retire and not partitions.isdisjoint(self._transactions[each].partitions):
                 self.to_abort[each] = None
@@ -87,12 +101,16 @@ class LossRecovery:
         return not is_committing or transactional_id in self._marked
 
     def find_outcomes(self, asked: Sequence[tuple[OpenTransaction, int | None]]) -> list[Outcome]:
+        """Tells a leader how to end each of its open transactions. Each comes with the leader epoch of its partition's
+        loss, or None if the question is not about a loss in that partition."""
         transactions = self._transactions.values()
         owners = {each.last_commit.producer_id: each for each in transactions if each.last_commit is not None}
         owners |= {each.producer_id: each for each in transactions}
         return [self._outcome(owners.get(found.producer_id), found, loss_epoch) for found, loss_epoch in asked]
 
     def _outcome(self, owner: Transaction | None, found: OpenTransaction, loss_epoch: int | None) -> Outcome:
+        """Decides one open transaction of a partition. `owner` is the shard's state for its producer id, if it has
+        any."""
         if owner is None:
             return Outcome.ABORT_AND_FENCE
         is_current = owner.producer_id == found.producer_id and not is_retired(owner)
@@ -114,8 +132,10 @@ class LossRecovery:
 
 
 def _is_commit_without_evidence(transaction: Transaction) -> bool:
-    """Apache Kafka, older releases and transaction.version 0 store none. Their decision is carried out as they would,
-    since aborting the rest would split a transaction even if nothing was lost."""
+    """Whether a commit is decided, but has no stored `Commit` that says which records it covers.
+
+    Apache Kafka, older releases and transaction.version 0 store none. Such a commit is completed as they would complete
+    it, since aborting the rest would split a transaction even if nothing was lost."""
     return transaction.state is TransactionState.PREPARE_COMMIT and transaction.last_commit is None
 
 
@@ -124,6 +144,7 @@ def is_retired(transaction: Transaction) -> bool:
 
 
 def retire(transaction: Transaction) -> Transaction:
+    """Returns the transaction as completed, and at the highest epoch, so that its producer id is never used again."""
     state = transaction.state
     if not state.is_at_rest:
         state = TransactionState.COMPLETE_COMMIT if transaction.is_commit else TransactionState.COMPLETE_ABORT
