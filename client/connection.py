@@ -17,6 +17,7 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from client.addresses import Address
+from common.tcp import open_connection
 from credentials.errors import AuthenticationError, HandshakeError
 from credentials.outgoing import OPEN, Outgoing, SaslClient
 from protocol.errors import DecodeError
@@ -84,7 +85,7 @@ class Connection:
         self._ranges = BEFORE_AGREEMENT
         self._is_authenticated = False
         """Whether this side has authenticated, or was served without authentication."""
-        self._socket = connected or self._connect(until)
+        self._socket = connected or open_connection(self.address, lambda: self._left(until))
         try:
             context = security.tls()
             if context is not None:
@@ -144,24 +145,6 @@ class Connection:
 
     def close(self) -> None:
         self._socket.close()
-
-    def _connect(self, until: float) -> socket.socket:
-        host, port = self.address
-        # Passing bytes avoids loading the IDNA tables.
-        name = host.encode("ascii") if host.isascii() else host
-        failures: list[OSError] = []
-        for family, kind, protocol, _, address in socket.getaddrinfo(name, port, type=socket.SOCK_STREAM):
-            connecting = socket.socket(family, kind, protocol)
-            try:
-                connecting.settimeout(self._left(until))
-                connecting.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                connecting.connect(address)
-                return connecting
-            except OSError as error:
-                connecting.close()
-                failures.append(error)
-        refusals = [error for error in failures if isinstance(error, ConnectionRefusedError)]
-        raise (refusals or failures)[0]
 
     def _secure(self, context: ssl.SSLContext, until: float) -> None:
         from credentials.handshakes import describe_handshake_error

@@ -14,6 +14,7 @@ from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Final
 from urllib.parse import unquote, urlsplit
 
+from common.tcp import connect_http
 from credentials.errors import CredentialsError
 from credentials.handshakes import describe_handshake_error
 
@@ -78,6 +79,7 @@ def fetch(
         connection = http.client.HTTPConnection(parts.hostname or "", parts.port, timeout=timeout_s)
     place = f"{parts.path or '/'}{'?' if parts.query else ''}{parts.query}"
     try:
+        connect_http(connection)
         connection.request(
             "GET" if body is None else "POST", place, body, {"Accept": "application/json", **(headers or {})}
         )

@@ -17,7 +17,9 @@ import msgspec
 from admin.backup_status import STATUS_KEYS
 from admin.balance.observe import largest_sizes
 from admin.dead_letters.topics import check_topic, topics_of_groups
+from admin.diagnosis.findings.addresses import has_wrong_advertised_address
 from admin.diagnosis.findings.tiering import is_store_missing_everywhere
+from admin.diagnosis.listeners import collect_listeners
 from admin.diagnosis.local_processes import descriptors_by_port
 from admin.diagnosis.node_pages import NodePage, is_local_host, node_page, own_page
 from admin.diagnosis.open_transactions import collect_open_transactions
@@ -76,6 +78,7 @@ CONFIGS: Final = frozenset(
         "transaction.state.log.min.isr",
         "share.coordinator.state.topic.replication.factor",
         "share.coordinator.state.topic.min.isr",
+        "default.replication.factor",
         "min.insync.replicas",
         "auto.leader.rebalance.enable",
         "process.roles",
@@ -125,6 +128,11 @@ class SnapshotCollector:
             if not self._part("metadata", lambda: self._ask_metadata(client)):
                 return snapshot
             self._reach_brokers(tried)
+            if has_wrong_advertised_address(snapshot):
+                collect_listeners(snapshot, answering[0], self._settings)
+            if any(each.probe and each.probe.outcome is Outcome.OTHER_CLUSTER for each in snapshot.brokers):
+                snapshot.unknown["the cluster's state"] = "requests would go to another cluster"
+                return snapshot
             parts: tuple[tuple[str, Callable[[Client], None]], ...] = (
                 ("fenced brokers", self._ask_fenced),
                 ("features", self._ask_features),
@@ -171,6 +179,8 @@ class SnapshotCollector:
         tried = tried | probe_all(new, self._settings)
         for broker in self.snapshot.brokers:
             broker.probe = tried[addresses[broker.id]]
+            if self.snapshot.cluster_id and broker.probe.cluster_id not in (None, self.snapshot.cluster_id):
+                broker.probe = msgspec.structs.replace(broker.probe, outcome=Outcome.OTHER_CLUSTER)
 
     def _ask_fenced(self, client: Client) -> None:
         known = {broker.id for broker in self.snapshot.brokers}

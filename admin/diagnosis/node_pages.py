@@ -16,6 +16,7 @@ from client.addresses import Address
 from client.client import Client
 from client.configs import BROKER, Resource, describe_configs
 from client.errors import ClientError
+from common.tcp import connect_http
 
 TIMEOUT_S: Final = 5.0
 LOCAL: Final = ("127.", "::1", "localhost")
@@ -113,6 +114,7 @@ def get(address: Address, path: str) -> tuple[int, int | None, bytes]:
     """Returns the response's status, date in milliseconds, and body. Raises OSError or HTTPException."""
     connection = HTTPConnection(address.host, address.port, timeout=TIMEOUT_S)
     try:
+        connect_http(connection)
         connection.request("GET", path)
         response = connection.getresponse()
         date = response.getheader("date")

@@ -18,11 +18,12 @@ from client.address_overrides import resolve_override
 from client.addresses import Address
 from client.connection import Connection
 from client.settings import Settings
+from common.tcp import open_connection
 from credentials.errors import AuthenticationError, HandshakeError
 from credentials.host_names import bare_host
 from credentials.outgoing import OPEN, OVER_SASL, OVER_TLS, Outgoing
 from protocol.apis import METADATA
-from protocol.messages.metadata import MetadataRequest
+from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.schema import UnsupportedVersionError
 
 AT_ONCE: Final = 16
@@ -48,12 +49,13 @@ def probe(address: Address, settings: Settings) -> Probe:
         return result
     result.ips = list(dict.fromkeys(str(each[4][0]) for each in found))
     try:
-        socket.create_connection(address, timeout=STEP_S).close()
+        open_connection(address, lambda: STEP_S).close()
     except OSError as error:
         result.outcome, result.said = _no_connection(error), _error_text(error)
         return result
     attempt = _attempt(address, settings.client_id, settings.security)
     result.outcome, result.said = _outcome(address, settings, attempt)
+    result.cluster_id = attempt.cluster_id
     if settings.security.protocol in OVER_TLS or result.outcome is Outcome.WANTS_TLS:
         result.certificate_ends_ms = _certificate_end(address)
     return result
@@ -66,6 +68,7 @@ class _Attempt(NamedTuple):
     """Whether ApiVersions and, if configured, authentication succeeded."""
     is_controller: bool = False
     error: Exception | None = None
+    cluster_id: str | None = None
 
 
 def _attempt(address: Address, client_id: str, security: Outgoing) -> _Attempt:
@@ -76,8 +79,9 @@ def _attempt(address: Address, client_id: str, security: Outgoing) -> _Attempt:
     try:
         if not connection.knows(METADATA):
             return _Attempt(agreed=True, is_controller=True)
-        connection.ask(MetadataRequest(topics=[]), time.monotonic() + STEP_S)
-        return _Attempt(agreed=True)
+        response = connection.ask(MetadataRequest(topics=[]), time.monotonic() + STEP_S)
+        assert isinstance(response, MetadataResponse)
+        return _Attempt(agreed=True, cluster_id=response.cluster_id)
     except (OSError, UnsupportedVersionError) as error:
         return _Attempt(agreed=True, error=error)
     finally:
@@ -155,7 +159,7 @@ def _handshake(address: Address) -> ssl.SSLSocket:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE
-    connection = socket.create_connection(address, timeout=STEP_S)
+    connection = open_connection(address, lambda: STEP_S)
     try:
         return context.wrap_socket(connection, server_hostname=bare_host(address.host))
     except BaseException:

@@ -47,6 +47,8 @@ class Outcome(Enum):
     """It is a controller's listener, which is not for clients."""
     HTTP = "http"
     NOT_KAFKA = "not-kafka"
+    OTHER_CLUSTER = "other-cluster"
+    """An advertised address leads to a broker of another cluster."""
 
 
 class Probe(Struct):
@@ -59,6 +61,20 @@ class Probe(Struct):
     """The IP addresses to which the name resolves on this machine."""
     certificate_ends_ms: int | None = None
     """When the certificate of its listener expires."""
+    cluster_id: str | None = None
+
+
+class Listeners(Struct):
+    """The listeners of a broker."""
+
+    name: str
+    """The name of the one that this client uses."""
+    bound: str
+    """The setting `listeners`."""
+    other_advertised: list[str] = []
+    """The other entries of `advertised.listeners`."""
+    alternatives: list[Probe] = []
+    """The addresses among those that work for this client."""
 
 
 class LogDir(Struct):
@@ -100,6 +116,8 @@ class Broker(Struct):
     rack: str | None = None
     is_fenced: bool = False
     probe: Probe | None = None
+    listeners: Listeners | None = None
+    """Only for the broker at the bootstrap address, and only if some advertised address is wrong."""
     supported: dict[str, int] = {}
     """The highest level of each feature that it supports."""
     configs: dict[str, str] = {}

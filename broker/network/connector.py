@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import TypeVar
 
 from broker.environment.dns import resolver
+from common.tcp import choose_failure
 
 P = TypeVar("P", bound=asyncio.BaseProtocol)
 
@@ -32,8 +33,7 @@ async def connect(make: Callable[[], P], host: str, port: int) -> P:
             return protocol
         except OSError as error:
             failures.append(error)
-    refusals = [error for error in failures if isinstance(error, ConnectionRefusedError)]
-    raise (refusals or failures)[0]
+    raise choose_failure(failures)
 
 
 async def _addresses(host: str) -> list[str]:

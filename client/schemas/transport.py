@@ -22,6 +22,7 @@ from urllib.parse import unquote, urlsplit
 from client.errors import ClientError
 from client.schemas.access import Access, basic
 from client.schemas.errors import RegistryRefusedError, RegistryUnavailableError
+from common.tcp import connect_http
 from credentials.errors import AuthenticationError, CredentialsError
 from credentials.handshakes import describe_handshake_error
 
@@ -215,7 +216,7 @@ class Transport:
                 if options.proxy:
                     connection.set_tunnel(*address)
             try:
-                connection.connect()
+                connect_http(connection)
                 connection.sock.settimeout(options.read_timeout_s or self._timeout_s)
             except BaseException:
                 connection.close()

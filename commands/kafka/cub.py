@@ -4,7 +4,6 @@ confluent-docker-utils."""
 from __future__ import annotations
 
 import argparse
-import socket
 import sys
 import time
 from collections.abc import Sequence
@@ -18,6 +17,7 @@ from commands.connecting.connection import client_properties
 from commands.examples import CommandParser
 from commands.kafka.options import UsageError
 from common.escaping import escape
+from common.tcp import open_connection
 
 PAUSE_S: Final = 1.0
 LATER: Final = (
@@ -93,7 +93,7 @@ def _zk_ready(options: argparse.Namespace) -> int:
         for address in addresses:
             try:
                 # A server that hangs must leave time for the others.
-                socket.create_connection(address, max((until - time.monotonic()) / len(addresses), PAUSE_S)).close()
+                open_connection(address, lambda: max((until - time.monotonic()) / len(addresses), PAUSE_S)).close()
                 return 0
             except OSError as error:
                 causes.append(f"{address}: {error.strerror or error}")

@@ -21,6 +21,7 @@ from client.errors import ClientError
 from commands.records.csv_changes import ChangeDetector
 from commands.records.formulas import FormulaGuard
 from common.escaping import escape_lines
+from common.temporary_folder import problem_with_temporary_folder
 from common.times import time_text
 
 KEY: Final = "kafka_key"
@@ -70,6 +71,8 @@ class CsvPrinter:
         self._is_safe = is_safe
         self._formulas = FormulaGuard(escapes=escapes_formulas)
         self._changes = ChangeDetector(are_columns_chosen=self._are_chosen)
+        if is_deferred and not columns and (problem := problem_with_temporary_folder()):
+            raise ClientError(f"{problem}. With --columns, it needs none")
         self._deferred = tempfile.TemporaryFile() if is_deferred and not columns else None  # noqa: SIM115
         # The reader takes any of these for a delimiter, and may skip a leading space.
         self._needs_quotes = re.compile(f'[",;\t|\r\n{re.escape(delimiter)}]|^ ').search

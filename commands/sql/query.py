@@ -39,6 +39,7 @@ from common.escaping import escape
 from common.exits import OK
 from common.interrupts import cleanup_on_interrupt
 from common.quantities import parse_size
+from common.temporary_folder import problem_with_temporary_folder
 from protocol.internal_topics import is_hidden_from
 
 _SETTINGS: Final = (
@@ -57,6 +58,8 @@ def run_query(options: argparse.Namespace) -> int:
         raise ClientError(f"--into {options.into}: the name must end in {', '.join(FORMATS)}")
     if options.escape_formulas and kind != "csv":
         raise ClientError("--escape-formulas needs `--into FILE.csv`")
+    if problem := problem_with_temporary_folder():
+        raise ClientError(problem)
     gc.set_threshold(100_000)  # Records form no cycles, and collecting them often would cost a third of the time.
     with (
         tempfile.TemporaryDirectory() as directory,

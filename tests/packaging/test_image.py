@@ -369,3 +369,15 @@ def test_a_container_writes_nothing_into_the_folders_of_this_machine() -> None:
     marks = [Path(folder, f"mark-{os.getpid()}") for folder in (sys.base_prefix, ROOT)]
     image_script("\n".join(f"touch {shlex.quote(f'.{mark}')} || true" for mark in marks))
     assert [mark for mark in marks if mark.exists()] == []
+
+
+def test_commands_name_the_remedy_for_a_missing_temporary_folder() -> None:
+    said = image_script("""
+        begin log serve
+        image produce orders one > /dev/null 2>&1
+        chmod a-w tmp var/tmp var/lib/barnabas
+        ! image consume orders -e -f csv
+        ! image sql 'select * from orders'
+        stop
+    """)
+    assert ["--tmpfs /tmp" in line for line in said.splitlines()] == [True, True], said

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 from common.interrupts import cleanup_on_interrupt
 from common.listing import some_of
+from common.temporary_folder import problem_with_temporary_folder
 from config.definition import ConfigError
 from config.listeners import ANY_ADDRESS, HostPort
 from config.node_config import NodeConfig
@@ -251,6 +252,8 @@ def _metadata_logs(files: Files, nodes: Sequence[NodeConfig], copies: Sequence[s
 
 def _check_files(plan: Plan, brokers: Sequence[OldBroker], options: MigrationOptions, echo: Echo) -> None:
     """Prints the warnings that the nodes will log for their files. Raises MigrationError if one could not start."""
+    if problem := problem_with_temporary_folder():
+        raise MigrationError(problem)
     told: set[str] = set()
     temporary = tempfile.TemporaryDirectory()
     with temporary as directory, cleanup_on_interrupt(temporary.cleanup):
