@@ -29,27 +29,31 @@ def parse_properties(text: str) -> Iterator[Property]:
 
 def comment_out(text: str, keys: Collection[str]) -> str:
     """Returns a .properties text with the lines of these keys commented out."""
-    lines = _lines(text)
-    for key, _, line in list(parse_properties(text)):
-        if key not in keys:
-            continue
-        number = line - 1
-        while number < len(lines):
-            is_last = not _is_continued(lines[number])
+    lines = split_lines(text)
+    for _, numbers in find_lines(text, keys):
+        for number in numbers:
             lines[number] = f"#{lines[number]}"
-            number += 1
-            if is_last:
-                break
     return "\n".join(lines)
 
 
-def _lines(text: str) -> list[str]:
+def find_lines(text: str, keys: Collection[str]) -> Iterator[tuple[str, range]]:
+    """Yields each entry of these keys, with its indexes in `split_lines`."""
+    lines = split_lines(text)
+    for key, _, line in parse_properties(text):
+        if key.strip() in keys:
+            end = line
+            while end < len(lines) and _is_continued(lines[end - 1]):
+                end += 1
+            yield key.strip(), range(line - 1, end)
+
+
+def split_lines(text: str) -> list[str]:
     return text.replace("\r\n", "\n").replace("\r", "\n").split("\n")
 
 
 def _logical_lines(text: str) -> Iterator[tuple[int, str]]:
     """Yields the lines, joined where they end in an odd number of backslashes, without comments and blank lines."""
-    lines = _lines(text)
+    lines = split_lines(text)
     number = 0
     while number < len(lines):
         start = number

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from config.checks import BUILT_IN, find_key
 from config.definition import Effect
 from config.node_config import NodeConfig
+from config.property_text import find_lines, split_lines
 
 _LETTERS = {"\t": "t", "\n": "n", "\r": "r", "\f": "f"}
 
@@ -27,6 +28,21 @@ def settings_to_write(config: NodeConfig) -> str:
 def as_properties(settings: Mapping[str, str]) -> str:
     lines = (f"{_escape(key, is_key=True)}={_escape(settings[key])}\n" for key in sorted(settings))
     return "".join(lines)
+
+
+def set_properties(text: str, changes: Mapping[str, str | None]) -> str:
+    """Returns a .properties text with these keys set, or removed if their value is None. All other lines stay."""
+    entries = {key: [] if value is None else as_properties({key: value}).splitlines() for key, value in changes.items()}
+    lines = split_lines(text)
+    for key, numbers in reversed(list(find_lines(text, changes))):
+        lines[numbers.start : numbers.stop] = entries.pop(key, [])
+    if lines and not lines[-1]:
+        lines.pop()
+    if lines and lines[-1].endswith("\\"):
+        lines.append("")  # Otherwise it would continue into the first added line.
+    lines += [line for entry in entries.values() for line in entry]
+    line_end = "\r\n" if "\r\n" in text else "\n"
+    return "".join(line + line_end for line in lines)
 
 
 def _escape(text: str, *, is_key: bool = False) -> str:

@@ -21,6 +21,7 @@ BROKER_LISTENER = "PLAINTEXT://127.0.0.1:9092"
 CONTROLLER_LISTENER = "CONTROLLER://127.0.0.1:9093"
 FREE_CONTROLLER_LISTENER = "CONTROLLER://127.0.0.1:0"
 DATA_DIRECTORY = "data"
+CLUSTER_ID_KEY = "barnabas.cluster.id"
 _METRICS_ABOVE = 9404 - 9092
 
 # Keys that get the controller's entry added, since the user may not know that there is a controller listener.

@@ -282,6 +282,10 @@ def topic_to_create(
         partitions = config.num_partitions if "num.partitions" in written else BROKER_DEFAULT
         is_written = "default.replication.factor" in written
         replication = config.default_replication_factor if is_written else BROKER_DEFAULT
+    if config.barnabas_cluster_id and registered_brokers is not None and registered_brokers < replication:
+        # `barnabas join` writes the factors for three nodes. Until the third has joined, the first node's default
+        # holds.
+        replication = BROKER_DEFAULT
     return CreateTopicsRequest.CreatableTopic(
         name=name,
         num_partitions=partitions,
