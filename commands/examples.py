@@ -18,6 +18,17 @@ version
 random-uuid
 completion bash
 properties --override num.partitions=6
+init host1.example --backup file:///mnt/backup --webhook-file slack.url
+init host1.example --adopt data
+init localhost --dir node1
+init host4.example --restore --key cluster.key
+join 2 host2.example --key cluster.key
+join 2 localhost --dir node2 --port 9192 --key node1/cluster.key
+client shop
+service restart
+change-address new1.example --nodes new1.example,new2.example,new3.example
+replace-key
+replace-key --key cluster.key
 format -t "$(barnabas random-uuid)" -c server.properties
 restore file:///mnt/backup --data /var/lib/barnabas
 restore file:///mnt/backup --force -c server.properties
@@ -100,6 +111,7 @@ cluster dirs
 cluster elect
 cluster scrub --throttle 50MB
 cluster upgrade --dry-run
+cluster grow --dry-run
 cluster rebalance --dry-run
 cluster decommission 4 --throttle 100MB
 cluster reassign orders --brokers 1,2,3 --replicas 3

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from restore.plan import RestorePlan
     from storage.remote.location import StoreLocation
 
+START_ADVICE = "Start it with"
 _HELP = """\
 Restores a node from the backup at URL into empty directories. The result is the cluster as it was at one instant, in
 Kafka's own format. The node's settings come from FILE, the environment, --data and --override, as for `barnabas serve`.
@@ -243,4 +244,4 @@ def _next_steps(options: argparse.Namespace, configs: Sequence[NodeConfig], plan
     if (configs[0].barnabas_backup_url or "") != url:
         words += ["--override", f"barnabas.backup.url={url}"]
     # Overrides are not repeated, because they may be secrets.
-    return [*lines, f"Start it with{' your --override options and' * bool(options.override)}: {shlex.join(words)}"]
+    return [*lines, f"{START_ADVICE}{' your --override options and' * bool(options.override)}: {shlex.join(words)}"]

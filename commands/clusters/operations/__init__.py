@@ -144,6 +144,8 @@ def _run(options: argparse.Namespace) -> int:
             from commands.clusters.operations.rebalance import run
         case "decommission":
             from commands.clusters.operations.decommission import run
+        case "grow":
+            from commands.clusters.operations.grow import run
         case "reassign":
             from commands.clusters.operations.reassign import run
         case "add-controller":

@@ -1,4 +1,4 @@
-"""The command lines of `cluster rebalance` and `cluster decommission`."""
+"""The command lines of `cluster rebalance`, `cluster decommission` and `cluster grow`."""
 
 from __future__ import annotations
 
@@ -39,7 +39,13 @@ def add_balance_actions(actions: Actions, run: Run) -> None:
     decommission.add_argument("--keep-vote", action="store_true", help="keep the node as a controller")
     decommission.add_argument("--dry-run", action="store_true", help="only show the moves")
 
-    for each in (rebalance, decommission):
+    grow = add_action(
+        actions, "grow", run, "give the cluster three voters and three replicas of everything", has_rows=False
+    )
+    grow.add_argument("--dry-run", action="store_true", help="only check, and show the plan")
+    grow.add_argument("--dir", metavar="FOLDER", help="the folder of a node that was set up with `init --dir`")
+
+    for each in (rebalance, decommission, grow):
         rate = each.add_mutually_exclusive_group()
         rate.add_argument(
             "--throttle",
@@ -49,6 +55,7 @@ def add_balance_actions(actions: Actions, run: Run) -> None:
             help="the maximum bytes per second for each broker (default: 50MB)",
         )
         rate.add_argument("--no-throttle", action="store_true", help="copy as fast as possible")
+    for each in (rebalance, decommission):
         each.add_argument(
             "--batch",
             type=_positive,

@@ -31,7 +31,7 @@ def run(options: argparse.Namespace) -> int:
         usage_error(options, "--unclean loses records: name the partitions, as TOPIC or TOPIC:0,1")
     attempts = Attempts()
     with client_of(options) as client:
-        others = _leaderless(client, options) if options.unclean else _led_by_others(client, options.names)
+        others = _leaderless(client, options) if options.unclean else find_led_by_others(client, options.names)
         kind = UNCLEAN if options.unclean else PREFERRED
         elected, refused = elect_leaders(client, others, kind) if others else ([], {})
         now = client.retry(lambda: _new_leaders(client, elected)) if options.unclean else {}
@@ -54,7 +54,7 @@ def run(options: argparse.Namespace) -> int:
     return attempts.code
 
 
-def _led_by_others(client: Client, names: Sequence[str]) -> dict[TopicPartition, Partition]:
+def find_led_by_others(client: Client, names: Sequence[str]) -> dict[TopicPartition, Partition]:
     """Returns the partitions whose leader is not the preferred replica."""
     topics = {topic.name: topic for topic in all_topics(client)}
     return {

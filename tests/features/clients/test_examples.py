@@ -24,6 +24,7 @@ ELSEWHERE = (
         "cluster add-controller",
         "cluster can-stop",
         "cluster decommission",
+        "cluster grow",
         "cluster reassign",
         "cluster remove-controller",
         "cluster unregister",

@@ -1,0 +1,187 @@
+"""The steps of `barnabas cluster grow` that add replicas, and raise min.insync.replicas.
+
+A new replica counts towards min.insync.replicas before it is copied. So a topic with one replica and a minimum of two,
+as after a restore, would reject writes during the copy. Such a minimum is lowered meanwhile, and a file keeps the old
+value in case the command is interrupted.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Final, NamedTuple
+from urllib.parse import quote
+
+from admin.balance import reassignment, throttle
+from admin.balance.executor import retry
+from admin.balance.layout import Move, Moves
+from admin.balance.observe import largest_sizes, running_moves
+from client.advice import command
+from client.availability.admin_source import MIN_ISR
+from client.client import Client
+from client.configs import BROKER, TOPIC, Resource, alter_configs, describe_configs
+from client.log_dirs import Directory, describe_log_dirs
+from client.reassignments import reassign, reassignments
+from client.topics import all_topics, topic_names
+from commands.clusters.operations.monitor import wait
+from commands.setup.installation import PRIVATE, make_folder, write_file
+from commands.setup.members import Membership
+from commands.setup.node_settings import MIN_IN_SYNC, REPLICAS
+from commands.setup.plan import Plan, SetupError, wait_until_clear
+from common.listing import some_of
+from common.quantities import pluralize, size_text
+from protocol.errors import ErrorCode
+from protocol.ids import TopicPartition
+from protocol.internal_topics import INTERNAL_TOPICS
+
+_OF_TOPIC: Final = 1
+BATCH_PARTITIONS: Final = 1000
+"""A controller refuses a request that changes more than 10,000."""
+
+
+class Minimum(NamedTuple):
+    value: int
+    is_own: bool
+    """Whether the topic sets it, instead of inheriting the cluster's."""
+
+
+class ReplicaGrowth:
+    def __init__(
+        self, client: Client, cluster: Membership, options: argparse.Namespace, state_folder: Path, cluster_id: str
+    ) -> None:
+        self._client = client
+        self._racks = {each.id: each.settings.get("broker.rack") or None for each in cluster.serving}
+        self._default_minimum = min(int(each.settings.get(MIN_ISR) or 1) for each in cluster.serving)
+        self._rate = None if options.no_throttle else throttle.marked_rate(options.throttle)
+        self._lowered_file = state_folder / f".grow-{quote(cluster_id, safe='')}.json"
+
+    def plan_copies(self, plan: Plan) -> None:
+        minimums = self._read_minimums()
+        factors = {
+            topic.name: min(len(each.replicas) for each in topic.partitions) for topic in all_topics(self._client)
+        }
+        if strict := [name for name, each in minimums.items() if each.value >= max(REPLICAS, factors.get(name, 0))]:
+            lower = command("config", "set", "topic", names=[strict[0], f"{MIN_ISR}={MIN_IN_SYNC}"])
+            raise SetupError(f"{some_of(strict)} would need all replicas for a write, so no node could stop: `{lower}`")
+        moves = self._plan_moves()
+        self._check_space(moves)
+        details = [f"topics: {some_of(sorted({each.topic for each in moves}))}"] if moves else []
+        if held_up := _find_held_up(moves, minimums):
+            details.append(f"{MIN_ISR} is lowered during the copy, so that writes go on: {some_of(sorted(held_up))}")
+        if moves:
+            size = size_text(sum(each.copied_bytes for each in moves.values()))
+            plan.add(
+                f"Give {pluralize(len(moves), 'partition')} three replicas, and copy {size}", self.replicate, details
+            )
+        elif reassignments(self._client) or self._lowered_file.exists():
+            plan.add("Finish the copies that have begun", self.replicate)
+
+    def plan_minimums(self, plan: Plan) -> None:
+        if self._default_minimum < MIN_IN_SYNC or INTERNAL_TOPICS.keys() & self.find_low_minimums():
+            detail = f"{MIN_ISR}={MIN_IN_SYNC}, for the cluster and its internal topics"
+            plan.add("Require two replicas for each write", self._raise_minimums, [detail])
+
+    def replicate(self) -> None:
+        client = self._client
+        if moving := reassignments(client):
+            retry(client, lambda: throttle.change_rate(client, self._rate))
+            wait(client, running_moves(moving, self._read_directories()))
+        while moves := self._plan_moves():
+            self._copy(dict(list(moves.items())[:BATCH_PARTITIONS]))
+        retry(client, lambda: throttle.end(client, reassignments(client), {}))
+        self._set_minimums(self._read_lowered())
+        self._lowered_file.unlink(missing_ok=True)
+
+    def find_low_minimums(self) -> list[str]:
+        return sorted(name for name, each in self._read_minimums().items() if each.is_own and each.value < MIN_IN_SYNC)
+
+    def _plan_moves(self) -> Moves:
+        present = {
+            TopicPartition(topic.name, each.number): each.replicas
+            for topic in all_topics(self._client)
+            for each in topic.partitions
+            if len(each.replicas) < REPLICAS
+        }
+        sizes = largest_sizes(self._read_directories()) if present else {}
+        planned = reassignment.plan(present, self._racks.keys(), self._racks, REPLICAS)
+        return {name: Move(present[name], after, sizes.get(name, 0)) for name, after in planned.items()}
+
+    def _read_directories(self) -> list[Directory]:
+        self._client.retry(self._client.fresh_view)
+        return describe_log_dirs(self._client, self._racks)[0]
+
+    def _check_space(self, moves: Moves) -> None:
+        directories = self._read_directories()
+        for broker in self._racks:
+            needed = sum(each.size for each in moves.values() if broker in each.added)
+            free = [
+                each.usable_bytes for each in directories if each.broker == broker and each.usable_bytes is not None
+            ]
+            if free and needed > sum(free):
+                raise SetupError(
+                    f"node {broker} has {size_text(sum(free))} free, and needs {size_text(needed)} for its copies"
+                )
+
+    def _copy(self, moves: Moves) -> None:
+        client = self._client
+        minimums = self._read_minimums()
+        if held_up := _find_held_up(moves, minimums):
+            old = {name: minimums[name].value if minimums[name].is_own else None for name in held_up}
+            make_folder(self._lowered_file.parent, 0o700)
+            write_file(self._lowered_file, json.dumps(old | self._read_lowered()).encode(), PRIVATE)
+            self._set_minimums(held_up)
+        if (rate := self._rate) is not None:
+            retry(client, lambda: throttle.add(client, moves, rate))
+        refused = retry(client, lambda: reassign(client, {name: each.after for name, each in moves.items()}))
+        for name, error in refused.items():
+            if error.code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+                raise SetupError(f"{name} cannot get three replicas: {error}")
+        wait(client, moves)
+
+    def _raise_minimums(self) -> None:
+        if self._default_minimum < MIN_IN_SYNC:
+            alter_configs(self._client, Resource(BROKER, ""), {MIN_ISR: str(MIN_IN_SYNC)})
+        self._set_minimums({name: MIN_IN_SYNC for name in self.find_low_minimums() if name in INTERNAL_TOPICS})
+
+    def _read_lowered(self) -> dict[str, int | None]:
+        """Returns the former minimum of each topic; None if it had none of its own."""
+        return dict(json.loads(self._lowered_file.read_bytes())) if self._lowered_file.exists() else {}
+
+    def _read_minimums(self) -> dict[str, Minimum]:
+        client = self._client
+        found = retry(
+            client,
+            lambda: describe_configs(client, [Resource(TOPIC, each) for each in topic_names(client)], keys=[MIN_ISR]),
+        )
+        return {
+            topic.name: Minimum(int(entries[0].value or 1), entries[0].config_source == _OF_TOPIC)
+            for topic, entries in found.items()
+        }
+
+    def _set_minimums(self, wanted: Mapping[str, int | None]) -> None:
+        """Returns once the broker that this command asks reports them. None removes a topic's own minimum."""
+        client = self._client
+
+        def find_pending() -> list[str]:
+            own = {name: each.value if each.is_own else None for name, each in self._read_minimums().items()}
+            return [name for name, value in wanted.items() if own.get(name, value) != value]
+
+        def change() -> None:
+            for name in find_pending():
+                changes = {} if wanted[name] is None else {MIN_ISR: str(wanted[name])}
+                alter_configs(client, Resource(TOPIC, name), changes, {MIN_ISR} - changes.keys())
+
+        if wanted:
+            retry(client, change)
+            wait_until_clear(lambda: f"the new {MIN_ISR} is not in effect yet" if find_pending() else None)
+
+
+def _find_held_up(moves: Moves, minimums: Mapping[str, Minimum]) -> dict[str, int]:
+    """Returns the topics that would reject writes during the moves, with the minimum that avoids it."""
+    held_up: dict[str, int] = {}
+    for (topic, _), move in moves.items():
+        if topic in minimums and len(move.before) < held_up.get(topic, minimums[topic].value):
+            held_up[topic] = len(move.before)
+    return held_up

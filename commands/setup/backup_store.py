@@ -1,0 +1,135 @@
+"""The backup of a generated cluster: its URL and credentials, and the checks of its store."""
+
+from __future__ import annotations
+
+import argparse
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from admin.backup_status import OK, STATUS_KEYS, backup_status
+from client.client import Client
+from commands.setup.cluster_key import ClusterKey
+from commands.setup.environment_file import read_variables
+from commands.setup.host_checks import check_can_enter, check_writable, succeeds_as
+from commands.setup.installation import SERVICE_USER, Installation
+from commands.setup.members import read_broker_settings
+from commands.setup.plan import Plan, SetupError, wait_until_clear
+from commands.setup.services import STORE_PREFIXES, build_environment
+from commands.setup.units import choose_user_id
+from restore.errors import RestoreError
+from restore.store_access import open_retrying_store
+from storage.backup.chain import Chain
+from storage.backup.encoding import BackupFormatError
+from storage.backup.points import PointHeader
+from storage.remote.errors import InvalidLocationError, StoreError
+from storage.remote.location import StoreLocation, parse_url
+
+FIRST_POINT_S: Final = 60.0
+
+
+def apply_backup_options(key: ClusterKey, options: argparse.Namespace) -> ClusterKey:
+    """Returns the key with the URL and the credentials that the user has given."""
+    given: str | None = getattr(options, "backup", None)
+    url = given or key.backup_url
+    if url is None:
+        if options.backup_credentials:
+            raise SetupError("--backup-credentials needs a backup: add --backup URL to `barnabas init`")
+        return key
+    prefix = STORE_PREFIXES.get(_parse(url).scheme)
+    variables = key.backup_variables
+    if options.backup_credentials:
+        variables = {name.upper(): value for name, value in read_variables(options.backup_credentials).items()}
+        if not variables:
+            raise SetupError(f"{options.backup_credentials} has no line such as AWS_ACCESS_KEY_ID=...")
+    elif given and prefix and not variables:
+        variables = {name: value for name, value in os.environ.items() if name.startswith(prefix)}
+    if "AWS_SESSION_TOKEN" in variables:
+        raise SetupError(
+            "credentials with AWS_SESSION_TOKEN expire: give permanent ones with --backup-credentials FILE"
+        )
+    return replace(key, backup_url=url, backup_variables=variables)
+
+
+def _parse(url: str) -> StoreLocation:
+    try:
+        return parse_url(url)
+    except InvalidLocationError as error:
+        raise SetupError(f"the backup's URL cannot be used: {error}") from None
+
+
+def find_folder(key: ClusterKey) -> Path | None:
+    """Returns the folder of a backup that is not in a bucket."""
+    location = _parse(key.backup_url) if key.backup_url else None
+    return Path(location.bucket) if location is not None and location.scheme == "file" else None
+
+
+@contextmanager
+def open_chain(installation: Installation, key: ClusterKey) -> Iterator[Chain]:
+    """Opens the backup with the variables that the node will have, because the caller's own would prove nothing."""
+    assert key.backup_url is not None
+    if (folder := find_folder(key)) is not None and not folder.is_dir():
+        raise SetupError(f"the backup's folder {folder} does not exist: mount or create it")
+    own = dict(os.environ)
+    _set_environment(build_environment(installation, key.backup_variables))
+    try:
+        yield Chain(open_retrying_store(_parse(key.backup_url)))
+    except RestoreError as error:
+        raise SetupError(str(error)) from None
+    except (StoreError, BackupFormatError) as error:
+        hint = "" if folder else ". `barnabas init` takes the store's keys with --backup-credentials FILE"
+        raise SetupError(f"the backup at {key.backup_url} cannot be read: {error}{hint}") from None
+    finally:
+        _set_environment(own)
+
+
+def _set_environment(variables: dict[str, str]) -> None:
+    os.environ.clear()
+    os.environ.update(variables)
+
+
+def read_latest_point(installation: Installation, key: ClusterKey) -> PointHeader | None:
+    """Raises SetupError if the store cannot be read, or has the backup of another cluster."""
+    with open_chain(installation, key) as chain:
+        latest = chain.latest()
+    if latest is not None and latest.cluster_id != key.cluster_id:
+        raise SetupError(
+            f"{key.backup_url} has the backup of another cluster, {latest.cluster_id}. If that still runs, add this "
+            "machine with `barnabas join`. If it is lost, run `barnabas init HOST --restore --key FILE` with its key. "
+            "For a new cluster, choose another URL"
+        )
+    return latest
+
+
+def plan_folder_access(plan: Plan, installation: Installation, key: ClusterKey) -> None:
+    """Makes sure that the node can write to a backup in a folder. Only an empty folder gets another owner."""
+    folder = find_folder(key)
+    user_id = choose_user_id(installation, key.user_id)
+    if folder is None:
+        return
+    if user_id is None:
+        check_writable(folder)
+    elif not succeeds_as(user_id, ["test", "-w", str(folder)]):
+        check_can_enter(user_id, folder.parent)
+        if any(each.name != "lost+found" for each in folder.iterdir()):
+            raise SetupError(
+                f"the user {SERVICE_USER}, with id {user_id} on this machine, cannot write to {folder}. It needs the "
+                f"same id on all nodes. If no other node uses the folder, run `chown -R {user_id} {folder}`"
+            )
+        plan.add(f"Give {folder} to the user {SERVICE_USER}", lambda: installation.give_to_service(folder))
+
+
+def wait_for_backup(client: Client, node_id: int) -> None:
+    def find_obstacle() -> str | None:
+        status = backup_status([read_broker_settings(client, node_id, STATUS_KEYS)])
+        if status is None:
+            raise SetupError("the node makes no backup: its server.properties lacks barnabas.backup.url")
+        return (
+            None if status.state == OK else f"the node runs, but its backup is {status.state} {status.reason}".strip()
+        )
+
+    wait_until_clear(find_obstacle, FIRST_POINT_S)

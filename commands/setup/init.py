@@ -1,0 +1,179 @@
+"""`barnabas init`: founds a cluster of one node, or restores one from its key and its backup.
+
+A new cluster always gets a new CA. So an `init` that a script repeats on a rebuilt machine cannot split the old
+cluster: no node or client trusts the result.
+"""
+
+from __future__ import annotations
+
+import argparse
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from broker.environment.environment import SystemRandom
+from broker.node.formatting import generate_cluster_id
+from client.addresses import Address
+from commands.setup import adoption, backup_store
+from commands.setup.client_files import read_client_ca
+from commands.setup.cluster_key import ClusterKey, create_key, read_key
+from commands.setup.host_checks import check_empty, open_installation, read_identity
+from commands.setup.installation import Installation, rename_durably
+from commands.setup.members import set_addresses
+from commands.setup.node_options import PING_VARIABLE, choose_key, choose_node, read_receivers
+from commands.setup.node_settings import ADMIN_USER, NodeSpec, read_spec
+from commands.setup.node_setup import NodeSetup
+from commands.setup.plan import Plan, SetupError, say
+from commands.setup.restoring import check_no_survivor, plan_restore
+from commands.setup.summary import describe_host
+from commands.setup.units import choose_user_id
+from commands.setup.users import BUILT_IN_USERS, set_built_in_users, wait_for_login
+
+FIRST_ID = 1
+
+
+def run(options: argparse.Namespace) -> None:
+    if not options.restore and (options.key or options.at.text or options.point is not None or options.skip_damage):
+        options.parser.error(
+            "--key, --at, --point and --skip-damage need --restore. To add a node, use `barnabas join`"
+        )
+    installation = open_installation(options.dir)
+    if options.restore:
+        setup = _plan_restored_cluster(installation, options)
+    elif installation.key.exists() or (installation.is_set_up and not installation.founding_key.exists()):
+        setup = _plan_existing_cluster(installation, options)
+    else:
+        setup = _plan_new_cluster(installation, options)
+    setup.plan_start()
+    setup.plan.add(f"Set up the users {' and '.join(BUILT_IN_USERS)}", lambda: _set_users(setup))
+    if setup.key.backup_url and len(setup.key.brokers) == 1:
+        setup.plan.add(f"Check that the backup to {setup.key.backup_url} works", lambda: _check_backup(setup))
+    setup.plan_watcher()
+    if setup.plan.execute(is_dry_run=options.dry_run, is_confirmed=options.yes):
+        installation.restore_marker.unlink(missing_ok=True)
+        _print_summary(setup, options)
+
+
+def _plan_new_cluster(installation: Installation, options: argparse.Namespace) -> NodeSetup:
+    unfinished = read_key(installation.founding_key) if installation.founding_key.exists() else None
+    source: Path | None = options.adopt and options.adopt.absolute()
+    key = unfinished or create_key(generate_cluster_id(SystemRandom()))
+    cluster_id, node_id = (key.cluster_id, FIRST_ID) if source is None else adoption.check_source(source)
+    node = choose_node(installation, options, node_id, replicas=1)
+    identity = read_identity(node.data)
+    is_in_place = source is not None and source.resolve() == node.data.resolve()
+    if identity is not None and not is_in_place and not (unfinished and identity.cluster_id == cluster_id):
+        raise SetupError(
+            f"{node.data} has the data of cluster {identity.cluster_id}. If you have its key, run `barnabas join "
+            f"{identity.node_id} {node.host} --key FILE`. To keep the data under a new key, add --adopt {node.data}"
+        )
+    key = replace(key, cluster_id=cluster_id, user_id=choose_user_id(installation, None))
+    key = set_addresses(key, [node.broker_address], [node.controller_address])
+    setup = _plan_files(installation, options, node, key, unfinished, installation.founding_key)
+    if source is not None:
+        adoption.plan_adoption(setup, source)
+    elif identity is None:
+        check_empty(node.data)
+        setup.plan_format("--standalone")
+    setup.plan.add(
+        f"Store the key as {installation.key}", lambda: rename_durably(installation.founding_key, installation.key)
+    )
+    return setup
+
+
+def _plan_existing_cluster(installation: Installation, options: argparse.Namespace) -> NodeSetup:
+    """Finishes an interrupted `init`, or applies new options such as a backup."""
+    key = installation.read_key()
+    old = read_spec(installation) if installation.is_set_up else None
+    if key is None or old is None or read_identity(old.data) is None:
+        lost = (
+            installation.key
+            if key is None
+            else installation.server_settings
+            if old is None
+            else f"its data in {old.data}"
+        )
+        raise SetupError(
+            f"this machine belongs to a cluster, but {lost} is missing, and `init` does not start over.\n"
+            "  If a disk is not mounted, mount it.\n"
+            "  To rebuild the node from the other nodes: "
+            f"{installation.format_command('join', str(old.id if old else 'ID'), options.host)}\n"
+            f"  If all nodes are lost: {installation.format_command('init', options.host, '--restore')}\n"
+            f"  For a new, empty cluster, first stop the node, and move {installation.folder} away."
+        )
+    if options.adopt and getattr(read_identity(options.adopt), "cluster_id", None) != key.cluster_id:
+        raise SetupError(f"this machine has cluster {key.cluster_id} already, and only a new one can adopt data")
+    return _plan_files(installation, options, choose_node(installation, options, old.id, old.replicas), key, key)
+
+
+def _plan_restored_cluster(installation: Installation, options: argparse.Namespace) -> NodeSetup:
+    saved = choose_key(installation, options.key)
+    if not (saved.backup_url or options.backup):
+        raise SetupError("the key names no backup. If the cluster got one later, add --backup URL")
+    if installation.is_set_up:
+        check_no_survivor(installation, read_spec(installation).data)
+    node = choose_node(installation, options, FIRST_ID, replicas=1)
+    check_no_survivor(installation, node.data)
+    key = set_addresses(saved, [node.broker_address], [node.controller_address])
+    setup = _plan_files(installation, options, node, key, installation.read_key())
+    plan_restore(setup, saved, options)
+    return setup
+
+
+def _plan_files(
+    installation: Installation,
+    options: argparse.Namespace,
+    node: NodeSpec,
+    key: ClusterKey,
+    old_key: ClusterKey | None,
+    key_file: Path | None = None,
+) -> NodeSetup:
+    receivers = read_receivers(options)
+    # Each host needs its own ping, or the others would hide its death.
+    shared = {name: value for name, value in receivers.items() if name != PING_VARIABLE}
+    key = backup_store.apply_backup_options(replace(key, watch_variables=key.watch_variables | shared), options)
+    setup = NodeSetup(Plan(), installation, node, key)
+    setup.plan_host()
+    if key.backup_url:
+        backup_store.read_latest_point(installation, key)
+        backup_store.plan_folder_access(setup.plan, installation, key)
+    setup.plan_files(old_key, key_file=key_file, receivers=receivers)
+    return setup
+
+
+def _set_users(setup: NodeSetup) -> None:
+    with setup.connect() as client:
+        set_built_in_users(client, setup.key)
+    address = Address(setup.node.host, setup.node.ports.clients)
+    wait_for_login([address], read_client_ca(setup.installation), ADMIN_USER, setup.key.derive_password(ADMIN_USER))
+
+
+def _check_backup(setup: NodeSetup) -> None:
+    with setup.connect() as client:
+        backup_store.wait_for_backup(client, setup.node.id)
+
+
+def _print_summary(setup: NodeSetup, options: argparse.Namespace) -> None:
+    installation = setup.installation
+    node = setup.node
+    key = setup.key
+    say(f"Node {node.id} of cluster {key.cluster_id} serves {Address(node.host, node.ports.clients)}.", "")
+    if options.adopt:
+        say(
+            "Data      Its topics, groups and schemas are kept. Applications now need a login and ACLs; for names",
+            "          without a client's prefix, grant them with `barnabas acl allow`.",
+        )
+    if not key.backup_url:
+        say("Backup    There is none. Run this command again with --backup URL.")
+    elif len(key.brokers) > 1 and (options.backup or options.backup_credentials):
+        say("Backup    The other nodes need it too: copy the key to each, and run its `barnabas join` again.")
+    say(
+        *describe_host(installation, node),
+        f"Key       Keep a copy of {installation.key} away from this machine, as in a password manager.",
+        "          You need it to add machines and to restore the backup. It grants full access.",
+        "",
+    )
+    if options.restore:
+        say("Next, `barnabas join` the other machines with this key, which has the new address, and grow the cluster.")
+    else:
+        say(f"Next, create the settings of an application: {installation.format_command('client', 'NAME')}")

@@ -1,0 +1,140 @@
+"""Where a host keeps the files of its node, and who may read them."""
+
+from __future__ import annotations
+
+import fcntl
+import grp
+import os
+import pwd
+import shlex
+from pathlib import Path
+from typing import Final
+
+from commands.connecting.connection import read_properties
+from commands.connecting.target import ADMIN_FILE, DIRECTORY, SYSTEM_DIRECTORY
+from commands.setup.cluster_key import ClusterKey, read_key
+from commands.setup.plan import SetupError
+from config.single_node import CLUSTER_ID_KEY
+from storage.files import DiskFiles, make_dirs_durably, sync_all
+
+SYSTEM_DATA: Final = Path("/var/lib/barnabas/data")
+SERVICE_USER: Final = "barnabas"
+
+PRIVATE: Final = 0o600
+FOR_SERVICE: Final = 0o640
+"""The service user reads these files through its group, and cannot change them."""
+PUBLIC: Final = 0o644
+
+
+class Installation:
+    """The system's node, which systemd runs, or with `--dir` the node in one folder."""
+
+    def __init__(self, folder: str | None) -> None:
+        folder = folder or os.environ.get(DIRECTORY, "").strip()
+        self.folder = Path(os.path.abspath(os.path.expanduser(folder or SYSTEM_DIRECTORY)))
+        self.is_system = self.folder == SYSTEM_DIRECTORY
+        self.default_data = SYSTEM_DATA if self.is_system else self.folder / "data"
+        self.key = self.folder / "cluster.key"
+        self.ca = self.folder / "ca.pem"
+        self.node_store = self.folder / "node.pem"
+        self.admin_store = self.folder / "admin.pem"
+        self.admin_password = self.folder / "admin.password"
+        self.server_settings = self.folder / "server.properties"
+        self.admin_settings = self.folder / ADMIN_FILE
+        self.registry_settings = self.folder / "registry.properties"
+        self.node_variables = self.folder / "node.env"
+        self.watch_variables = self.folder / "watch.env"
+        # These exist only while a command is unfinished.
+        self.founding_key = self.folder / ".founding.key"
+        """The key of a cluster that has never run. Only this file allows `init` to format a disk."""
+        self.next_key = self.folder / ".next.key"
+        self.restore_marker = self.folder / ".restoring"
+        self.restart_marker = self.folder / ".restart-needed"
+        self._lock: int | None = None
+
+    @property
+    def is_set_up(self) -> bool:
+        return self.server_settings.exists() and CLUSTER_ID_KEY in read_properties(str(self.server_settings))
+
+    def require_set_up(self) -> None:
+        if self.server_settings.exists() and not os.access(self.server_settings, os.R_OK):
+            raise SetupError(f"{self.server_settings} cannot be read: run the command with sudo")
+        if not self.is_set_up:
+            hint = "; for a node that was set up with --dir, add that option" if self.is_system else ""
+            raise SetupError(f"{self.folder} has no node that `barnabas init` or `barnabas join` has set up{hint}")
+
+    def read_key(self) -> ClusterKey | None:
+        return read_key(self.key) if self.key.exists() else None
+
+    def find_foreign_files(self) -> list[Path]:
+        """Returns the files that these commands would write, and that come from somewhere else."""
+        if self.key.exists() or self.founding_key.exists() or self.is_set_up:
+            return []
+        stores = (self.ca, self.node_store, self.admin_store, self.admin_password)
+        settings = (self.server_settings, self.admin_settings, self.registry_settings)
+        return [each for each in (*settings, *stores, self.node_variables, self.watch_variables) if each.exists()]
+
+    def format_command(self, *words: str) -> str:
+        """Returns a command for this installation, to be pasted."""
+        if self.is_system:
+            return shlex.join(["sudo", "barnabas", *words])
+        return shlex.join(["barnabas", *words, "--dir", str(self.folder)])
+
+    def lock(self) -> None:
+        """Keeps other commands away until this process ends. A new folder is locked when it is created."""
+        if self._lock is None and self.folder.is_dir():
+            self._lock = os.open(self.folder, os.O_RDONLY)
+            try:
+                fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                raise SetupError(f"another barnabas command is changing {self.folder}: wait for it") from None
+
+    def write(self, file: Path, content: bytes, mode: int = PRIVATE) -> None:
+        if not self.folder.exists():
+            make_folder(self.folder, 0o755 if self.is_system else 0o700)
+        self.lock()
+        if mode == FOR_SERVICE and self.is_system:
+            write_file(file, content, mode, (0, grp.getgrnam(SERVICE_USER).gr_gid))
+        else:
+            write_file(file, content, PUBLIC if mode == PUBLIC else PRIVATE)
+
+    def find_service_user(self) -> pwd.struct_passwd | None:
+        """Returns None if the node runs as the caller, or if the user does not exist yet."""
+        try:
+            return pwd.getpwnam(SERVICE_USER) if self.is_system else None
+        except KeyError:
+            return None
+
+    def give_to_service(self, folder: Path) -> None:
+        """Creates the folder if necessary, and makes the service user the owner of all in it."""
+        make_folder(folder, 0o750)
+        if (user := self.find_service_user()) is not None:
+            for path in (folder.resolve(), *folder.rglob("*")):
+                os.chown(path, user.pw_uid, user.pw_gid, follow_symlinks=False)
+
+
+def make_folder(folder: Path, mode: int) -> None:
+    """Missing parents can be entered by all, whatever the umask is."""
+    if not folder.exists():
+        make_folder(folder.parent, 0o755)
+        make_dirs_durably(DiskFiles(), str(folder))
+        folder.chmod(mode)
+
+
+def write_file(file: Path, content: bytes, mode: int, owner: tuple[int, int] | None = None) -> None:
+    """Replaces a file atomically and durably. At no time can anyone read it whom `mode` excludes."""
+    temporary = file.with_name(f".{file.name}.tmp")
+    temporary.unlink(missing_ok=True)
+    with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, PRIVATE), "wb") as stream:
+        stream.write(content)
+        stream.flush()
+        if owner is not None:
+            os.fchown(stream.fileno(), *owner)
+        os.fchmod(stream.fileno(), mode)
+        sync_all(stream.fileno())
+    rename_durably(temporary, file)
+
+
+def rename_durably(old: Path, new: Path) -> None:
+    old.replace(new)
+    DiskFiles().sync_dir(str(new.parent))

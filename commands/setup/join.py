@@ -1,0 +1,193 @@
+"""`barnabas join`: adds a node, rebuilds an emptied one, or replaces a dead one.
+
+It formats a disk only after the running cluster has responded, and the new directory gets a vote only once it has
+caught up. Auto-join stays off, so a replaced machine that returns cannot ask for its vote.
+"""
+
+from __future__ import annotations
+
+import argparse
+
+from msgspec.structs import replace
+
+from admin.node_file import NodeFile
+from client.addresses import Address
+from client.client import Client
+from client.errors import ClientError
+from client.topics import all_topics
+from commands.clusters.operations.add_controller import give_vote
+from commands.setup import backup_store
+from commands.setup.cluster_key import ClusterKey
+from commands.setup.host_checks import check_empty, check_reachable, open_installation, read_identity
+from commands.setup.members import Membership, connect_with_key, read_membership, set_addresses
+from commands.setup.node_options import choose_key, choose_node, read_receivers
+from commands.setup.node_settings import CLIENTS, CONTROLLER, REPLICAS, choose_ports, is_loopback
+from commands.setup.node_setup import NodeSetup
+from commands.setup.plan import Plan, SetupError, say, wait_until_clear
+from commands.setup.summary import describe_host
+from commands.terminal.rows import warn
+from common.listing import some_of
+from common.quantities import pluralize
+from credentials.errors import HandshakeError
+
+
+def run(options: argparse.Namespace) -> None:
+    installation = open_installation(options.dir)
+    old_key = installation.read_key()
+    key = choose_key(installation, options.key)
+    if old_key is not None and old_key.backup_url and not key.backup_url:  # The copy is from before the backup.
+        key = replace(key, backup_url=old_key.backup_url, backup_variables=old_key.backup_variables)
+    node = choose_node(installation, options, options.id, REPLICAS)
+    receivers = read_receivers(options)
+    identity = read_identity(node.data)
+    if identity is None:
+        check_empty(node.data)
+    elif (identity.cluster_id, identity.node_id) != (key.cluster_id, node.id):
+        raise SetupError(
+            f"{node.data} has the data of node {identity.node_id} of cluster {identity.cluster_id}: move it away, or "
+            "choose another folder with --data"
+        )
+    setup = NodeSetup(Plan(), installation, node, key)
+    setup.plan_host()
+    with _connect(key, old_key, options) as client:
+        cluster = read_membership(client)
+        _check_id(setup, cluster)
+        _check_network(setup, cluster)
+        _adopt_cluster_settings(setup, cluster)
+        setup.plan_files(old_key, receivers=receivers)
+        if identity is None:
+            _ask_about_only_copies(setup, client)
+            setup.plan_format(*(["--no-initial-controllers"] if node.is_controller else []))
+        setup.plan_start()
+        # Two voters tolerate no failure, so the second node gets its vote together with the third, from `grow`.
+        is_grown = len(cluster.votes.voters) > 1
+        if is_grown and node.is_controller:
+            file = str(installation.server_settings)
+            setup.plan.add(
+                f"Make sure that node {node.id} votes", lambda: give_vote(client, NodeFile(file).controller())
+            )
+        setup.plan.add(
+            f"Wait until node {node.id} has copied its partitions", lambda: _wait_for_replicas(setup, client)
+        )
+        setup.plan_watcher()
+        if setup.plan.execute(is_dry_run=options.dry_run, is_confirmed=options.yes):
+            _print_summary(setup, cluster)
+
+
+def _connect(key: ClusterKey, old_key: ClusterKey | None, options: argparse.Namespace) -> Client:
+    given = [Address(host, choose_ports(port or options.port).nodes) for host, port in options.via]
+    client = connect_with_key(key, given or [*key.brokers, *(old_key.brokers if old_key else ())])
+    try:
+        client.retry(client.view)
+    except ClientError as error:
+        if isinstance(error.__cause__, HandshakeError):
+            advice = (
+                "The key is outdated or of another cluster, or the node has another name. Copy the key from it again"
+            )
+        else:
+            advice = (
+                "Check the firewall. If the key's addresses are outdated, name a running node with --via HOST. If most "
+                "nodes are lost for good, use `barnabas init --restore`"
+            )
+        raise SetupError(f"the cluster cannot be reached: {error}\n{advice}.") from None
+    return client
+
+
+def _check_id(setup: NodeSetup, cluster: Membership) -> None:
+    node = setup.node
+    registered = cluster.members.get(node.id)
+    is_this_node = setup.is_running and (
+        registered is None or registered.address == node.broker_address or not registered.is_serving
+    )
+    if node.id in cluster.votes.liveness.running and not is_this_node:
+        where = "" if registered is None else f" on {registered.address.host}"
+        free = next(each for each in range(1, len(cluster.members) + 3) if each not in {*cluster.members, node.id})
+        raise SetupError(
+            f"node {node.id} is running{where}. To add a node, use the id {free}. To replace it, stop it first"
+        )
+    for other in cluster.members.values():
+        if other.id != node.id and other.address == node.broker_address:
+            raise SetupError(f"{node.host} is the address of node {other.id}: use that id to rebuild it")
+    if cluster.votes.voters.keys() == {node.id} and read_identity(node.data) is None:
+        raise SetupError(f"node {node.id} is the only voter, so no other can rebuild it: use `barnabas init --restore`")
+
+
+def _check_network(setup: NodeSetup, cluster: Membership) -> None:
+    for other in cluster.serving:
+        if is_loopback(setup.node.host) != is_loopback(other.address.host):
+            raise SetupError(
+                f"{setup.node.host} and {other.address.host} of node {other.id} cannot be in one cluster: only one of "
+                "them can be reached from other machines. `barnabas change-address` gives a node another address"
+            )
+        for name, address in other.endpoints.items():
+            if name in (CLIENTS, CONTROLLER):
+                check_reachable(other.id, address)
+
+
+def _adopt_cluster_settings(setup: NodeSetup, cluster: Membership) -> None:
+    """The running cluster knows its addresses and its backup better than a saved key does."""
+    node = setup.node
+    key = cluster.update_addresses(setup.key, without=node.id)
+    own = [node.controller_address] if node.is_controller else []
+    key = set_addresses(key, [*key.brokers, node.broker_address], [*key.controllers, *own])
+    urls = sorted({each.settings.get("barnabas.backup.url", "") for each in cluster.serving} - {""})
+    is_outdated = key.backup_url not in urls
+    setup.key = key = replace(key, backup_url=next(iter(urls), None)) if is_outdated else key
+    if not key.backup_url:
+        return
+    folder = backup_store.find_folder(key)
+    if folder is None and is_outdated:
+        raise SetupError(f"the cluster backs up to {key.backup_url}, and this key is older: copy it from a node again")
+    if folder is None:
+        try:
+            backup_store.read_latest_point(setup.installation, key)
+        except SetupError as error:  # An outage of the store must not delay the replacement of a dead node.
+            warn(str(error))
+    elif not folder.is_dir() or (setup.node.id not in cluster.members and not any(folder.iterdir())):
+        raise SetupError(f"the cluster backs up to {folder}, which all nodes must share: mount it here too")
+    backup_store.plan_folder_access(setup.plan, setup.installation, key)
+
+
+def _ask_about_only_copies(setup: NodeSetup, client: Client) -> None:
+    node_id = setup.node.id
+    topics = [topic.name for topic in all_topics(client) if any(each.heirs == [node_id] for each in topic.partitions)]
+    if topics:
+        setup.plan.question = (
+            f"Only the old disk of node {node_id} has all records of {some_of(topics)}, and no other node can give "
+            "them "
+            "to an empty one. Join without these records?"
+        )
+
+
+def _wait_for_replicas(setup: NodeSetup, client: Client) -> None:
+    node = setup.node
+
+    def find_registration_obstacle() -> str | None:
+        listed = client.fresh_view().nodes.get(node.id)
+        return None if listed and listed.address == node.broker_address else f"the cluster does not list node {node.id}"
+
+    def find_obstacle() -> str | None:
+        setup.wait_until_responding(str(node.broker_address))
+        own = [each for topic in all_topics(client) for each in topic.partitions if node.id in each.replicas]
+        behind = sum(each.leader is not None and node.id not in each.isr for each in own)
+        return f"{behind} of {pluralize(len(own), 'partition')} left; Ctrl-C does not stop the copy" if behind else None
+
+    wait_until_clear(find_registration_obstacle)
+    wait_until_clear(find_obstacle, timeout_s=None)
+    if offline := [topic.name for topic in all_topics(client) if any(each.leader is None for each in topic.partitions)]:
+        warn(f"partitions of {some_of(offline)} have no leader: `barnabas doctor` says what to do")
+
+
+def _print_summary(setup: NodeSetup, before: Membership) -> None:
+    node = setup.node
+    say(f"Node {node.id} has joined cluster {setup.key.cluster_id}.", "", *describe_host(setup.installation, node), "")
+    if len(before.votes.voters) == 1:
+        first = before.members[next(iter(before.votes.voters))]
+        say(
+            "The cluster cannot lose a node yet. Once nodes 1 to 3 run, run `barnabas cluster grow` on "
+            f"{first.address.host}."
+        )
+    elif node.id not in before.members:
+        say("To move existing partitions to this node, run `barnabas cluster rebalance`.")
+    elif before.members[node.id].address != node.broker_address:
+        say("Run `barnabas client NAME` again, which writes the new address into an application's settings.")

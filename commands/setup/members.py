@@ -1,0 +1,128 @@
+"""Asks a running cluster for its nodes, and waits for their state."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from client.addresses import Address, parse_addresses
+from client.availability.admin_source import observe_for_stop
+from client.availability.rules import Allowances, describe_obstacles
+from client.client import Client
+from client.cluster import brokers
+from client.configs import BROKER, Resource, describe_configs
+from client.settings import Settings, settings_of
+from commands.clusters.operations.votes import VoterStatus, observe_votes
+from commands.connecting.connection import open_client
+from commands.connecting.target import Target
+from commands.setup.cluster_key import ClusterKey
+from commands.setup.installation import Installation
+from commands.setup.node_settings import ADMIN_USER, CONTROLLER, build_trust
+from commands.setup.plan import wait_until_clear
+
+SETTINGS: Final = Settings(contact_timeout_s=10)
+PROBE_SETTINGS: Final = Settings(request_timeout_s=3, setup_timeout_s=3)
+
+
+class Member(NamedTuple):
+    """A registered broker."""
+
+    id: int
+    address: Address
+    """Its address on the listener through which the cluster was asked."""
+    settings: Mapping[str, str]
+    """Empty unless it serves requests."""
+
+    @property
+    def is_serving(self) -> bool:
+        return bool(self.settings)
+
+    @property
+    def endpoints(self) -> dict[str, Address]:
+        """Its advertised addresses, by listener name."""
+        found = {}
+        for key in ("listeners", "advertised.listeners"):
+            for entry in filter(None, map(str.strip, self.settings.get(key, "").split(","))):
+                name, _, address = entry.partition("://")
+                host, _, port = address.rpartition(":")
+                is_wildcard = host in ("", "0.0.0.0", "[::]")
+                found[name.upper()] = Address(self.address.host if is_wildcard else host.strip("[]"), int(port))
+        return found
+
+    @property
+    def controller_endpoints(self) -> dict[str, Address]:
+        """Empty unless it is a controller too."""
+        endpoints = self.endpoints
+        names = [each.strip().upper() for each in self.settings.get("controller.listener.names", "").split(",")]
+        return {name: endpoints[name] for name in names if name in endpoints}
+
+
+class Membership(NamedTuple):
+    members: dict[int, Member]
+    votes: VoterStatus
+
+    @property
+    def serving(self) -> list[Member]:
+        return [each for each in self.members.values() if each.is_serving]
+
+    def update_addresses(self, key: ClusterKey, without: int | None = None) -> ClusterKey:
+        """Returns the key with the present addresses of all nodes, or of all but one."""
+        endpoints = self.votes.endpoints | {each.id: each.controller_endpoints for each in self.serving}
+        controllers = [own[CONTROLLER] for node, own in endpoints.items() if node != without and CONTROLLER in own]
+        return set_addresses(key, [each.address for each in self.members.values() if each.id != without], controllers)
+
+
+def set_addresses(key: ClusterKey, of_brokers: Iterable[object], of_controllers: Iterable[object]) -> ClusterKey:
+    """The lists are sorted, so that the same nodes always give the same files."""
+    return replace(
+        key, brokers=tuple(sorted(set(map(str, of_brokers)))), controllers=tuple(sorted(set(map(str, of_controllers))))
+    )
+
+
+def connect_as_admin(installation: Installation) -> Client:
+    installation.require_set_up()
+    file = str(installation.admin_settings)
+    return open_client(Target(config=file).bootstrap(), file, SETTINGS)
+
+
+def connect_with_key(key: ClusterKey, addresses: Iterable[object], settings: Settings = SETTINGS) -> Client:
+    """Returns an administrator's client. It needs none of the host's files, so a command can check before it writes."""
+    authority = key.authority
+    store = authority.issue(ADMIN_USER)
+    properties = {
+        "security.protocol": "SSL",
+        "ssl.keystore.type": "PEM",
+        "ssl.keystore.key": store,
+        "ssl.keystore.certificate.chain": store,
+        **build_trust(authority.pem),
+    }
+    return Client(parse_addresses(",".join(map(str, addresses))), settings_of(properties, settings))
+
+
+def read_membership(client: Client) -> Membership:
+    registered = sorted(brokers(client), key=lambda each: each.broker_id)
+    # A node that has just died stays unfenced for seconds, so only its fetches show that it runs.
+    votes = observe_votes(client, [each.broker_id for each in registered])
+    members = {}
+    for each in registered:
+        is_serving = not each.is_fenced and each.broker_id in votes.liveness.running
+        settings = read_broker_settings(client, each.broker_id) if is_serving else {}
+        members[each.broker_id] = Member(each.broker_id, Address(each.host, each.port), settings)
+    return Membership(members, votes)
+
+
+def read_broker_settings(client: Client, broker: int, keys: Sequence[str] | None = None) -> dict[str, str]:
+    resource = Resource(BROKER, str(broker))
+    return {each.name: each.value or "" for each in describe_configs(client, [resource], keys=keys)[resource]}
+
+
+def wait_until_each_can_stop(client: Client, nodes: Collection[int], allowances: Allowances) -> None:
+    def find_obstacle() -> str | None:
+        for node in nodes:
+            if obstacles := observe_for_stop(client, {node}).obstacles(allowances):
+                return f"node {node} cannot stop: {describe_obstacles(obstacles)[0]}"
+        return None
+
+    wait_until_clear(find_obstacle)

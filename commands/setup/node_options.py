@@ -1,0 +1,86 @@
+"""Reads the options that `init` and `join` share, and compares them with the node that the host already has."""
+
+from __future__ import annotations
+
+import argparse
+import os
+from pathlib import Path
+from typing import Final
+
+from admin.watch.receivers import HttpReceiver
+from commands.setup.cluster_key import ClusterKey, read_key
+from commands.setup.environment_file import read_lines
+from commands.setup.host_checks import choose_bind_address, read_identity
+from commands.setup.installation import Installation
+from commands.setup.node_settings import NodeSpec, choose_ports, load_config, read_spec
+from commands.setup.plan import SetupError
+from commands.terminal.rows import warn
+
+WATCH_PREFIX: Final = "BARNABAS_WATCH_"
+PING_VARIABLE: Final = f"{WATCH_PREFIX}PING"
+
+
+def choose_node(installation: Installation, options: argparse.Namespace, node_id: int, replicas: int) -> NodeSpec:
+    """A node that has data stays as it is. For any other, the options override the host's files."""
+    bind_address = choose_bind_address(options.host)
+    data = None if options.data is None else Path(os.path.abspath(options.data))
+    if "," in str(data or installation.default_data):
+        raise SetupError(f"{data or installation.default_data} has a comma, which Kafka's log.dirs cannot hold")
+    if not installation.is_set_up:
+        ports = choose_ports(options.port)
+        return NodeSpec(node_id, options.host, bind_address, ports, data or installation.default_data, replicas)
+    old = read_spec(installation)
+    new = old._replace(id=node_id, host=options.host, data=data or old.data)
+    if options.port not in (None, old.ports.clients):
+        new = new._replace(ports=choose_ports(options.port))
+    if read_identity(old.data) is None:
+        return new._replace(replicas=replicas, bind_address=old.bind_address if new.host == old.host else bind_address)
+    if new != old:
+        raise SetupError(
+            f"this machine already has node {old.id}, at {old.host}:{old.ports.clients}, with its data in {old.data}. "
+            "`barnabas change-address` gives it another address"
+        )
+    return old
+
+
+def choose_key(installation: Installation, file: Path | None) -> ClusterKey:
+    """Returns the key of `--key`, or else the host's own. It must fit the node that the host has."""
+    own = installation.read_key()
+    if file is None:
+        if own is None:
+            raise SetupError(f"{installation.key} does not exist: name a copy of the cluster's key with --key FILE")
+        return own
+    key = read_key(file)
+    if file.stat().st_mode & 0o044:
+        warn(f"other users may be able to read {file}, which grants full access to the cluster: delete it afterwards")
+    own_id = load_config(installation).barnabas_cluster_id if installation.is_set_up else own and own.cluster_id
+    if own_id not in (None, key.cluster_id):
+        raise SetupError(
+            f"{installation.folder} belongs to cluster {own_id}, and the key to cluster {key.cluster_id}. To give up "
+            "this machine's node, stop it, and move that folder and its data away"
+        )
+    if own is not None and key.serial < own.serial:
+        raise SetupError(f"{file} has been replaced by a newer key, {installation.key}: leave out --key")
+    return key
+
+
+def read_receivers(options: argparse.Namespace) -> dict[str, str]:
+    """Returns the watcher's variables. Errors do not repeat the values, which are secret."""
+    variables = {}
+    for option in ("notify", "webhook", "ping"):
+        values = [each.strip() for each in getattr(options, option)]
+        files = getattr(options, f"{option}_file", [])
+        values += [line for file in files for line in map(str.strip, read_lines(file)) if line[:1] not in ("", "#")]
+        if not values and not files:
+            continue
+        if len(values) != 1 or not values[0] or not values[0].isprintable():
+            raise SetupError(
+                f"--{option} takes one receiver, in one line. Add others to OPTIONS in watch.env afterwards"
+            )
+        if option != "notify":
+            try:
+                HttpReceiver(values[0])
+            except ValueError as error:
+                raise SetupError(f"--{option}: {error}") from None
+        variables[WATCH_PREFIX + option.upper()] = values[0]
+    return variables

@@ -1,0 +1,213 @@
+"""The steps that bring a host's files and services to a wanted state. All commands that change a node share them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+
+from client.addresses import parse_addresses
+from client.availability.rules import Allowances
+from client.client import Client
+from client.errors import ClientError
+from commands.clusters.operations.votes import observe_votes
+from commands.setup.cluster_key import ClusterKey, describe_changes
+from commands.setup.file_changes import FileChange, plan_content, plan_settings
+from commands.setup.host_checks import check_ports_free, check_service_access, check_unused
+from commands.setup.installation import FOR_SERVICE, PRIVATE, PUBLIC, SERVICE_USER, Installation
+from commands.setup.members import PROBE_SETTINGS, connect_with_key, wait_until_each_can_stop
+from commands.setup.node_settings import (
+    ADMIN_USER,
+    NODE_NAME,
+    VOTER_IDS,
+    NodeSpec,
+    build_admin_settings,
+    build_registry_settings,
+    build_server_settings,
+    load_config,
+    read_spec,
+)
+from commands.setup.plan import Plan, SetupError, wait_until_clear
+from commands.setup.services import find_services, run_as_service
+from commands.setup.units import choose_user_id, create_service_user, plan_units
+
+
+class NodeSetup:
+    """Each `plan_` method checks, and adds steps to the plan. `node` and `key` are the wanted state."""
+
+    def __init__(self, plan: Plan, installation: Installation, node: NodeSpec, key: ClusterKey) -> None:
+        self.plan = plan
+        self.installation = installation
+        self.node = node
+        self.key = key
+        self.services = find_services(installation)
+        self.is_running = self.services.node.is_running()
+        self.needs_restart = installation.restart_marker.exists()
+        self.overrides: Mapping[str, str] = {}
+        """Settings of the node that replace even the user's edits."""
+
+    def connect(self) -> Client:
+        return connect_with_key(self.key, [self.node.broker_address, *self.key.brokers])
+
+    def plan_host(self) -> None:
+        if not self.is_running:
+            check_unused(self.node.data)
+            check_ports_free(self.node)
+        user_id = choose_user_id(self.installation, self.key.user_id)
+        if user_id is not None:
+            check_service_access(user_id, self.node.data)
+            if self.installation.find_service_user() is None:
+                self.plan.add(f"Create the system user {SERVICE_USER}", lambda: create_service_user(user_id))
+
+    def plan_files(
+        self, old_key: ClusterKey | None, *, key_file: Path | None = None, receivers: Mapping[str, str] | None = None
+    ) -> None:
+        """`old_key` is the key from which the present files were generated. `receivers` are this host's own."""
+        installation = self.installation
+        old_node = read_spec(installation) if installation.is_set_up else self.node
+        changes = self._plan_generated_files(old_node, old_key or self.key, receivers or {})
+        read_at_start = (installation.node_store, installation.registry_settings, installation.node_variables)
+        # A running node learns the addresses of the others from the quorum, so they alone need no restart.
+        self.needs_restart |= (
+            any(each.file in read_at_start for each in changes)
+            or old_node != self.node
+            or (old_key or self.key).backup_url != self.key.backup_url
+        )
+        key_file = key_file or installation.key
+        if old_key is None:
+            # It comes first, so that a repeated command recognizes the other files as its own.
+            changes.insert(0, FileChange(key_file, self.key.encode(), PRIVATE, [f"{installation.key.name}: new"]))
+        elif fields := describe_changes(old_key, self.key):
+            # It comes last, so that a repeated command still sees what has to change in the other files.
+            description = [f"{installation.key.name}: set {', '.join(fields)}"]
+            changes.append(FileChange(key_file, self.key.encode(), PRIVATE, description))
+        if changes:
+            details = [line for each in changes for line in each.description]
+            self.plan.add(f"Write the files in {installation.folder}", lambda: self._write(changes), details)
+
+    def _plan_generated_files(
+        self, old_node: NodeSpec, old_key: ClusterKey, receivers: Mapping[str, str]
+    ) -> list[FileChange]:
+        installation = self.installation
+        key = self.key
+        authority = key.authority
+        changes = []
+        if not installation.ca.exists() or old_key.ca_certificate != key.ca_certificate:
+            changes += plan_content(installation.ca, authority.pem, PUBLIC)
+        for store, name, host in (
+            (installation.node_store, NODE_NAME, self.node.host),
+            (installation.admin_store, ADMIN_USER, None),
+        ):
+            if not (store.exists() and authority.has_issued(store.read_bytes(), host)):
+                changes += plan_content(store, authority.issue(name, host), FOR_SERVICE)
+        changes += plan_content(installation.admin_password, f"{key.derive_password(ADMIN_USER)}\n", FOR_SERVICE)
+        changes += plan_settings(installation.node_variables, old_key.backup_variables, key.backup_variables, PRIVATE)
+        changes += plan_settings(
+            installation.watch_variables, old_key.watch_variables, key.watch_variables, PRIVATE, receivers
+        )
+        if installation.is_system:
+            changes += plan_units(installation, self.node.data)
+        for file, build, overrides in (
+            (installation.admin_settings, build_admin_settings, {}),
+            (installation.registry_settings, build_registry_settings, {}),
+            (installation.server_settings, build_server_settings, self.overrides),  # Last: `old_node` is read from it.
+        ):
+            before = build(installation, old_node, old_key)
+            changes += plan_settings(file, before, build(installation, self.node, key), FOR_SERVICE, overrides)
+        return changes
+
+    def _write(self, changes: Sequence[FileChange]) -> None:
+        if self.needs_restart:
+            self.installation.write(self.installation.restart_marker, b"")
+        if any(each.file == self.installation.watch_variables for each in changes):
+            self.services.watcher.stop()
+        for each in changes:
+            self.installation.write(each.file.resolve(), each.content, each.mode)
+
+    def plan_format(self, *flags: str) -> None:
+        def format_directories() -> None:
+            self.prepare_directories()
+            words = [f"--cluster-id={self.key.cluster_id}", f"--config={self.installation.server_settings}", *flags]
+            run_as_service(self.installation, "format", "--ignore-formatted", *words)
+
+        self.is_running = False
+        self.plan.add(f"Format {self.node.data} for cluster {self.key.cluster_id}", format_directories)
+
+    def prepare_directories(self) -> None:
+        self.services.node.stop()  # systemd keeps restarting a node that has lost its disk.
+        config = load_config(self.installation)
+        for each in {*config.log_dirs, config.metadata_log_dir}:
+            self.installation.give_to_service(self.installation.folder / each)
+
+    def plan_start(self) -> None:
+        """Plans a start, or a restart that the clients of a grown cluster do not notice."""
+        if not self.is_running:
+            self.plan.add(f"Start node {self.node.id}", self.start_and_wait)
+        elif self.needs_restart:
+            self.plan.add(f"Restart node {self.node.id} with its new settings", self._restart_without_outage)
+        else:
+            self.plan.add(f"Check that node {self.node.id} is ready", self.start_and_wait)
+
+    def _restart_without_outage(self) -> None:
+        if self.responds(str(self.node.broker_address)):
+            with self.connect() as client:
+                if len(observe_votes(client).voters) >= len(VOTER_IDS):
+                    unavoidable = Allowances(single_replica=True, min_isr_equals_replicas=True)
+                    wait_until_each_can_stop(client, [self.node.id], unavoidable)
+        self.start_and_wait()
+
+    def finish_interrupted_restart(self) -> None:
+        if self.is_running or self.needs_restart:
+            if not self.is_running:
+                self.start()
+                self.is_running = True
+                self.needs_restart = False
+            self.wait_until_responding(str(self.node.broker_address))
+
+    def start_and_wait(self) -> None:
+        self.start()
+        self.wait_until_responding(str(self.node.broker_address))
+
+    def start(self) -> None:
+        """Restarts a running node only if its files have changed."""
+        if self.installation.restart_marker.exists():
+            self.services.node.stop()
+        self.services.node.start()
+        self.installation.restart_marker.unlink(missing_ok=True)
+
+    def start_before_others(self) -> list[str]:
+        """Starts a node that cannot become ready until the same change is made on other hosts.
+
+        Returns the controllers that do not respond yet. If there are none, the node is ready.
+        """
+        self.start()
+        if self.node.is_controller:
+            self.wait_until_responding(str(self.node.controller_address))
+        missing = [each for each in self.key.controllers if not self.responds(each)]
+        if not missing:
+            self.wait_until_responding(str(self.node.broker_address))
+        return missing
+
+    def wait_until_responding(self, address: str) -> None:
+        """A broker's listener responds only once the node has caught up and serves clients."""
+        service = self.services.node
+
+        def find_obstacle() -> str | None:
+            if not service.is_running():
+                raise SetupError(
+                    f"the node has stopped. Its log ({service.log_hint}) ends:\n{service.read_last_lines()}"
+                )
+            return None if self.responds(address) else f"the node is not ready; `{service.log_hint}` shows why"
+
+        wait_until_clear(find_obstacle)
+
+    def responds(self, address: str) -> bool:
+        """Whether a node with this key's CA responds at the address."""
+        with connect_with_key(self.key, [address], PROBE_SETTINGS) as client:
+            try:
+                client.connection(parse_addresses(address)[0])
+            except ClientError:
+                return False
+        return True
+
+    def plan_watcher(self) -> None:
+        self.plan.add("Start the watcher, unless it runs", self.services.watcher.start)

@@ -1,0 +1,82 @@
+"""The steps of a command, which it shows before it runs any of them."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Sequence
+from typing import Final, NamedTuple
+
+from client.errors import ClientError, UnreachableError
+from commands.terminal.questions import confirm
+from common.escaping import escape, escape_lines
+
+POLL_S: Final = 0.2
+FIRST_REPORT_S: Final = 5.0
+REPORT_S: Final = 30.0
+WAIT_S: Final = 120.0
+
+
+class SetupError(ClientError):
+    """A check or a step has failed. The message says what to do."""
+
+
+class Step(NamedTuple):
+    text: str
+    run: Callable[[], object]
+    details: Sequence[str]
+
+
+class Plan:
+    def __init__(self) -> None:
+        self.steps: list[Step] = []
+        self.question: str | None = None
+        """If it is set, the user has to confirm the plan."""
+
+    def add(self, text: str, run: Callable[[], object], details: Sequence[str] = ()) -> None:
+        self.steps.append(Step(text, run, details))
+
+    def execute(self, *, is_dry_run: bool, is_confirmed: bool = False) -> bool:
+        """Returns whether the steps have run."""
+        say("Plan:")
+        for number, step in enumerate(self.steps, 1):
+            say(f"{number:>3}. {escape(step.text)}", *(f"       {escape(each)}" for each in step.details))
+        if is_dry_run:
+            say("", "The checks have passed. Nothing was changed, because of --dry-run.")
+            return False
+        if self.question is not None:
+            confirm(self.question, is_confirmed)
+        say("")
+        for number, step in enumerate(self.steps, 1):
+            say(f"[{number}/{len(self.steps)}] {escape(step.text)}")
+            try:
+                step.run()
+            except (ClientError, OSError) as error:
+                raise SetupError(
+                    f"{error}\nStep {number} has failed. Remove the cause and run the same command again: it continues."
+                ) from error
+        say("")
+        return True
+
+
+def say(*lines: str) -> None:
+    print(escape_lines("\n".join(lines)), flush=True)
+
+
+def wait_until_clear(find_obstacle: Callable[[], str | None], timeout_s: float | None = WAIT_S) -> None:
+    """Polls until there is no obstacle, and reports one that lasts. Raises SetupError after the timeout."""
+    begun_s = time.monotonic()
+    report_s = begun_s + FIRST_REPORT_S
+    while True:
+        try:
+            obstacle = find_obstacle()
+        except UnreachableError as error:
+            obstacle = str(error)
+        if obstacle is None:
+            return
+        now_s = time.monotonic()
+        if timeout_s is not None and now_s - begun_s > timeout_s:
+            raise SetupError(f"after {timeout_s:g} s: {obstacle}")
+        if now_s >= report_s:
+            say(f"      waiting: {obstacle}")
+            report_s = now_s + REPORT_S
+        time.sleep(POLL_S if now_s - begun_s < FIRST_REPORT_S else 5 * POLL_S)

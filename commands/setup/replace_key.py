@@ -1,0 +1,137 @@
+"""`barnabas replace-key`: replaces a leaked key, with the CA and every generated password.
+
+No node ever trusts both CAs, so a cluster is down until most of its voters have the new key. The passwords change
+first, because only the restarts end the connections that have logged in with the old ones.
+"""
+
+from __future__ import annotations
+
+import argparse
+import os
+from pathlib import Path
+
+from client.client import Client
+from client.errors import ClientError
+from commands.setup import backup_store, users
+from commands.setup.arguments import CLIENT_NAME
+from commands.setup.client_files import describe_access, plan_client_files, read_client_ca, read_password
+from commands.setup.cluster_key import ClusterKey, create_next_key, read_key
+from commands.setup.host_checks import open_installation
+from commands.setup.installation import Installation
+from commands.setup.members import Membership, connect_with_key, read_membership
+from commands.setup.node_options import choose_key
+from commands.setup.node_settings import read_spec
+from commands.setup.node_setup import NodeSetup
+from commands.setup.plan import Plan, SetupError, say
+
+
+def run(options: argparse.Namespace) -> None:
+    installation = open_installation(options.dir)
+    installation.require_set_up()
+    if options.key is not None and options.backup_credentials:
+        options.parser.error("--backup-credentials is for the first machine: the new key brings them to the others")
+    old_key = choose_key(installation, None)
+    plan = Plan()
+    if options.key is not None:
+        key = choose_key(installation, options.key)
+        if key.serial == 1 or (key == old_key and options.key.resolve() == installation.key.resolve()):
+            raise SetupError(f"{options.key} is not a new key: copy it from the machine where `replace-key` ran first")
+    elif installation.next_key.exists():
+        key = read_key(installation.next_key)
+    else:
+        key = _plan_new_key(plan, installation, old_key, options)
+    setup = NodeSetup(plan, installation, read_spec(installation), key)
+    setup.plan_host()
+    setup.plan_files(old_key)
+    missing: list[str] = []
+    plan.add(f"Restart node {setup.node.id} with the new key", lambda: missing.extend(setup.start_before_others()))
+    setup.plan_watcher()
+    if plan.execute(is_dry_run=options.dry_run, is_confirmed=options.yes):
+        _print_summary(setup, missing, is_first=options.key is None)
+        if key.backup_variables and key.backup_variables == old_key.backup_variables and options.key is None:
+            say(
+                "The old key also has the backup's credentials: replace them with `barnabas init --backup-credentials`."
+            )
+        installation.next_key.unlink(missing_ok=True)
+
+
+def _plan_new_key(
+    plan: Plan, installation: Installation, old_key: ClusterKey, options: argparse.Namespace
+) -> ClusterKey:
+    """The new key is stored only after the passwords have changed. Until then, a repeated command starts over."""
+    client = connect_with_key(old_key, old_key.brokers)
+    try:
+        cluster = read_membership(client)
+    except ClientError as error:
+        raise SetupError(
+            f"the cluster must run, so that its passwords can be replaced: {error}\n"
+            "If a machine has the new key already, copy it to the others, and run this there with --key FILE."
+        ) from None
+    key = backup_store.apply_backup_options(cluster.update_addresses(create_next_key(old_key)), options)
+    if options.backup_credentials:
+        backup_store.read_latest_point(installation, key)
+    ca = read_client_ca(installation).replace(old_key.authority.pem, key.authority.pem)
+    passwords = _plan_client_folders(plan, client, cluster, key.cluster_id, ca, Path(os.path.abspath(options.output)))
+
+    def replace_passwords() -> None:
+        with client:
+            for name, password in passwords.items():
+                users.set_password(client, name, password)
+            users.set_built_in_users(client, key)
+            _print_users(client)
+        installation.write(installation.next_key, key.encode())
+
+    plan.add(f"Replace the passwords of {', '.join([*passwords, *users.BUILT_IN_USERS])}", replace_passwords)
+    down = "".join(
+        f"Node {each.id} does not respond; if it has a new key already, answer no, and use that with --key. "
+        for each in cluster.members.values()
+        if not each.is_serving
+    )
+    plan.question = f"{down}Every application is locked out until it has new settings. Replace the key?"
+    return key
+
+
+def _plan_client_folders(
+    plan: Plan, client: Client, cluster: Membership, cluster_id: str, ca: str, output: Path
+) -> dict[str, str]:
+    """Returns the new password of each client."""
+    access = describe_access(cluster, cluster_id, ca)
+    passwords = {name: users.generate_password() for name in users.list_users(client)[0]}
+    for name, password in passwords.items():
+        if CLIENT_NAME.fullmatch(name):  # An intruder may have created a user whose name is a path.
+            read_password(output / name, access, name)
+            plan_client_files(plan, output / name, access, name, password)
+    return passwords
+
+
+def _print_users(client: Client) -> None:
+    generated, others = users.list_users(client)
+    say(
+        f"      Clients with generated passwords: {', '.join(generated) or 'none'}",
+        f"      Other users, whose passwords have NOT changed: {', '.join(others) or 'none'}",
+    )
+
+
+def _print_summary(setup: NodeSetup, missing: list[str], *, is_first: bool) -> None:
+    say(f"Node {setup.node.id} has the new key.")
+    if not missing:
+        with setup.connect() as client:
+            cluster = read_membership(client)
+            _print_users(client)
+        missing = [
+            str(each.address) for each in cluster.members.values() if each.id not in cluster.votes.liveness.running
+        ]
+    if missing:
+        say(
+            f"These nodes do not respond to it yet, and may still accept the old key: {', '.join(missing)}.",
+            f"Copy {setup.installation.key} to each of them, and run `barnabas replace-key --key FILE` there.",
+        )
+    else:
+        say("All nodes have it.")
+    if is_first:
+        say(
+            f"Save {setup.installation.key} in place of the old key, and give each application its new settings.",
+            f"Other users need the new {setup.installation.ca}. Set their passwords again, and check `barnabas user "
+            "list`",
+            "and `barnabas acl list` for entries that you do not know.",
+        )

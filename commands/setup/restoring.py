@@ -1,0 +1,67 @@
+"""`barnabas init --restore`: brings a lost cluster back as one node, which the others then join."""
+
+from __future__ import annotations
+
+import argparse
+from pathlib import Path
+
+from commands.node.restore import START_ADVICE, say_time_zone
+from commands.setup.backup_store import open_chain
+from commands.setup.cluster_key import ClusterKey
+from commands.setup.host_checks import check_empty, read_identity
+from commands.setup.installation import Installation
+from commands.setup.node_setup import NodeSetup
+from commands.setup.plan import SetupError, say
+from commands.setup.services import run_as_service
+from common.times import time_text
+from protocol.extensions.files import RESTORE_IN_PROGRESS
+from restore.planning import find_point
+
+
+def check_no_survivor(installation: Installation, data: Path) -> None:
+    if read_identity(data) is not None and not installation.restore_marker.exists():
+        raise SetupError(
+            f"{data} has a node's data, which may be newer than the backup. To restore anyway, stop the node "
+            f"(`{installation.format_command('service', 'stop')}`), and move that folder away"
+        )
+
+
+def plan_restore(setup: NodeSetup, saved: ClusterKey, options: argparse.Namespace) -> None:
+    """`saved` is the key with the addresses of the lost cluster."""
+    data = setup.node.data
+    if not (data / RESTORE_IN_PROGRESS).exists():
+        if read_identity(data) is not None:
+            return  # The command was interrupted after the restore.
+        check_empty(data)
+    for address in (*saved.controllers, *saved.brokers):
+        if setup.responds(address):
+            raise SetupError(
+                f"a node of this cluster still runs at {address}. If the cluster works, add this machine with "
+                "`barnabas join`, which loses nothing. Otherwise stop that node for good"
+            )
+    with open_chain(setup.installation, setup.key) as chain:
+        latest = chain.latest()
+        if latest is None:
+            raise SetupError(f"there is no backup at {setup.key.backup_url}. If it has moved, add --backup URL")
+        point = chain.point(find_point(chain, latest, options.point, options.at.ms)).header
+    say_time_zone("--at", options.at)
+    words = ["--skip-damage"] if options.skip_damage else []
+    if options.point is not None:
+        words.append(f"--point={options.point}")
+    elif options.at.ms is not None:
+        words.append(f"--at={time_text(options.at.ms)}")
+    setup.is_running = False
+    setup.plan.add(f"Restore backup point {point.number} of {time_text(point.time_ms)}", lambda: _restore(setup, words))
+    setup.plan.question = (
+        "Old machines that start again would accept the same clients, and the restored cluster would lack those "
+        "records. Are all old machines off, and will they stay off until their data is erased?"
+    )
+
+
+def _restore(setup: NodeSetup, words: list[str]) -> None:
+    installation = setup.installation
+    installation.write(installation.restore_marker, b"")
+    setup.prepare_directories()
+    words = [f"--config={installation.server_settings}", "--force", f"--brokers={setup.node.id}", *words]
+    output = run_as_service(installation, "restore", str(setup.key.backup_url), *words)
+    say(*(f"      {line}" for line in output.splitlines() if not line.startswith(START_ADVICE)))

@@ -1,0 +1,36 @@
+"""`barnabas service`: starts and stops the node and the watcher that `init` or `join` has set up."""
+
+from __future__ import annotations
+
+import argparse
+
+from commands.setup.host_checks import open_installation
+from commands.setup.node_options import choose_key
+from commands.setup.node_settings import read_spec
+from commands.setup.node_setup import NodeSetup
+from commands.setup.plan import Plan, SetupError, say
+from commands.setup.services import find_services
+
+
+def run(options: argparse.Namespace) -> None:
+    installation = open_installation(options.dir)
+    installation.require_set_up()
+    services = find_services(installation)
+    if options.action == "status":
+        for name, each in services._asdict().items():
+            say(f"The {name} {'runs' if each.is_running() else 'is stopped'}. Its log: {each.log_hint}")
+        if not services.node.is_running():
+            raise SetupError(f"start the node with `{installation.format_command('service', 'start')}`")
+        return
+    plan = Plan()
+    missing: list[str] = []
+    if options.action != "start":
+        plan.add("Stop the watcher", services.watcher.stop)
+        plan.add("Stop the node", services.node.stop)
+    if options.action != "stop":
+        setup = NodeSetup(plan, installation, read_spec(installation), choose_key(installation, None))
+        setup.plan_host()
+        plan.add("Start the node", lambda: missing.extend(setup.start_before_others()))
+        setup.plan_watcher()
+    if plan.execute(is_dry_run=options.dry_run) and missing:
+        say(f"The node runs, and serves once most controllers do. These do not respond: {', '.join(missing)}.")

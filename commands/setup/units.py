@@ -1,0 +1,70 @@
+"""The service user and the systemd units of a system installation."""
+
+from __future__ import annotations
+
+import json
+import pwd
+import re
+import sys
+from importlib.resources import files
+from pathlib import Path
+from typing import Final
+
+from commands.connecting.target import GENERATED_HEADER
+from commands.setup.file_changes import FileChange
+from commands.setup.installation import PUBLIC, SERVICE_USER, SYSTEM_DATA, Installation
+from commands.setup.plan import SetupError
+from commands.setup.services import NODE_UNIT, WATCH_UNIT, run_tool
+
+UNIT_FOLDER: Final = Path("/etc/systemd/system")
+UNIT_PROGRAM: Final = (sys.executable, "-P", "-m", "barnabas")
+"""It names no folder of a Python version, so that the unit survives an upgrade of the system."""
+_TEMPLATES: Final = {NODE_UNIT: "commands.setup", WATCH_UNIT: "admin.watch"}
+_SYSTEM_USER_IDS: Final = range(892, 500, -1)
+"""Distributions count their own users up from 100 and down from 999, so these are likely free on the other hosts
+too."""
+
+
+def choose_user_id(installation: Installation, wanted: int | None) -> int | None:
+    """Returns the id that the service user has or will get; None with `--dir`."""
+    if not installation.is_system:
+        return None
+    if (user := installation.find_service_user()) is not None:
+        return user.pw_uid
+    taken = {each.pw_uid for each in pwd.getpwall()}
+    candidates: list[int] = [*([] if wanted is None else [wanted]), *_SYSTEM_USER_IDS]
+    return next(each for each in candidates if each not in taken)
+
+
+def create_service_user(user_id: int) -> None:
+    run_tool("groupadd", "--system", "--force", f"--gid={user_id}", SERVICE_USER)
+    home = f"--home-dir={SYSTEM_DATA.parent}"
+    run_tool(
+        "useradd", "--system", f"--uid={user_id}", f"--gid={SERVICE_USER}", home, "--shell=/bin/false", SERVICE_USER
+    )
+
+
+def plan_units(installation: Installation, data: Path) -> list[FileChange]:
+    """A node keeps the units that it has, because the user may have edited them."""
+    changes = []
+    for name in _TEMPLATES:
+        file = UNIT_FOLDER / name
+        if file.exists() and installation.is_set_up:
+            continue
+        if file.exists() and not file.read_bytes().startswith(GENERATED_HEADER.encode()):
+            raise SetupError(f"{file} was installed by hand: disable and remove it first, or use --dir")
+        state = "replaced" if file.exists() else "new"
+        changes.append(FileChange(file, build_unit(name, data).encode(), PUBLIC, [f"{file}: {state}"]))
+    return changes
+
+
+def build_unit(name: str, data: Path) -> str:
+    """Adapts the unit that the manual installs by hand."""
+    _, _, text = files(_TEMPLATES[name]).joinpath(name).read_text().partition("\n")
+    text = text.replace("/opt/barnabas/bin/barnabas", " ".join(map(_quote, UNIT_PROGRAM)))
+    text = text.replace(f"RequiresMountsFor={SYSTEM_DATA.parent}", f"RequiresMountsFor={_quote(str(data))}")
+    return f"{GENERATED_HEADER}. To change it, run `systemctl edit {name}`.\n{text}"
+
+
+def _quote(word: str) -> str:
+    return word if re.fullmatch(r"[\w./-]+", word) else json.dumps(word, ensure_ascii=False).replace("%", "%%")

@@ -1,0 +1,88 @@
+"""The users that the setup commands create, and their ACLs."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Iterable, Mapping
+from typing import Final
+
+from client.acls import Entry, Pattern, create_all_acls
+from client.addresses import Address
+from client.client import Client
+from client.errors import LoginRefusedError
+from client.settings import settings_of
+from client.users import NewPassword, alter_passwords, describe_passwords
+from commands.setup.cluster_key import PASSWORD_BYTES, ClusterKey
+from commands.setup.members import SETTINGS
+from commands.setup.node_settings import ADMIN_USER, REGISTRY_USER, build_login, build_trust
+from commands.setup.plan import wait_until_clear
+from protocol.acls import Operation, PatternType, Permission, ResourceType
+from protocol.internal_topics import SCHEMAS_TOPIC
+from protocol.sasl.scram import SCRAM_SHA_512
+
+GENERATED_ITERATIONS: Final = 4127
+"""This unusual SCRAM iteration count marks a generated password. The mark is part of Kafka's own metadata, so all hosts
+see it, a restore keeps it, and it disappears when someone sets a password by hand."""
+BUILT_IN_USERS: Final = (ADMIN_USER, REGISTRY_USER)
+SCHEMAS: Final = Pattern(ResourceType.TOPIC, SCHEMAS_TOPIC, PatternType.LITERAL)
+_REGISTRY_GROUP: Final = Pattern(ResourceType.GROUP, "schema-registry", PatternType.LITERAL)
+
+
+def generate_password() -> str:
+    return secrets.token_hex(PASSWORD_BYTES)
+
+
+def is_generated(iterations: Mapping[str, int]) -> bool:
+    return iterations.get(SCRAM_SHA_512.name) == GENERATED_ITERATIONS
+
+
+def list_users(client: Client) -> tuple[list[str], list[str]]:
+    """Returns the users of `barnabas client`, and those whose passwords were set by hand."""
+    users = {name: each for name, each in sorted(describe_passwords(client).items()) if name not in BUILT_IN_USERS}
+    generated = [name for name, each in users.items() if is_generated(each)]
+    return generated, [name for name in users if name not in generated]
+
+
+def set_password(client: Client, user: str, password: str) -> None:
+    alter_passwords(client, user, {SCRAM_SHA_512: NewPassword(password, GENERATED_ITERATIONS)})
+
+
+def set_built_in_users(client: Client, key: ClusterKey) -> None:
+    on_topic = (Operation.READ, Operation.WRITE, Operation.CREATE, Operation.DESCRIBE_CONFIGS)
+    create_all_acls(
+        client, {SCHEMAS: allow(REGISTRY_USER, *on_topic), _REGISTRY_GROUP: allow(REGISTRY_USER, Operation.READ)}
+    )
+    for user in BUILT_IN_USERS:
+        set_password(client, user, key.derive_password(user))
+
+
+def build_client_acls(name: str, *, registers_schemas: bool) -> dict[Pattern, list[Entry]]:
+    """A name has no dot, so no client's prefix covers that of another."""
+    kinds = (ResourceType.TOPIC, ResourceType.GROUP, ResourceType.TRANSACTIONAL_ID)
+    acls = {Pattern(kind, f"{name}.", PatternType.PREFIXED): allow(name, Operation.ALL) for kind in kinds}
+    return acls | {SCHEMAS: allow(name, Operation.READ, *([Operation.WRITE] if registers_schemas else []))}
+
+
+def allow(user: str, *operations: Operation) -> list[Entry]:
+    return [Entry(f"User:{user}", "*", each, Permission.ALLOW) for each in operations]
+
+
+def can_log_in(address: Address, ca: str, user: str, password: str) -> bool:
+    """Raises ClientError if the node cannot be asked."""
+    with Client([address], settings_of(build_login(user, password) | build_trust(ca), SETTINGS)) as client:
+        try:
+            client.retry(client.view)
+        except LoginRefusedError:
+            return False
+    return True
+
+
+def wait_for_login(addresses: Iterable[Address], ca: str, user: str, password: str) -> None:
+    """A new password takes a moment to reach each node."""
+    pending = list(addresses)
+
+    def find_obstacle() -> str | None:
+        pending[:] = [each for each in pending if not can_log_in(each, ca, user, password)]
+        return f"{pending[0]} refuses the password of {user}" if pending else None
+
+    wait_until_clear(find_obstacle)

@@ -1,0 +1,297 @@
+"""Follows production.md and recovery.md through a cluster's life, under an exactly-once application."""
+
+import json
+import re
+import sys
+import textwrap
+import time
+from pathlib import Path
+
+import pytest
+import trustme
+
+from tests.features.setup.folder_hosts import folder_hosts
+from tests.support.manual import blocks
+from tests.support.systemd_hosts import PYTHON, USER, WHEEL_FOLDER, systemd_hosts
+from tests.support.waiting import poll
+
+DEADLINE_S = 240
+NAMES = ("host1.example", "host2.example", "host3.example")
+
+
+class Operator:
+    def __init__(self, network, python):
+        self.network = network
+        self.hosts = {name: network.add(name) for name in NAMES}
+        self.app = network.add("app.example")
+        self.app.write_file("application.py", Path(__file__).with_name("application.py").read_text())
+        self.app.run("touch acknowledged failures")
+        self.python = python
+        self.output = ""
+
+    def run(self, name, script, check=True):
+        output = self.hosts[name].run(script, user=USER, check=check).output
+        self.output += output
+        return output
+
+    def follow(self, page, title, only=slice(None), replacements=()):
+        """Runs a section's commands on the hosts that it names. The test copies files, and confirms questions."""
+        found = blocks(page, title, "sh")[only]
+        assert found
+        start = len(self.output)
+        for block in map(textwrap.dedent, found):
+            for old, new in replacements:
+                assert old in block
+                block = block.replace(old, new)
+            block = re.sub(r"--restore|replace-key$|cluster upgrade", r"\g<0> --yes", block, flags=re.M)
+            name = re.match(r"# on (\S+)\n", block)[1]
+            for part in filter(str.strip, re.split(r"^(scp .*):$", block, flags=re.M)):
+                if part.startswith("scp "):
+                    _, file, target = part.split()
+                    self.copy(name, file, self.hosts[target], USER)
+                else:
+                    self.run(name, part)
+        return self.output[start:]
+
+    def copy(self, name, file, target, user="root"):
+        self.hosts[name].copy_to(f"{self.run(name, 'pwd').strip()}/{file}", target, user=user)
+
+    def start_application(self):
+        self.app.run("rm -f stop result.json")
+        self.app.start_program(f"app-{time.time_ns()}", self.python, "application.py")
+        self.await_progress()
+
+    def read_acknowledged(self):
+        return [int(each) for each in self.app.run("cat acknowledged").output.split("\n")[:-1]]
+
+    def await_progress(self):
+        wanted = len(self.read_acknowledged()) + 10
+        poll(lambda: len(self.read_acknowledged()), lambda count: count >= wanted, "transactions", DEADLINE_S, 0.5)
+
+    def stop_and_check_application(self):
+        self.await_progress()
+        self.app.run("touch stop")
+        done = poll(
+            lambda: self.app.run("cat result.json", check=False),
+            lambda each: not each.exit_code,
+            "the result",
+            DEADLINE_S,
+            0.5,
+        )
+        result = json.loads(done.output)
+        assert sorted(result["shop.out"]) == sorted(result["shop.in"]) == sorted(set(result["shop.in"]))
+        assert set(self.read_acknowledged()) <= set(result["shop.in"])
+
+    def await_output(self, name, script, text):
+        return poll(lambda: self.run(name, script, check=False), lambda output: text in output, text, DEADLINE_S, 1)
+
+    def await_health(self, name):
+        self.await_output(name, "sudo barnabas cluster health && sudo barnabas doctor && echo passed", "passed\n")
+
+    def read_voters(self, name):
+        quorum = json.loads(self.run(name, "sudo barnabas cluster info --json 2> /dev/null"))["quorum"]
+        return {(each["node"], each["directory"]) for each in quorum if each["role"] != "observer"}
+
+
+def set_up_and_grow(operator):
+    operator.follow("production", "The first machine")
+    operator.saved_key = operator.hosts[NAMES[0]].run("cat cluster.key", user=USER).output
+    assert "first order" in operator.follow("production", "An application")
+    assert "Restart" not in operator.follow("production", "Alerts")
+    operator.run(NAMES[0], "sudo barnabas topic create shop.in shop.out -p 3")
+    operator.run(
+        NAMES[0], """echo '"string"' > order.avsc; sudo barnabas schema register shop.orders-value order.avsc"""
+    )
+    operator.copy(NAMES[0], "shop", operator.app)
+    operator.start_application()
+    assert "any one node can stop" in operator.follow("production", "Three machines")
+    operator.await_progress()
+    assert operator.app.run("cat failures").output == ""
+    operator.copy(NAMES[0], "shop", operator.app)
+    operator.await_health(NAMES[1])
+    operator.follow("recovery", "Rehearsing a restore")
+
+
+def kill_each_node(operator):
+    for name in NAMES:
+        operator.hosts[name].kill()
+        operator.await_progress()
+        operator.hosts[name].boot()
+        operator.await_health(name)
+
+
+def wipe_first_node(operator, show_log):
+    operator.run(NAMES[0], "sudo barnabas service stop; sudo rm -r /var/lib/barnabas/data")
+    operator.hosts[NAMES[0]].kill()
+    operator.hosts[NAMES[0]].boot()
+    operator.await_output(NAMES[0], show_log, "has no data of cluster")
+    assert "does not start over" in operator.run(NAMES[0], "! sudo barnabas init host1.example")
+    operator.follow("recovery", "A disk is lost")
+    operator.run(NAMES[0], "sudo barnabas cluster can-stop 2")
+
+
+def replace_third_machine(operator, show_log):
+    before = operator.read_voters(NAMES[0])
+    operator.hosts[NAMES[2]].kill()
+    operator.hosts["host4.example"] = operator.network.add("host4.example")
+    operator.follow("recovery", "A machine is lost")
+    voters = operator.read_voters(NAMES[0])
+    assert len(voters) == 3 and [node for node, _ in voters - before] == [3]
+    operator.hosts[NAMES[2]].boot()
+    operator.await_output(NAMES[2], show_log, "has been replaced")
+    operator.await_progress()
+    assert operator.read_voters(NAMES[0]) == voters
+    operator.hosts.pop(NAMES[2]).remove()
+    operator.await_health(NAMES[1])  # Its files still name the old machine.
+
+
+def move_all_machines(operator):
+    operator.stop_and_check_application()
+    operator.hosts = {f"new{number}.example": host for number, host in enumerate(operator.hosts.values(), 1)}
+    for name, host in operator.hosts.items():
+        host.move(name)
+    operator.follow("recovery", "New addresses")
+    operator.copy("new1.example", "shop", operator.app)
+    operator.start_application()
+    operator.await_health("new3.example")
+
+
+def lose_all_machines(operator, old_settings):
+    """The key is the one saved on the first day, and the application has its settings for the first three names."""
+    backed_up = operator.read_acknowledged()
+
+    def read_point():
+        return json.loads(operator.run("new1.example", "sudo barnabas backup status --json", check=False))["point"] or 0
+
+    wanted = read_point() + 3  # The next one may have begun already, and the status may lag by one.
+    poll(read_point, lambda point: point >= wanted, "a backup point", DEADLINE_S, 1)
+    for host in operator.hosts.values():
+        host.kill()
+    for host in operator.hosts.values():
+        host.remove()
+    operator.app.run('kill -9 "$(cat pid)"')
+    operator.app.write_file("acknowledged", "".join(f"{each}\n" for each in backed_up))
+    operator.hosts = {name: operator.network.add(name) for name in NAMES}
+    operator.hosts[NAMES[0]].write_file("cluster.key", operator.saved_key, user=USER, mode=0o600)
+    assert "Are all old machines off" in operator.run(
+        NAMES[0], "! sudo barnabas init host1.example --restore --key cluster.key"
+    )
+    operator.follow("recovery", "All machines are lost")
+    operator.app.write_file("shop/confluent-kafka.json", old_settings)
+    operator.app.copy_to("shop", operator.hosts[NAMES[0]], user=USER)
+    operator.app.write_file("failures", "")
+    operator.start_application()
+    operator.follow("production", "Three machines")
+    operator.stop_and_check_application()
+    assert operator.app.run("cat failures").output == ""
+
+
+def replace_key(operator):
+    operator.run(NAMES[0], "echo by-hand | sudo barnabas user create carol")
+    output = operator.follow("recovery", "The key has leaked")
+    assert "have NOT changed: carol\n" in output and output.count("All nodes have it") == 1
+    operator.copy(NAMES[0], "new-clients/shop", operator.app)
+    operator.start_application()
+    operator.run(NAMES[0], "! barnabas topic list --command-config shop/java.properties")
+    operator.run(NAMES[0], "rm -r shop; mv new-clients/shop .")
+    assert "shop.orders-value" in operator.run(NAMES[0], "barnabas schema list --command-config shop/java.properties")
+    operator.await_health(NAMES[2])
+
+
+def follow_both_pages(operator, show_log, after_growth=lambda operator: None):
+    set_up_and_grow(operator)
+    settings = operator.app.run("cat shop/confluent-kafka.json").output
+    after_growth(operator)
+    kill_each_node(operator)
+    wipe_first_node(operator, show_log)
+    replace_third_machine(operator, show_log)
+    move_all_machines(operator)
+    lose_all_machines(operator, settings)
+    replace_key(operator)
+    operator.follow("production", "Changing settings")
+    operator.stop_and_check_application()
+    admin_password = operator.hosts[NAMES[0]].run("cat /etc/barnabas/admin.password").output.strip()
+    operator.run(NAMES[0], show_log)
+    for secret in (
+        json.loads(settings)["sasl.password"],
+        json.loads(operator.saved_key)["ca_private_key"],
+        admin_password,
+    ):
+        assert secret not in operator.output
+
+
+def check_system_and_upgrade(operator):
+    for name in NAMES:
+        operator.await_output(name, "sudo journalctl -t barnabas-alert", "the watcher has started")
+        assert operator.run(name, "sudo find /var/lib/barnabas/data ! -user barnabas 2> /dev/null", check=False) == ""
+        operator.run(name, "! sudo -u barnabas cat /etc/barnabas/cluster.key")
+    assert "use sudo" in operator.run(NAMES[0], "! barnabas topic list")
+    assert "shop.in" in operator.run(NAMES[0], "cd /; sudo -u barnabas barnabas topic list")
+    for number, name in enumerate(NAMES, 1):
+        # The hosts have no clone and no package index, so the new release is the wheel that they carry.
+        source = ('"$wheels" . ', f'"$wheels" --no-deps --no-index {WHEEL_FOLDER}/barnabas-*.whl ')
+        own = [
+            (NAMES[0], name),
+            ("can-stop 1", f"can-stop {number}"),
+            source,
+            ("--force-reinstall", "--force-reinstall --no-deps"),
+        ]
+        assert "Successfully installed" in operator.follow("recovery", "Upgrading", slice(1), own)
+    operator.follow("recovery", "Upgrading", slice(1, None))
+    operator.await_health(NAMES[0])
+
+
+@pytest.mark.extended
+@pytest.mark.timeout(1200)
+def test_life_of_a_cluster_in_folders(tmp_path):
+    with folder_hosts(tmp_path) as network:
+        follow_both_pages(Operator(network, sys.executable), "cat node/*.log")
+
+
+@pytest.mark.long
+@pytest.mark.timeout(3000)
+def test_life_of_a_cluster_under_systemd():
+    with systemd_hosts() as network:
+        follow_both_pages(Operator(network, PYTHON), "sudo journalctl", check_system_and_upgrade)
+
+
+@pytest.mark.parametrize(
+    "kind", [pytest.param("folders", marks=pytest.mark.extended), pytest.param("systemd", marks=pytest.mark.long)]
+)
+@pytest.mark.timeout(1500)
+def test_adopted_data_with_a_certificate_of_another_ca(kind, tmp_path):
+    with folder_hosts(tmp_path) if kind == "folders" else systemd_hosts() as network:
+        operator = Operator(network, None)
+        name = NAMES[0]
+        port = network.port if kind == "folders" else 9092
+        program = f"{sys.executable} -m barnabas" if kind == "folders" else "barnabas"
+        operator.run(
+            name,
+            f"""{program} serve --port {port} --override metrics.port=0 --override console.port=-1 > log & node=$!
+            trap 'kill $node; wait $node' EXIT
+            until grep -q started log; do kill -0 $node; sleep 0.1; done
+            barnabas produce orders one two -b localhost:{port}
+            barnabas consume orders -g billing -n 1 -b localhost:{port}""",
+        )
+        operator.follow("production", "Keeping the data of `barnabas serve`")
+        authority = trustme.CA()
+        certificate = authority.create_child_ca().issue_cert(network.resolve(name) if kind == "folders" else name)
+        files = {
+            "privkey": [certificate.private_key_pem],
+            "fullchain": certificate.cert_chain_pems,
+            "root": [authority.cert_pem],
+        }
+        for file, parts in files.items():
+            operator.hosts[name].write_file(f"{file}.pem", b"".join(each.bytes() for each in parts), user=USER)
+        operator.run(name, "cp shop/java.properties old.properties")
+        operator.follow("production", "Your own certificate")
+        operator.run(name, "sudo barnabas service restart")
+        assert "certificate" in operator.run(name, "! barnabas topic list --command-config old.properties")
+        assert (
+            operator.run(
+                name, "barnabas consume orders -g billing -n 1 -f %v --command-config shop/java.properties"
+            ).strip()
+            == "two"
+        )
+        operator.run(name, "barnabas schema list --command-config shop/java.properties")
+        operator.await_health(name)
