@@ -85,6 +85,7 @@ class Connection:
         self._ranges = BEFORE_AGREEMENT
         self._is_authenticated = False
         """Whether this side has authenticated, or was served without authentication."""
+        self.peer_certificate: bytes | None = None
         self._socket = connected or open_connection(self.address, lambda: self._left(until))
         try:
             context = security.tls()
@@ -152,6 +153,7 @@ class Connection:
         self._socket.settimeout(self._left(until))
         try:
             self._socket = context.wrap_socket(self._socket, server_hostname=self.address.host)
+            self.peer_certificate = self._socket.getpeercert(binary_form=True)
         except TimeoutError:
             raise TimeoutError("it does not end the TLS handshake in time") from None
         except ssl.SSLError as error:

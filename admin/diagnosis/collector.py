@@ -101,8 +101,14 @@ class SnapshotCollector:
         settings: Settings,
         pages: Sequence[Address] = (),
         progress: Callable[[float], None] = lambda done: None,
+        *,
+        is_bootstrap_generated: bool = False,
     ) -> None:
-        """`pages` are HTTP addresses of nodes. `progress` receives the number of completed STEPS."""
+        """`pages` are HTTP addresses of nodes. `progress` receives the number of completed STEPS.
+
+        Generated bootstrap addresses may name machines that have since been replaced, so one that responds is enough.
+        """
+        self._is_bootstrap_generated = is_bootstrap_generated
         self._bootstrap = bootstrap
         self._settings = settings._replace(
             request_timeout_s=min(settings.request_timeout_s, RETRY_TIMEOUT_S),
@@ -124,6 +130,8 @@ class SnapshotCollector:
         answering = [address for address, each in tried.items() if each.outcome is Outcome.ANSWERS]
         if not answering:
             return snapshot
+        if self._is_bootstrap_generated:
+            snapshot.bootstrap = [tried[each] for each in answering]
         with Client(answering, self._settings) as client:
             if not self._part("metadata", lambda: self._ask_metadata(client)):
                 return snapshot

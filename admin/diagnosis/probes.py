@@ -57,7 +57,7 @@ def probe(address: Address, settings: Settings) -> Probe:
     result.outcome, result.said = _outcome(address, settings, attempt)
     result.cluster_id = attempt.cluster_id
     if settings.security.protocol in OVER_TLS or result.outcome is Outcome.WANTS_TLS:
-        result.certificate_ends_ms = _certificate_end(address)
+        result.certificate_ends_ms = _certificate_end(attempt.certificate or _fetch_certificate(address))
     return result
 
 
@@ -69,6 +69,7 @@ class _Attempt(NamedTuple):
     is_controller: bool = False
     error: Exception | None = None
     cluster_id: str | None = None
+    certificate: bytes | None = None
 
 
 def _attempt(address: Address, client_id: str, security: Outgoing) -> _Attempt:
@@ -81,7 +82,7 @@ def _attempt(address: Address, client_id: str, security: Outgoing) -> _Attempt:
             return _Attempt(agreed=True, is_controller=True)
         response = connection.ask(MetadataRequest(topics=[]), time.monotonic() + STEP_S)
         assert isinstance(response, MetadataResponse)
-        return _Attempt(agreed=True, cluster_id=response.cluster_id)
+        return _Attempt(agreed=True, cluster_id=response.cluster_id, certificate=connection.peer_certificate)
     except (OSError, UnsupportedVersionError) as error:
         return _Attempt(agreed=True, error=error)
     finally:
@@ -141,12 +142,16 @@ def _speaks_tls(address: Address) -> bool:
         return False
 
 
-def _certificate_end(address: Address) -> int | None:
+def _fetch_certificate(address: Address) -> bytes | None:
+    """This is only for an address that has failed, because a listener that requires a certificate logs the attempt."""
     try:
         with _handshake(address) as secured:
-            certificate = secured.getpeercert(binary_form=True)
+            return secured.getpeercert(binary_form=True)
     except OSError:
         return None
+
+
+def _certificate_end(certificate: bytes | None) -> int | None:
     if certificate is None:
         return None
     from cryptography import x509

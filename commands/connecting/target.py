@@ -57,6 +57,11 @@ class Target(NamedTuple):
                 servers = node.brokers()
         return with_default_port(servers or DEFAULT_BOOTSTRAP)
 
+    @property
+    def is_bootstrap_generated(self) -> bool:
+        """Whether the addresses are those of the administrator's file."""
+        return self.servers is None and self.saved_as is not None and self.saved_as == self.config
+
     def properties(self) -> dict[str, str]:
         return client_properties(*filter(None, [self.config]), servers=self.bootstrap())
 

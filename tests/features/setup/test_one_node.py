@@ -48,6 +48,7 @@ def test_init_ends_with_what_the_user_must_know(first):
         assert text in first.said
     events = first.folder / "the events.log"
     assert wait_until(lambda: events.exists() and events.read_text()) == "started\n"
+    assert "shows no certificate" not in (first.folder / "node.log").read_text()
 
 
 def test_secrets_are_only_in_private_files(first):
