@@ -8,6 +8,7 @@ from itertools import repeat
 from typing import Any, Final
 
 from admin.columns import FetchedRecords, Records
+from admin.json_escapes import readable_json
 from admin.json_lines import json_data
 from admin.records import ConsumerRecord
 from client.errors import ClientError
@@ -39,27 +40,28 @@ def printer(parts: Sequence[Part], *, is_safe: bool = False) -> Print:
     return print_records
 
 
-def table_printer(*, has_topic: bool) -> tuple[str, Print]:
+def table_printer(*, has_topic: bool, is_raw: bool = False) -> tuple[str, Print]:
     """Returns the header of a streaming table, and a function that prints records as its rows."""
     topic = f"{'topic':<16}  " if has_topic else ""
     heading = f"{topic}{'partition':>9}  {'offset':>10}  {'time':<24}  {'key':<12}  value"
 
+    def cell(data: bytes | None) -> str:
+        if data is None:
+            return NOTHING
+        return escape((data if is_raw else readable_json(data)).decode(errors="backslashreplace"))
+
     def print_row(record: ConsumerRecord) -> str:
         topic = f"{escape(record.topic):<16}  " if has_topic else ""
         time = time_text(record.timestamp) or NOTHING
-        key, value = _cell(record.key), _cell(record.value)
+        key, value = cell(record.key), cell(record.value)
         line = f"{topic}{record.partition:>9}  {record.offset:>10}  {time:<24}  {key:<12}  {value}\n"
         if record.headers:
             # Few records have headers, and that is unknown when the table's header is printed.
-            headers = ", ".join(f"{escape(name)}={_cell(value)}" for name, value in record.headers)
+            headers = ", ".join(f"{escape(name)}={cell(value)}" for name, value in record.headers)
             line += f"{'':<{heading.index('key')}}{'headers':<12}  {headers}\n"
         return line
 
     return heading, lambda records: "".join(map(print_row, records)).encode()
-
-
-def _cell(data: bytes | None) -> str:
-    return NOTHING if data is None else escape(data.decode(errors="backslashreplace"))
 
 
 def _column(part: Field | Headers, is_safe: bool) -> Column:

@@ -25,6 +25,7 @@ from commands.records.formulas import FormulaGuard
 from commands.schemas.locator import registry_of
 from commands.sql.columns import TypeOptions
 from commands.sql.errors import describe_missing_topic, explain_error
+from commands.sql.escapes import DEFINE_UNESCAPE, describe_hidden_matches
 from commands.sql.files import describe_guesses, is_file, load_file
 from commands.sql.output import FORMATS, print_result, write_result
 from commands.sql.scan import find_ranges, scan
@@ -113,6 +114,7 @@ class _Loader:
     def load(self) -> str:
         """Returns the text of the query, whose names and types are valid."""
         self._db.execute("set TimeZone = 'UTC'; set enable_progress_bar = false; create schema latest")
+        self._db.execute(DEFINE_UNESCAPE)
         query = Query(self._db, self._options.query)
         usage, types = find_usage(query.nodes, query.tables), self._parse_types()
         usage.names.update(name for path in types.types for name in (path, *path.split(".")))
@@ -199,6 +201,7 @@ class _Loader:
                         break
         table.publish()
         _warn(topic, table.describe_problems())
+        _warn(topic, describe_hidden_matches(self._db, query, context.usage, topic))
 
     def _open_serde(self) -> Serde | ClientError:
         """Binary data may merely look as if it named a schema, so a missing registry does not fail the query."""

@@ -16,6 +16,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from admin.json_escapes import escape_pattern
 from client.errors import ClientError
 from gateway.console.records.json_paths import NOT_JSON, NUMBER, PATH, STRING, Path, parse_path, parse_string, values_at
 from gateway.console.records.matchers import Matcher
@@ -67,9 +68,10 @@ class Condition:
         is_literal = sign in ("=", "==") and self._number is None
         needed = [wanted] * is_literal + [name for name in path if name and not name.isdecimal()][-1:]
         self._needed = [each.encode() for each in needed if _is_plain(each)]
+        self._escapes = escape_pattern(b"".join(self._needed).decode())
 
     def may_be_in(self, payload: bytes) -> bool:
-        return all(each in payload for each in self._needed)
+        return all(each in payload for each in self._needed) or self._escapes.search(payload) is not None
 
     def matches(self, data: bytes) -> bool:
         if not data or data[0] not in b"{[ \t\r\n":
@@ -197,5 +199,5 @@ def _field_decoder(path: Path) -> tuple[Callable[[bytes], Any], Callable[[Any], 
 
 
 def _is_plain(text: str) -> bool:
-    """Returns whether JSON encodes a text without escapes."""
+    """Returns whether JSON writers normally encode a text without escapes."""
     return text.isascii() and text.replace("_", "a").replace("-", "a").replace(" ", "a").isalnum()

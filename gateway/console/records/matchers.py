@@ -6,8 +6,11 @@ Each matcher can also rule out a whole batch by its encoded records, which is ma
 from __future__ import annotations
 
 import re
+from collections.abc import Sequence
+from itertools import chain
 from typing import Any, Final, Protocol
 
+from admin.json_escapes import escape_pattern, unescaped_forms
 from client.errors import ClientError
 from common.packages import install_command
 
@@ -55,7 +58,36 @@ class Expression:
         return self._exact.search(data) is not None
 
 
+class UnescapingMatcher:
+    """Applies a matcher to the stored bytes, and then to the bytes with JSON's escapes resolved."""
+
+    def __init__(self, matcher: Matcher, escapes: re.Pattern[bytes]) -> None:
+        """`escapes` finds the escapes that can hide a match. Data without them is not decoded."""
+        self._matcher = matcher
+        self._find_escape = escapes.search
+
+    def may_be_in(self, payload: bytes) -> bool:
+        # A batch cannot be decoded as a whole, because the length before a value may be the byte of a backslash.
+        return self._matcher.may_be_in(payload) or self._find_escape(payload) is not None
+
+    def matches(self, data: bytes) -> bool:
+        matches = self._matcher.matches
+        return matches(data) or (self._find_escape(data) is not None and any(map(matches, unescaped_forms([data]))))
+
+    def may_be_among(self, values: Sequence[bytes]) -> bool:
+        """Returns False only if no value matches. Decoding them together is several times faster."""
+        return any(map(self._matcher.may_be_in, chain([b"\0".join(values)], unescaped_forms(values))))
+
+
+def expression_matcher(pattern: str) -> Matcher:
+    return UnescapingMatcher(Expression(pattern), escape_pattern())
+
+
 def text_matcher(text: str) -> Matcher:
+    return UnescapingMatcher(_literal_matcher(text), escape_pattern(text))
+
+
+def _literal_matcher(text: str) -> Matcher:
     """`bytes.lower` handles only ASCII, so RE2 finds texts with other letters."""
     others = "".join(each for each in text if not each.isascii())
     if others.lower() == others.upper() or _re2() is None:

@@ -14,14 +14,14 @@ from client.errors import ClientError
 from client.schemas.wire import HEADERS, MAGIC
 from gateway.console.records.conditions import parse_conditions
 from gateway.console.records.formatting import RecordFormatter
-from gateway.console.records.matchers import Expression, Matcher, text_matcher
+from gateway.console.records.matchers import Matcher, UnescapingMatcher, expression_matcher, text_matcher
 from protocol.records.batch import CURRENT_MAGIC, RecordBatch
 from protocol.records.record import Header, RawRecord, Record
 from protocol.records.walk import decode_records
 
 TEXT_MAX: Final = 1000
 PARTS: Final = ("value", "key", "headers")
-_MATCHERS: Final[dict[str, Callable[[str], Matcher]]] = {"regex": Expression, "field": parse_conditions}
+_MATCHERS: Final[dict[str, Callable[[str], Matcher]]] = {"regex": expression_matcher, "field": parse_conditions}
 _HEADER_SUFFIX: Final = HEADERS["key"].removeprefix("__key").encode()
 """Both headers that name a schema end in this."""
 _COLUMNS: Final = {"key": itemgetter(2), "value": itemgetter(3), "headers": itemgetter(4)}
@@ -63,7 +63,10 @@ class Search(NamedTuple):
             column = list(map(_COLUMNS[part], records))
             if part == "headers":
                 column = list(_of_headers(chain.from_iterable(column)))
-            if any(map(matcher.matches, [each for each in column if each is not None])):
+            values = [each for each in column if each is not None]
+            if len(records) > 1 and isinstance(matcher, UnescapingMatcher) and not matcher.may_be_among(values):
+                continue
+            if any(map(matcher.matches, values)):
                 return True
         return False
 

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from admin.json_escapes import readable_json
 from common.escaping import escape
 from gateway.console.records.decoding import Json
 from gateway.console.records.formatting import Formatted
@@ -65,23 +66,30 @@ def row_of(partition: int, record: Record, columns: Sequence[Path] = (), *, is_t
     )
 
 
-def shown(data: bytes | None, limit: int = WHOLE_MAX, *, is_spread: bool = False) -> Preview:
-    """Formats data for display. With `is_spread`, text keeps its lines and JSON is pretty-printed."""
+def shown(
+    data: bytes | None, limit: int = WHOLE_MAX, *, is_spread: bool = False, keeps_escapes: bool = False
+) -> Preview:
+    """Formats data for display. With `is_spread`, text keeps its lines and JSON is pretty-printed.
+
+    JSON is shown without needless escapes, unless a download sets `keeps_escapes`.
+    """
     if data is None:
         return Preview("null", "null", 0)
     if not data:
         return Preview("nothing", "empty", 0)
     if isinstance(data, Json):
-        found = shown(bytes(data), limit, is_spread=is_spread)
+        found = shown(bytes(data), limit, is_spread=is_spread, keeps_escapes=keeps_escapes)
         return found._replace(size=len(data.stored), schema_id=data.schema_id, schema_type=data.schema_type)
     if isinstance(data, Formatted):
-        found = shown(bytes(data), limit, is_spread=is_spread)
+        found = shown(bytes(data), limit, is_spread=is_spread, keeps_escapes=keeps_escapes)
         return found._replace(size=len(data.stored), format=data.format, problem=data.problem)
     beginning, is_cut = data[:limit], len(data) > limit
     text = _text(beginning, is_cut=is_cut)
     if text is None:
         text = _hex_dump(beginning) if is_spread else _escape(beginning)
         return Preview("binary", text, len(data), is_cut, integer=_integer(data))
+    if not keeps_escapes and "\\" in text:
+        text = readable_json(text.encode()).decode()
     if is_spread and not is_cut and text[:1] in ("{", "["):
         try:
             return Preview("json", _escape_layout(msgspec.json.format(text, indent=2)), len(data))

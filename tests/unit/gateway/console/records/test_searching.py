@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import json
 import sys
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from admin.json_escapes import readable_json
 from client.errors import ClientError
 from gateway.console.records.formatting import Formats, RecordFormatter
 from gateway.console.records.matchers import Expression
 from gateway.console.records.searching import search_of
+from gateway.console.records.shown import shown
 from protocol.records.batch import iter_batches
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
@@ -20,7 +23,7 @@ ORDER = b'{"customer": {"city": "Berlin"}, "total": 12.5, "items": [{"count": 3}
 
 
 def finds(text: str, record: Record, by: str = "", part: str = "") -> bool:
-    (batch,) = iter_batches(build_batch([record]))
+    (batch,) = iter_batches(build_batch([record, Record(1, 0, b'"\\', b'"\\')]))
     return bool(list(search_of(text, by, part).among(batch, 0, 1)))
 
 
@@ -181,3 +184,50 @@ def test_without_re2_only_expressions_are_refused(monkeypatch: pytest.MonkeyPatc
     assert finds("ü", Record(0, 0, None, "ü".encode()))
     with pytest.raises(ClientError, match=r"install.* google-re2"):
         search_of("a", "regex")
+
+
+@pytest.mark.parametrize(
+    ("text", "stored"),
+    [
+        ("kraków", rb'{"city": "Krak\u00f3w"}'),
+        ("kraków", rb'{"city": "KRAK\u00D3W"}'),
+        ("a😀", rb'"a\ud83d\uDE00"'),
+        ("a/b&c", rb'"a\/b\u0026c"'),
+        ('say "hi"', rb'"say \"hi\""'),
+        (r"C:\new", rb'"C:\\new"'),
+        ('"city": "Kraków"', rb'{"body": "{\"city\": \"Krak\\u00f3w\"}"}'),
+        (r"\"Kraków\"", rb'"in \"Krak\u00f3w\""'),  # as the page shows it
+        (r"Krak\u00f3w", rb'"Krak\u00f3w"'),
+        ("ów", rb'"\ud83d \u00f3w \u12'),
+        ("ów", rb"\u00f3w".ljust(46)),  # The byte of this length is a backslash.
+    ],
+)
+def test_json_escapes_hide_no_text(text, stored):
+    for record in (Record(0, 0, None, stored), Record(0, 0, stored, None), Record(0, 0, None, None, [("h", stored)])):
+        assert finds(text, record)
+        assert finds(rf"(?i)\Q{text}\E", record, "regex")
+        assert not finds(f"{text}x", record)
+
+
+def test_json_escapes_hide_no_field():
+    assert finds("city=Oslo", Record(0, 0, None, rb'{"\u0063ity": "\u004Fslo"}'), "field")
+
+
+@given(st.text(min_size=1, max_size=12), st.integers(1, 3))
+def test_any_text_is_found_in_nested_json(text, depth):
+    stored = text
+    for _ in range(depth):
+        stored = json.dumps({"body": stored})
+    assert finds(text, Record(0, 0, None, stored.encode()))
+    readable = readable_json(stored.encode())
+    for _ in range(depth):
+        readable = json.loads(readable)["body"]
+    assert readable == text
+
+
+def test_only_visible_characters_of_json_are_shown_unescaped():
+    assert (
+        shown(rb'["\u00f3\/", "\u001b\u202e\u0022", "C:\\u00f3"]').text == r'["ó/", "\u001b\u202e\u0022", "C:\\u00f3"]'
+    )
+    assert shown(rb'["[\"\\u00f3\"]"]').text == r'["[\"ó\"]"]'
+    assert shown(rb"C:\u00f3").text == r"C:\u00f3"

@@ -1,0 +1,87 @@
+r"""Resolves JSON's escapes for display and search, since many writers store `Kraków` as `Krak\u00f3w`. Pure."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Sequence
+from functools import lru_cache
+from typing import Final
+
+DEPTH_MAX: Final = 5
+"""The most levels of JSON inside JSON strings."""
+_UNICODE: Final = r"u(?:[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}|[0-9a-fA-F]{4})"
+_ESCAPE: Final = re.compile(rf'(\\(?:{_UNICODE}|["\\/bfnrt]))'.encode())
+_KEPT_ESCAPE: Final = re.compile(rb"\\(?:[^u/]|u00(?:[01]|22|5[cC]))")
+_STRING: Final = re.compile(rb'"[^"\\]*+(?>(?:\\.[^"\\]*+)*)"?', re.DOTALL)
+_JSON_START: Final = re.compile(rb'(?:\xef\xbb\xbf)?\s*[{\["]')
+_SHORT_ESCAPES: Final = dict(zip('"\\/\b\f\n\r\t', '"\\/bfnrt', strict=True))
+
+
+def readable_json(data: bytes, depth: int = DEPTH_MAX) -> bytes:
+    """Returns JSON, or the beginning of it, without needless escapes. Other data stays as it is.
+
+    Quotes, backslashes and invisible characters stay escaped, so the result is still JSON.
+    """
+    if b"\\" not in data or not _JSON_START.match(data):
+        return data
+    parts = _ESCAPE.split(data)
+    parts[1::2] = map(_decode_if_visible, parts[1::2])
+    data = b"".join(parts)
+    if depth > 1 and (b"\\\\u" in data or b"\\\\/" in data):
+        return _STRING.sub(lambda found: _readable_nested(found[0], depth - 1), data)
+    return data
+
+
+def unescaped_forms(values: Sequence[bytes]) -> Iterator[bytes]:
+    """Yields the values with one more level of escapes resolved each time, and then as `readable_json` shows them.
+
+    Each form has all values, separated by zero bytes, which no escape can span.
+    """
+    joined = b"\0".join(values)
+    form = joined
+    for _ in range(DEPTH_MAX):
+        parts = _ESCAPE.split(form)
+        if len(parts) == 1:
+            break
+        parts[1::2] = map(_decode, parts[1::2])
+        form = b"".join(parts)
+        yield form
+    # With only needless escapes, or with none of them, the readable form is not a new one.
+    if _KEPT_ESCAPE.search(joined) and (b"\\u" in joined or b"\\/" in joined):
+        yield b"\0".join(map(readable_json, values))
+
+
+def escape_pattern(text: str | None = None) -> re.Pattern[bytes]:
+    """Returns a pattern for the escapes that can hide a character of `text`, in any case; without a text, for all."""
+    if text is None:
+        return _ESCAPE
+    characters = set(text + text.lower() + text.upper() + text.casefold())
+    if "\N{GREEK CAPITAL LETTER SIGMA}" in characters:
+        characters.add("\N{GREEK SMALL LETTER FINAL SIGMA}")
+    # An escaped backslash can begin any escape of the next level. Of a surrogate pair, the first half is enough.
+    codes = sorted({each.encode("utf-16-be", "surrogatepass")[:2].hex() for each in characters | {"\\"}})
+    short = "".join(f"|{re.escape(letter)}" for each, letter in _SHORT_ESCAPES.items() if each in characters)
+    return re.compile(rf"\\(?:u(?i:{'|'.join(codes)}){short})".encode())
+
+
+def _readable_nested(string: bytes, depth: int) -> bytes:
+    try:
+        inner = json.loads(string).encode()
+        json.loads(inner)
+    except (ValueError, RecursionError):
+        return string
+    # `dumps` escapes all characters beyond ASCII again, and the outer call leaves only the invisible ones escaped.
+    return readable_json(json.dumps(readable_json(inner, depth).decode()).encode(), 1)
+
+
+@lru_cache(maxsize=8192)
+def _decode(escape: bytes) -> bytes:
+    character: str = json.loads(b'"%s"' % escape)
+    return escape if "\ud800" <= character <= "\udfff" else character.encode()
+
+
+@lru_cache(maxsize=8192)
+def _decode_if_visible(escape: bytes) -> bytes:
+    decoded = _decode(escape)
+    return decoded if decoded not in (b'"', b"\\") and decoded.decode().isprintable() else escape

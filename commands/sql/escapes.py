@@ -1,0 +1,37 @@
+"""Lets a query search JSON whose writer has escaped characters.
+
+`_value` stays the stored text, since queries export it. The function `unescape` resolves the escapes, and a warning
+points to it if they may hide a match.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+import duckdb
+
+from admin.json_escapes import escape_pattern
+from commands.sql.syntax import Query, quote
+from commands.sql.usage import Usage
+
+# JSON inside a JSON string has several backslashes before each escape.
+DEFINE_UNESCAPE: Final = r"""
+create macro unescape(data) as case when contains(data::text, '\') then array_to_string(list_transform(
+    regexp_extract_all(data::text, '(?:\\+u[0-9a-fA-F]{4})+|\\+["/]|\\[\\bfnrt]?|[^\\]+'),
+    lambda part: case
+        when part = '\\' then '\'
+        when part[1] = '\' then coalesce(try(('"' || regexp_replace(part, '\\+', '\\', 'g') || '"') ->> '$'), part)
+        else part
+    end
+), '') else data::text end
+"""
+
+
+def describe_hidden_matches(db: duckdb.DuckDBPyConnection, query: Query, usage: Usage, topic: str) -> Iterator[str]:
+    """Yields a warning for each column that the query compares as text, if it has the query's characters escaped."""
+    literals = "".join(str(each["literal"].get("text", "")) for each in query.nodes if "literal" in each)
+    for column in sorted(usage.matched & {"_key", "_value", "_headers"}) if literals else ():
+        search = f"select 1 from main.{quote(topic)} where regexp_matches({column}::text, ?) limit 1"
+        if db.execute(search, [escape_pattern(literals).pattern.decode()]).fetchall():
+            yield f"{column} has JSON escapes, which may hide a match: search in unescape({column})"
