@@ -61,6 +61,13 @@ class Version(Definition, frozen=True, kw_only=True):
     id: int
 
 
+class AnnotatedVersion(Version, frozen=True, kw_only=True):
+    """A version with its metadata and rules, which belong to the content of its id."""
+
+    metadata: dict[str, Any] | None = None
+    rule_set: dict[str, Any] | None = None
+
+
 class Verdict(NamedTuple):
     is_compatible: bool
     messages: list[str]
@@ -186,8 +193,16 @@ class Registry:
 
     def annotations(self, subject: str, version: int) -> list[str]:
         """Returns which of `metadata` and `ruleSet` a version has."""
-        found = self._ask(dict[str, Any], "GET", f"{_of(subject)}/versions/{version}", deleted=True)
-        return [key for key in ("metadata", "ruleSet") if found.get(key)]
+        return list(_annotations(self.annotated_version(subject, version)))
+
+    def annotated_version(self, subject: str, version: int) -> AnnotatedVersion:
+        """Returns a version, even a soft-deleted one."""
+        return self._ask(AnnotatedVersion, "GET", f"{_of(subject)}/versions/{version}", deleted=True)
+
+    def import_version(self, version: AnnotatedVersion) -> int:
+        """Registers a version under its own id and number, and returns the id. The subject must be in IMPORT mode."""
+        body = {**_body(version), **_annotations(version), "id": version.id, "version": version.version}
+        return self._ask(_Id, "POST", f"{_of(version.subject)}/versions", body).id
 
     def referrers(self, subject: str, version: int | str) -> list[int]:
         """Returns the ids of the schemas that refer to a version."""
@@ -228,14 +243,39 @@ class Registry:
                 return None
             raise
 
-    def mode(self, subject: str) -> str | None:
-        """Returns the mode that holds for the subject; None if the registry has no modes, or does not tell."""
+    def mode(self, subject: str, *, is_own: bool = False) -> str | None:
+        """Returns the mode that holds for the subject; None if the registry has no modes, or does not tell.
+
+        With `is_own`, an inherited mode is None too.
+        """
         try:
-            return self._ask(_Mode, "GET", f"/mode/{_part(subject)}", defaultToGlobal=True).mode
+            return self._ask(_Mode, "GET", f"/mode/{_part(subject)}", defaultToGlobal=not is_own).mode
         except RegistryRefusedError as error:
             if error.status >= 500:
                 raise
             return None
+
+    def set_mode(self, subject: str, mode: str | None) -> None:
+        """None makes the subject inherit its mode."""
+        if mode is None:
+            self._transport.ask("DELETE", f"/mode/{_part(subject)}")
+        else:
+            # Without `force`, IMPORT needs an empty subject, and erases its soft-deleted versions.
+            self._transport.ask("PUT", f"/mode/{_part(subject)}?force=true", {"mode": mode})
+
+    def settings(self, scope: str | None) -> dict[str, Any]:
+        """Returns the own settings of a subject, a context or the registry, under the names of `set_settings`."""
+        try:
+            found = self._ask(dict[str, Any], "GET", _config(scope))
+        except RegistryRefusedError as error:
+            if error.status == 404 and scope is not None:
+                return {}
+            raise
+        found["compatibility"] = found.pop("compatibilityLevel", None)
+        return {key: value for key, value in found.items() if value is not None}
+
+    def set_settings(self, scope: str | None, settings: Mapping[str, Any]) -> None:
+        self._transport.ask("PUT", _config(scope), settings)
 
     def set_level(self, level: str, subject: str | None = None) -> None:
         self._transport.ask("PUT", _config(subject), {"compatibility": level})
@@ -334,6 +374,10 @@ def _of(subject: str) -> str:
 
 def _config(subject: str | None) -> str:
     return "/config" if subject is None else f"/config/{_part(subject)}"
+
+
+def _annotations(version: AnnotatedVersion) -> dict[str, Any]:
+    return {key: value for key, value in (("metadata", version.metadata), ("ruleSet", version.rule_set)) if value}
 
 
 def _body(definition: Definition) -> dict[str, Any]:

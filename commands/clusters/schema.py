@@ -90,6 +90,17 @@ def add(parser: argparse.ArgumentParser) -> None:
     change.add_argument("--set", type=_parse_level, choices=LEVELS, metavar="LEVEL", help=", ".join(LEVELS))
     change.add_argument("--unset", action="store_true", help="go back to the default")
 
+    copy = _action(actions, "copy", _run_copy, "copy all schemas from another registry, with their ids and versions")
+    copy.add_argument("--from", dest="source", metavar="URL", required=True, help="the registry to read")
+    copy.add_argument("--from-config", metavar="FILE", help="client properties with its credentials and trust store")
+    copy.add_argument("--dry-run", action="store_true", help="show the plan and any conflicts, and change nothing")
+
+
+def _run_copy(options: argparse.Namespace) -> int:
+    from commands.clusters import schema_copy
+
+    return schema_copy.run(options)
+
 
 def _action(actions: Actions, name: str, run: Run, text: str, *, asks: bool = False) -> argparse.ArgumentParser:
     parser = add_action(actions, name, run, text, asks=asks)

@@ -35,7 +35,7 @@ ELSEWHERE = (
         "rest",
     ),
     *("group delete", "group import", "group replay", "group seek", "schema delete", "topic delete", "user"),
-    *("explain transaction", "txn abort", "txn describe"),
+    *("explain transaction", "txn abort", "txn describe", "schema copy"),
 )
 """These need an authorizer, a backup, other nodes, an interactive user, or a transaction; or they
 change the profiles of the user."""

@@ -1,0 +1,183 @@
+"""Copies the schemas of one registry into another, with their ids and versions.
+
+Records name their schema by id, so an id must mean the same in both registries. `SchemaCopy` reads both completely and
+finds all conflicts before it writes. It plans only the differences, so an interrupted copy can be run again.
+"""
+
+from __future__ import annotations
+
+import signal
+from collections.abc import Iterator
+from contextlib import contextmanager
+from graphlib import CycleError, TopologicalSorter
+from itertools import groupby, pairwise
+from typing import Any, Final, NamedTuple
+
+from client.errors import ClientError
+from client.schemas.errors import RegistryRefusedError, UnusableSchemaError
+from client.schemas.registry import AnnotatedVersion, Registry, context_prefix
+
+IMPORT: Final = "IMPORT"
+
+
+class VersionKey(NamedTuple):
+    subject: str
+    version: int
+
+    def __str__(self) -> str:
+        return f"version {self.version} of {self.subject}"
+
+
+class RegistrySnapshot:
+    """All versions of a registry, including the soft-deleted ones."""
+
+    def __init__(self, registry: Registry) -> None:
+        self.registry = registry
+        self.subjects = registry.subjects(deleted=True)
+        self.versions = {
+            VersionKey(subject, number): registry.annotated_version(subject, number)
+            for subject in self.subjects
+            for number in registry.versions(subject, deleted=True)
+        }
+        # Read last, so that a version that is registered meanwhile does not look deleted.
+        self.live = {VersionKey(each, number) for each in registry.subjects() for number in registry.versions(each)}
+
+    def references(self, key: VersionKey) -> list[VersionKey]:
+        context = context_prefix(key.subject)
+        return [
+            VersionKey(
+                (each.subject if context_prefix(each.subject) else context + each.subject).removeprefix(":.:"),
+                each.version,
+            )
+            for each in self.versions[key].references or ()
+        ]
+
+
+class SchemaCopy:
+    def __init__(self, source: Registry, destination: Registry) -> None:
+        """Plans the copy, and writes nothing. Raises ClientError."""
+        try:
+            self.source = RegistrySnapshot(source)
+        except ClientError as error:
+            is_login = isinstance(error, RegistryRefusedError) and error.status == 401
+            remedy = "; put basic.auth.user.info=USER:PASSWORD into the file of --from-config" if is_login else ""
+            raise ClientError(f"The source registry cannot be read: {str(error).removesuffix('.')}{remedy}") from None
+        self._destination = RegistrySnapshot(destination)
+        order = self._in_dependency_order()
+        self.imports = [key for key in order if key not in self._destination.versions]
+        will_be_live = self._destination.live.union(self.imports)
+        self.deletions = [key for key in reversed(order) if key in will_be_live and key not in self.source.live]
+        self.settings = self._changed_settings()
+        """By subject or context. None stands for the whole registry."""
+        self.modes = {subject: destination.mode(subject) or "" for subject in self.source.subjects}
+        self.conflicts = [*self._version_conflicts(), *self._unusable_schemas(), *self._read_only_subjects()]
+
+    def apply(self) -> None:
+        """Raises ClientError."""
+        assert not self.conflicts
+        registry = self._destination.registry
+        for subject, keys in groupby(self.imports, lambda key: key.subject):
+            with _deferred_signals(), _import_mode(registry, subject):
+                for key in keys:
+                    version = self.source.versions[key]
+                    if (given := registry.import_version(version)) != version.id:
+                        raise ClientError(f"{registry.url} gave {key} the id {given} instead of {version.id}")
+        for key in self.deletions:
+            registry.delete_version(*key)
+        # Last, since settings such as `normalize` would change the imported schemas.
+        for scope, settings in self.settings.items():
+            registry.set_settings(scope, settings)
+
+    def _in_dependency_order(self) -> list[VersionKey]:
+        """Each version follows its references, and the earlier versions of its subject."""
+        versions = self.source.versions
+        graph = TopologicalSorter({key: self.source.references(key) for key in versions})
+        for earlier, later in pairwise(versions):
+            if earlier.subject == later.subject:
+                graph.add(later, earlier)
+        try:
+            return [key for key in graph.static_order() if key in versions]
+        except CycleError as error:
+            raise ClientError(f"In the source, the references of {error.args[1][0]} lead back to it") from None
+
+    def _version_conflicts(self) -> Iterator[str]:
+        existing = self._destination.versions
+        by_id = {(context_prefix(key.subject), each.id): key for key, each in existing.items()}
+        for key, version in self.source.versions.items():
+            owner = by_id.get((context_prefix(key.subject), version.id))
+            if key in existing and existing[key].id != version.id:
+                yield f"{key} has id {version.id} in the source, and id {existing[key].id} in the destination"
+            elif owner is not None and not self._is_same(version, existing[owner]):
+                yield f"id {version.id} is {key} in the source, and another schema in the destination ({owner})"
+            elif key in existing and key in self.source.live and key not in self._destination.live:
+                yield f"{key} is soft-deleted in the destination, and not in the source"
+
+    def _is_same(self, original: AnnotatedVersion, copy: AnnotatedVersion) -> bool:
+        def properties(each: AnnotatedVersion) -> tuple[object, ...]:
+            return each.schema_type, set(each.references or ()), each.metadata or None, each.rule_set or None
+
+        # Registries differ in how they format the same schema.
+        return properties(original) == properties(copy) and (
+            original.schema == copy.schema
+            or self.source.registry.parsed(original, original.subject).text
+            == self._destination.registry.parsed(copy, copy.subject).text
+        )
+
+    def _unusable_schemas(self) -> Iterator[str]:
+        for key in self.imports:
+            try:
+                self.source.registry.parsed(self.source.versions[key], key.subject)
+            except (UnusableSchemaError, RegistryRefusedError) as error:
+                yield f"{key} cannot be parsed with its references: {error}"
+
+    def _read_only_subjects(self) -> Iterator[str]:
+        changed = {key.subject for key in (*self.imports, *self.deletions)} | self.settings.keys()
+        for subject, mode in self.modes.items():
+            if subject in changed and mode.startswith("READONLY"):
+                yield f"{subject} has the mode {mode} in the destination"
+
+    def _changed_settings(self) -> dict[str | None, dict[str, Any]]:
+        """A context's defaults are copied only if they affect no other subject of the destination. Otherwise each
+        copied subject gets them as its own settings."""
+        source = self.source.registry
+        destination = self._destination.registry
+        shared = set(map(context_prefix, {*self._destination.subjects} - {*self.source.subjects}))
+        changes: dict[str | None, dict[str, Any]] = {}
+        for context, subjects in groupby(sorted(self.source.subjects, key=context_prefix), context_prefix):
+            scope = context or None
+            defaults = _differences(source.settings(scope), destination.settings(scope))
+            if context not in shared:
+                changes[scope] = defaults
+                defaults = {}
+            for subject in subjects:
+                changes[subject] = _differences(defaults | source.settings(subject), destination.settings(subject))
+        return {scope: settings for scope, settings in changes.items() if settings}
+
+
+def _differences(wanted: dict[str, Any], present: dict[str, Any]) -> dict[str, Any]:
+    return {key: value for key, value in wanted.items() if present.get(key) != value}
+
+
+@contextmanager
+def _deferred_signals() -> Iterator[None]:
+    """Ctrl-C ends a command at once, which would leave a subject in IMPORT mode."""
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, (signal.SIGINT, signal.SIGTERM, signal.SIGHUP))
+    try:
+        yield
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+
+
+@contextmanager
+def _import_mode(registry: Registry, subject: str) -> Iterator[None]:
+    """Only this subject changes its mode, so that applications can keep using the others."""
+    if registry.mode(subject) == IMPORT:
+        yield
+        return
+    before = registry.mode(subject, is_own=True)
+    try:
+        registry.set_mode(subject, IMPORT)
+        yield
+    finally:
+        if registry.mode(subject, is_own=True) != before:
+            registry.set_mode(subject, before)

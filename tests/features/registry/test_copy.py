@@ -1,0 +1,104 @@
+"""`barnabas schema copy` between two registries."""
+
+import json
+import signal
+
+import pytest
+
+from client.errors import ClientError
+from client.schemas.registry import Registry
+from tests.support.lines import run_line
+from tests.support.manual import blocks
+from tests.support.registry import record_schema, running_registry
+
+
+@pytest.fixture
+def registries(node, tmp_path, unique):
+    def start(name):
+        settings = {"kafkastore.topic": name, "schema.registry.group.id": name}
+        return running_registry(tmp_path, node.bootstrap, settings)
+
+    with start(unique("source")) as source, start(unique("destination")) as destination:
+
+        def copy(*, is_dry_run=False):
+            line = blocks("registry", "Copying schemas", "sh")[0].splitlines()[not is_dry_run].partition("#")[0]
+            line = line.removeprefix("barnabas ").replace("http://old.example:8081", source.url)
+            return run_line(f"{line} --schema-registry {destination.url}", node.bootstrap)
+
+        yield source, destination, copy
+
+
+def content(registry):
+    paths = ("/schemas?subjectPrefix=:*:", "/schemas?subjectPrefix=:*:&deleted=true", "/config", "/config/orders")
+    return [registry.ask("GET", path).json for path in paths]
+
+
+def test_an_interrupted_copy_is_completed_with_ids_references_and_settings(registries, monkeypatch):
+    source, destination, copy = registries
+    for fields in ("a", "ab", "abc"):
+        source.register("zloty", record_schema("Money", *fields))
+    for path in ("1", "1?permanent=true", "2"):
+        assert source.ask("DELETE", f"/subjects/zloty/versions/{path}").status == 200
+    order = json.dumps({"type": "record", "name": "Order", "fields": [{"name": "total", "type": "Money"}]})
+    reference = {"name": "Money", "subject": "zloty", "version": 3}
+    source.register("orders", {"schema": order, "references": [reference], "metadata": {"properties": {"a": "b"}}})
+    source.register("a%2Fb.proto", {"schemaType": "PROTOBUF", "schema": 'syntax = "proto3"; message A {}'})
+    source.register(":.team:orders", {"schemaType": "JSON", "schema": '{"type": "object"}'})
+    source.register("gone", record_schema("Money", *"abc"))
+    source.ask("DELETE", "/subjects/gone")
+    source.ask("PUT", "/config", {"compatibility": "FULL"})
+    source.ask("PUT", "/config/orders", {"compatibility": "NONE", "normalize": True})
+    destination.ask("PUT", "/mode/zloty", {"mode": "READWRITE"})
+    empty = content(destination)
+    assert copy(is_dry_run=True).out.count('"copy"') == 6
+    assert content(destination) == empty
+
+    import_version = Registry.import_version
+
+    def fail_at_orders(registry, version):
+        if version.subject == "orders":
+            signal.raise_signal(signal.SIGTERM)
+            raise ClientError("interrupted")
+        return import_version(registry, version)
+
+    mode_at_signal = []
+    signal.signal(signal.SIGTERM, lambda *_: mode_at_signal.append(destination.ask("GET", "/mode/orders").status))
+    with monkeypatch.context() as patch:
+        patch.setattr(Registry, "import_version", fail_at_orders)
+        assert "can be run again" in copy().errors
+    assert mode_at_signal == [404]
+
+    done = copy()
+    assert done.code == 0, done
+    assert content(destination) == content(source)
+    assert destination.ask("GET", "/mode/zloty").json == destination.ask("GET", "/mode").json == {"mode": "READWRITE"}
+    assert "Nothing to copy" in copy().errors
+    assert destination.register("orders", record_schema("New")) == source.register("orders", record_schema("New"))
+
+
+@pytest.mark.extended
+def test_conflicts_stop_the_copy_before_it_writes(registries):
+    source, destination, copy = registries
+    for name in ("shared", "orders", "users", "frozen", "harmless"):
+        source.register(name, record_schema(name))
+    source.ask("PUT", "/config", {"compatibility": "NONE"})
+    destination.register("own", record_schema("shared"))
+    destination.register("users", record_schema("users"))
+    destination.ask("DELETE", "/subjects/users")
+    destination.ask("PUT", "/mode/frozen", {"mode": "READONLY"})
+    before = content(destination)
+    done = copy()
+    assert done.code == 1
+    assert [line.strip() for line in done.errors.splitlines()[1:]] == [
+        "id 2 is version 1 of orders in the source, and another schema in the destination (version 1 of users)",
+        "version 1 of users has id 3 in the source, and id 2 in the destination",
+        "frozen has the mode READONLY in the destination",
+    ]
+    assert content(destination) == before
+
+    destination.ask("DELETE", "/subjects/users?permanent=true")
+    destination.ask("DELETE", "/mode/frozen")
+    assert copy().code == 0
+    assert destination.ask("GET", "/config").json["compatibilityLevel"] == "BACKWARD"
+    assert destination.ask("GET", "/config/orders").json["compatibilityLevel"] == "NONE"
+    assert "Nothing to copy" in copy().errors
