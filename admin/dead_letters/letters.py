@@ -15,8 +15,10 @@ import msgspec
 
 from admin.dead_letters.topics import topics_of_groups
 from client.advice import command
+from client.any_group import find_group
 from client.client import Client
 from client.errors import ClientError, RefusedError, UnreachableError
+from client.groups import SHARE
 from client.offsets import EARLIEST, LATEST, leaders, offsets_at, offsets_since
 from client.producer import NewRecord, Producer
 from client.range_reader import RangeReader
@@ -98,6 +100,12 @@ class DeadLetterQueue:
     def __init__(self, client: Client, group: str) -> None:
         name = topics_of_groups(client, [group]).get(group)
         if name is None:
+            if (found := find_group(client, group)) is not None and found.type != SHARE:
+                raise ClientError(
+                    f"Group {group} has no dead letter topic: it is a {found.type} group, and only share groups have "
+                    "one. To replay a topic that your application fills, pipe `barnabas consume DEAD_LETTERS -e` "
+                    "into `barnabas produce TOPIC -f json -p any`"
+                )
             setting = command("config", "set", "group", names=[group])
             raise ClientError(f"Group {group} has no dead letter topic (`{setting} {TOPIC_NAME}=TOPIC`)")
         self.client, self.group, self.topic = client, group, name

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from admin import acl_syntax
 from admin.quotas import QuotaSyntaxError, parse_entity, quota
-from admin.settings import key_table, setting_hint, without_listener
+from admin.settings import key_table, setting_hint, without_listener, without_unit
 from client.acls import Entry, Pattern
 from client.errors import ClientError
 from client.name_matching import did_you_mean
@@ -199,7 +199,7 @@ def parse_setting(kind: str, name: str, value: Value) -> str:
         what = "a secret" if key.is_sensitive else "the state of an operation"
         raise value.error(f"{name} is {what}, which does not belong in this file: use `barnabas config set`")
     parts = value.content if key.type is Type.LIST and isinstance(value.content, list) else [value]
-    text = ",".join(part.text(name) for part in parts)
+    text = without_unit(name, ",".join(part.text(name) for part in parts))
     if len(text.encode()) > TEXT_BYTES_MAX:
         raise value.error(f"{name} has more than {TEXT_BYTES_MAX} bytes")
     try:

@@ -17,7 +17,7 @@ from client.client import Client
 from client.coordinators import list_completely
 from client.errors import ClientError, check
 from client.groups import CLASSIC, SHARE, STREAMS, Group, Listing, Member, delete_group, list_all_groups
-from client.name_matching import UnknownNameError, is_pattern, match_names
+from client.name_matching import UnknownNameError, did_you_mean, is_pattern, match_names
 from client.offsets import Offsets, within_log
 from client.partial_reader import PartialReader
 from client.time_lag import describe_time_lag
@@ -27,7 +27,7 @@ from commands.clusters.group_progress import PROGRESS_COLUMNS, progress_fields
 from commands.clusters.partitions import partitions_in
 from commands.offset_file import offsets_for, read_offsets
 from commands.terminal.questions import confirm, describe_names
-from commands.terminal.rows import Column, OutputMode, Row, show, show_details
+from commands.terminal.rows import Column, OutputMode, Row, show, show_details, warn
 from common.exits import FAILED, OK
 from common.quantities import pluralize
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC
@@ -362,7 +362,8 @@ def _change_offsets(
     --dry-run stops before asking. `new_types` maps each group to the type that it gets if it does not exist yet."""
     from client.any_group import set_positions
 
-    types = {group: require_empty_group(client, group) or new_type for group, new_type in new_types.items()}
+    existing = {group: require_empty_group(client, group) for group in new_types}
+    types = {group: existing[group] or new_type for group, new_type in new_types.items()}
     for group, group_type in types.items():
         if options.share and group_type != SHARE:
             raise ClientError(f"Group {group} is a {group_type} group, and cannot become a share group")
@@ -375,12 +376,22 @@ def _change_offsets(
     )
     if not any(plans.values()):
         raise ClientError("There are no offsets to set")
+    if options.action == "seek":  # `import` usually fills a new cluster.
+        for group in (group for group, group_type in existing.items() if group_type is None):
+            warn(f"there is no group {group}, so this creates it{_similar_group(client, group)}")
     if options.dry_run:
         return OK
     confirm(f"Set these offsets of {describe_names(list(types), 'group')}?", options.yes)
     for group, offsets in plans.items():
         set_positions(client, group, types[group], offsets)
     return OK
+
+
+def _similar_group(client: Client, group: str) -> str:
+    try:
+        return did_you_mean(group, [each.id for each in PartialReader(client).groups()])
+    except ClientError:
+        return ""  # The offsets can be set without this hint.
 
 
 def _change_rows(group: str, now: Offsets, offsets: Offsets) -> Iterator[Row]:

@@ -64,7 +64,7 @@ ALIASES = "x-0: &a0 [a, a]\n" + "".join(f"x-{n + 1}: &a{n + 1} [*a{n}, *a{n}]\n"
         ("topics: {a.b: , a_b: }", "collide"),
         ("topics: {_schemas: }", "internal topic"),
         ("topics: {a: {config: {retention.mss: 1}}}", "no setting retention.mss; did you mean retention.ms?"),
-        ("topics: {a: {config: {retention.ms: 7d}}}", "604800000 milliseconds"),
+        ("topics: {a: {config: {retention.ms: 6M}}}", "a duration such as"),
         ("topics: {a: {config: {preallocate: no}}}", "must be true or false"),
         ("topics:\n a:\n  config:\n   retention.ms:", "f.yaml:4: retention.ms has no value"),
         ("topics: {a: {value-schema: gone.avsc}}", "gone.avsc cannot be read"),

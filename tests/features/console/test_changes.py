@@ -38,10 +38,10 @@ def create(served: Served, name: str, **fields: str) -> None:
 
 
 def test_a_topic_is_created_changed_and_deleted(served: Served) -> None:
-    create(served, "letters", partitions="2", policy="compact", settings="retention.ms = 90000\r\n")
+    create(served, "letters", partitions="2", policy="compact", settings="retention.ms = 90s\r\n")
     assert "letters" in ask(served.app, "/topics").text
     assert send(served.app, "/topics/letters/extend", partitions="3").status == 303
-    assert send(served.app, "/topics/letters/setting?key=retention.ms", value="81234").status == 303
+    assert send(served.app, "/topics/letters/setting?key=retention.ms", value="81.234s").status == 303
     settings = ask(served.app, "/topics/letters/settings").text
     assert "81234" in settings and "compact" in settings
     assert send(served.app, "/topics/letters/setting?key=retention.ms", value="1", unset="1").status == 303
