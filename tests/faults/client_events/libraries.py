@@ -15,6 +15,8 @@ from tests.support.needs import needs_tool
 
 PROGRAMS = Path(__file__).parent / "programs"
 BUILD_DEADLINE_S = 900
+GO_FLAGS = ("-buildvcs=false", "-gcflags=all=-N -l -dwarf=false")
+"""Without optimization and debug information, the build is faster."""
 
 
 class Library(NamedTuple):
@@ -53,13 +55,16 @@ def _python(name):
 
 
 def _go(name):
-    # Without optimization and debug information, the build is faster.
-    folder = _build("go", "go", "build", "-buildvcs=false", "-gcflags=all=-N -l -dwarf=false", "-o", "main")
+    folder = _build("go", "go", "build", *GO_FLAGS, "-o", "main")
     return [str(folder / "main"), name]
 
 
+def kafkajs_folder():
+    return _build("kafkajs", "npm", "ci", "--ignore-scripts", "--no-audit")
+
+
 def _node(_):
-    return ["node", str(_build("kafkajs", "npm", "ci", "--ignore-scripts", "--no-audit") / "main.js")]
+    return ["node", str(kafkajs_folder() / "main.js")]
 
 
 LIBRARIES = (
