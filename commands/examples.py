@@ -52,7 +52,7 @@ profile use none
 profile delete local
 topic list
 topic describe orders
-topic alter orders -c retention.ms=86400000
+topic alter orders -c retention.ms=7d
 produce orders '{"total": 12}' -k alice -H trace=abc
 consume orders -o -10 -e -f '%T{iso} %k %v\n'
 consume orders -g readers -n 2
@@ -75,6 +75,7 @@ consume invoices -e --decode
 consume invoices -e -f csv
 sql 'select count(*), sum(total) from invoices'
 schema delete invoices-value
+schema copy --from http://localhost:8091 --dry-run
 config get topic orders
 config set topic orders retention.ms=86400000
 config unset topic orders retention.ms
