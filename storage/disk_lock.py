@@ -9,6 +9,8 @@ import sys
 from struct import Struct
 from typing import ClassVar, Final, TypeAlias
 
+from storage.ownership import open_file
+
 # struct flock: start, length, process, type, whence on macOS; type, whence, start, length, process on Linux.
 _FLOCK: Final = Struct("qqihh") if sys.platform == "darwin" else Struct("hhqqi0q")
 _PROCESS_AT, _TYPE_AT = (2, 3) if sys.platform == "darwin" else (4, 0)
@@ -38,7 +40,7 @@ class DiskLock:
     def __init__(self, path: str) -> None:
         if _identity(path) in self._held:
             raise BlockingIOError(errno.EAGAIN, "the lock is held by this process", path)
-        self._fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o644)
+        self._fd = open_file(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC)
         try:
             fcntl.lockf(self._fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError as e:

@@ -1,0 +1,79 @@
+"""Creates files and folders. Those that root creates get the owner of their folder.
+
+People run `restore`, `format`, `fsck` and even `serve` with sudo, and the service's user could not open the files
+afterwards. Each file gets its owner as it is created, so an interrupted command leaves usable files too.
+
+The folder's owner may have put links there. So an existing file never changes its owner, and the new owner is read from
+the descriptor of the folder that the file is really created in.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from typing import Final
+
+_MODE: Final = 0o644
+_FOLDER_FLAGS: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC
+_FIXED_OWNERS: Final = frozenset({errno.EPERM, errno.EACCES, errno.EINVAL, errno.ENOSYS, errno.ENOTSUP})
+"""The errors of places that choose owners themselves, such as NFS with root_squash, FAT and user namespaces."""
+
+
+def open_file(path: str, flags: int) -> int:
+    """Like `os.open`."""
+    if flags & os.O_CREAT and _needs_other_owner(path):
+        with suppress(FileExistsError), _open_parent(path) as parent:
+            descriptor = os.open(os.path.basename(path), flags | os.O_EXCL, _MODE, dir_fd=parent)
+            try:
+                _copy_owner(parent, descriptor)
+            except OSError:
+                os.close(descriptor)
+                raise
+            return descriptor
+    return os.open(path, flags, _MODE)
+
+
+def make_dirs(path: str) -> None:
+    """Like `os.makedirs` with `exist_ok`."""
+    path = path.rstrip("/") or path
+    above, name = os.path.split(path)
+    if above and not os.path.exists(above):
+        make_dirs(above)
+    if name and _needs_other_owner(path):
+        with suppress(FileExistsError), _open_parent(path) as parent:
+            os.mkdir(name, dir_fd=parent)
+            descriptor = os.open(name, _FOLDER_FLAGS | os.O_NOFOLLOW, dir_fd=parent)
+            try:
+                _copy_owner(parent, descriptor)
+            finally:
+                os.close(descriptor)
+    os.makedirs(path, exist_ok=True)
+
+
+def _needs_other_owner(path: str) -> bool:
+    with suppress(OSError):  # The creation reports it, with the whole path.
+        return os.geteuid() == 0 and os.stat(os.path.dirname(path) or ".").st_uid != 0
+    return False
+
+
+@contextmanager
+def _open_parent(path: str) -> Iterator[int]:
+    parent = os.open(os.path.dirname(path) or ".", _FOLDER_FLAGS)
+    try:
+        yield parent
+    except OSError as error:
+        error.filename = path
+        raise
+    finally:
+        os.close(parent)
+
+
+def _copy_owner(parent: int, descriptor: int) -> None:
+    owner = os.fstat(parent)
+    try:
+        os.fchown(descriptor, owner.st_uid, owner.st_gid)
+    except OSError as error:
+        if error.errno not in _FIXED_OWNERS:
+            raise

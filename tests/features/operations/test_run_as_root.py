@@ -1,0 +1,65 @@
+"""Commands that root runs leave files that the service's user can use."""
+
+import os
+
+import pytest
+
+from storage.files import DiskFiles
+from tests.features.cluster.documented_site import CLUSTER_ID, run
+from tests.support.needs import needs
+from tests.support.node import running_node
+from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.extended
+SERVICE = (4321, 4322)
+
+
+@pytest.fixture
+def folder(tmp_path):
+    needs(os.geteuid() == 0, "needs root")
+
+    def create(name):
+        (tmp_path / name).mkdir()
+        os.chown(tmp_path / name, *SERVICE)
+        return tmp_path / name
+
+    return create
+
+
+def owners(directory):
+    return {(each.stat().st_uid, each.stat().st_gid) for each in directory.rglob("*")}
+
+
+def test_format_gives_new_folders_the_owner_of_their_parent(tmp_path, folder):
+    data = folder("service")
+    file = tmp_path / "server.properties"
+    file.write_text(
+        f"node.id=1\nprocess.roles=controller\nlog.dirs={data}/new/logs\nlisteners=CONTROLLER://127.0.0.1:1\n"
+        "controller.listener.names=CONTROLLER\ncontroller.quorum.voters=1@127.0.0.1:1\n"
+    )
+    run("format", "-t", CLUSTER_ID, "-c", str(file))
+    assert owners(data) == {SERVICE}
+
+
+def test_a_backup_and_its_restore_keep_the_owners_of_store_and_data(tmp_path, folder):
+    store = folder("store")
+    data = folder("restored")
+    with running_node(tmp_path, {"barnabas.backup.url": store.as_uri()}) as node:
+        run("produce", "orders", "one", "-b", node.bootstrap)
+        wait_until(lambda: '"ok"' in run("backup", "status", "--json", "-b", node.bootstrap, check=False))
+    objects = set(store.rglob("*"))
+    run("restore", store.as_uri(), "--force", "--data", str(data))
+    assert set(store.rglob("*")) - objects, "the restore has taken the store over"
+    assert owners(data) == owners(store) == {SERVICE}
+
+
+@pytest.mark.parametrize("link", [os.link, os.symlink])
+def test_the_target_of_a_link_keeps_its_owner(tmp_path, folder, link):
+    data = folder("service")
+    target = tmp_path / "of-root"
+    target.touch()
+    link(target, data / "file")
+    DiskFiles().open(str(data / "file"), create=True).close()
+    with pytest.raises(FileExistsError):
+        DiskFiles().open(str(data / "file"), exclusive=True)
+    assert target.stat().st_uid == 0
