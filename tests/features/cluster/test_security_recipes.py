@@ -12,6 +12,7 @@ import pytest
 
 from tests.features.cluster.documented_site import CLUSTER_ID, Site
 from tests.packaging.programs import ROOT, run
+from tests.support.apache_kafka import ApacheKafka
 from tests.support.manual import blocks, properties, section
 from tests.support.node import NodeWithFile
 from tests.support.waiting import wait_until
@@ -20,6 +21,7 @@ pytestmark = pytest.mark.long
 
 SERVER, ADMIN, ALICE = map(properties, blocks("security", "One node, step by step", "properties"))
 CERTIFICATES, CREATE_USER, USE = blocks("security", "One node, step by step", "sh")
+(PRODUCER,) = blocks("security", "One node, step by step", "python")
 NODES = (1, 2, 3)
 
 
@@ -86,7 +88,7 @@ def on_two_hosts(port):
     return {"bootstrap.servers": f"host1.example:{port},host2.example:{port}"}
 
 
-def test_one_node_with_acls_and_quotas(reader):
+def start_secured_node(reader):
     reader.type(CERTIFICATES)
     reader.write_node(1, SERVER)
     reader.write("admin", ADMIN)
@@ -94,9 +96,32 @@ def test_one_node_with_acls_and_quotas(reader):
     reader.start(1)
     reader.type(CREATE_USER)
     assert "one order" in reader.type(USE)
+
+
+def test_one_node_with_acls_and_quotas(reader):
+    start_secured_node(reader)
+    assert "delivered" in reader.type(f"python - <<'END'\n{PRODUCER}END")
     assert "User:billing" in reader.administer(*blocks("security", "ACLs", "sh"))
     assert "reports" in reader.administer(*blocks("security", "Quotas", "sh"))
     assert "Nothing is wrong" in reader.administer("barnabas doctor --table")
+
+
+class KafkaOnFile(ApacheKafka):
+    def write_properties(self):
+        return self.directory.parent / "server1.properties"
+
+
+def test_apache_kafka_starts_on_the_same_file_and_data(reader):
+    start_secured_node(reader)
+    reader.nodes[1].stop()
+    kafka = KafkaOnFile(reader.site.directory / "kafka")
+    kafka.port = int(reader.site.bootstrap.partition(":")[2])
+    try:
+        kafka.start()
+        assert "User:alice" in reader.administer("barnabas acl list")
+        assert "one order" in reader.type(USE)
+    finally:
+        kafka.kill()
 
 
 def test_tls_alone(reader):
@@ -104,14 +129,53 @@ def test_tls_alone(reader):
     assert '"first"' in reader.type(f"trap 'kill $!; wait' EXIT\n{script}")
 
 
-def test_three_nodes_survive_the_loss_of_any_one(reader):
+def start_secured_cluster(reader):
+    """Returns the settings of its first node."""
     reader.type(blocks("security", "Several nodes", "sh")[0])
     (servers,) = re.findall(r"`(bootstrap\.servers=.*?)`", section("security", "Several nodes"))
     reader.write("admin", ADMIN | properties(servers))
     reader.write("alice", ALICE | on_two_hosts(9092))
     shared = {key: value for key, value in SERVER.items() if not key.startswith(("offsets.", "transaction."))}
-    reader.start_three(shared | properties(*blocks("security", "Several nodes", "properties")))
+    values = shared | properties(*blocks("security", "Several nodes", "properties"))
+    reader.start_three(values)
     reader.type(CREATE_USER + USE)
+    return values
+
+
+def test_a_dead_node_is_replaced_without_a_restart_of_the_others(reader):
+    values = start_secured_cluster(reader)
+    reader.nodes[3].kill()
+    reader.type(*blocks("security", "Adding or replacing a node", "sh"))
+    reader.write_node(4, values)
+    reader.type(f"barnabas format -t {CLUSTER_ID} -c server4.properties --no-initial-controllers")
+    reader.start(4)
+    reader.administer("barnabas cluster decommission 3 -y; barnabas cluster can-stop 1 --wait --timeout 1m")
+    reader.nodes[1].kill()
+    assert "one order" in reader.type(USE)
+
+
+def test_two_of_three_nodes_find_each_other_at_new_addresses_with_new_certificates(reader):
+    start_secured_cluster(reader)
+    for node in reader.nodes.values():
+        node.kill()
+    # The stored addresses still accept connections, but the new certificates are not valid for them.
+    for file in reader.site.directory.glob("*.properties"):
+        file.write_text(file.read_text().replace("127.0.0.1", "localhost"))
+    script = ["sh", ROOT / "ops/certificates.sh", "certificates", "node1=localhost", "node2=localhost"]
+    run(*script, cwd=reader.site.directory)
+    reader.nodes[1].spawn()
+    reader.start(2)
+
+    def count_new_endpoints():
+        quorum = json.loads(reader.administer("barnabas cluster info --json"))["quorum"]
+        return sum("localhost" in str(each) for each in quorum)
+
+    wait_until(lambda: count_new_endpoints() == 2, "the new addresses are stored")
+    assert "one order" in reader.type(USE)
+
+
+def test_three_nodes_survive_the_loss_of_any_one(reader):
+    start_secured_cluster(reader)
     assert '"value": "2"' in reader.administer("barnabas config get topic orders min.insync.replicas")
     reader.check_loss_of_each_node()
 
