@@ -4,7 +4,8 @@
     NNN.*.cleaned      unfinished output of the cleaner or of a split; discarded
     NNN.*.swap         finished, and about to replace all segments from its first offset to its last
 
-They are handled as in Kafka, whose cleaner may have been killed at any point. Only regular files with such names count;
+They are handled as in Kafka, whose cleaner may have been killed at any point. Unlike there, a swap never replaces a
+segment that reaches beyond it (`find_short_swaps`). Only regular files with such names count;
 other files are left alone. Kafka's counterpart: LogLoader.removeTempFilesAndCollectSwapFiles.
 """
 
@@ -19,11 +20,12 @@ from typing import Final
 
 from protocol.errors import ApiError
 from storage.batch_search import batches_of
+from storage.damage.batch_chain import BatchChain, DamagedRange
 from storage.damage.unreadable import read_range
 from storage.failures import CorruptLogError, repair_advice
 from storage.files import File, Files, ReadableFiles
 from storage.offset_index import RELATIVE_OFFSET_MAX
-from storage.segment import CLEANED, LOG, SWAP, file_name
+from storage.segment import CLEANED, INDEX, LOG, SWAP, file_name
 
 _OFFSET_MAX: Final = 2**63 - 1
 _SEGMENT_FILE: Final = re.compile(r"(\d{20})(\.[a-z]+)", re.ASCII)
@@ -65,6 +67,40 @@ def finished_among(leftovers: Sequence[str]) -> list[str]:
     return [name for name in leftovers if name.endswith(SWAP) and int(name[:20]) < cleaned_from]
 
 
+def find_short_swaps(files: ReadableFiles, directory: str, finished: Sequence[str]) -> list[str]:
+    """Returns the files of the swaps that end before the intact segment whose name they would take.
+
+    A second copy of a running node can leave such a swap beside a segment into which compaction has since merged newer
+    records. If the swap is from a crash instead, all of its records are still in that segment. So discarding it loses
+    nothing in either case."""
+    short = {name[:20] for name in finished if name.endswith(LOG + SWAP) and _is_short(files, directory, name)}
+    return [name for name in finished if name[:20] in short]
+
+
+def _is_short(files: ReadableFiles, directory: str, swap: str) -> bool:
+    path = f"{directory}/{swap.removesuffix(SWAP)}"
+    if not files.exists(path):
+        return False
+    base_offset = int(swap[:20])
+    segment = BatchChain(files.open(path), files.file_size(path), base_offset, None)
+    if any(isinstance(found, DamagedRange) for found in segment):
+        return False
+    is_being_split = segment.next_offset - 1 - base_offset > RELATIVE_OFFSET_MAX
+    return not is_being_split and _end_of_swap(files, directory, swap) < segment.next_offset
+
+
+def _discard_swaps(files: Files, directory: str, swaps: Sequence[str]) -> None:
+    # The .log goes last, because a start would put the other files in place without it.
+    for name in sorted(swaps, key=lambda name: name.endswith(LOG + SWAP)):
+        if name.endswith(LOG + SWAP):
+            logger.info("%s: discarding %s, because the segment of that name has later records", directory, name)
+            # The swap may have removed the segment's transaction index. Without the offset index, all are rebuilt.
+            with suppress(FileNotFoundError):
+                files.remove(f"{directory}/{name[:20]}{INDEX}")
+            files.sync_dir(directory)
+        files.remove(f"{directory}/{name}")
+
+
 def tidy(files: Files, directory: str, names: list[str]) -> list[str]:
     """Removes or renames the leftovers among the directory's names. Returns the remaining names."""
     leftovers = leftovers_among(files, directory, names)
@@ -80,7 +116,9 @@ def tidy(files: Files, directory: str, names: list[str]) -> list[str]:
         for name in leftovers:
             if name not in swaps:
                 files.remove(f"{directory}/{name}")
-        if finished:
+        short = find_short_swaps(files, directory, finished)
+        _discard_swaps(files, directory, short)
+        if finished := [name for name in finished if name not in short]:
             _finish_swap(files, directory, finished)
         names = files.list_dir(directory)
     return _split_overflowing(files, directory, names)
@@ -114,19 +152,17 @@ def _finish_swap(files: Files, directory: str, swapped: Sequence[str]) -> None:
 
 
 def replaced_by(files: ReadableFiles, directory: str, swapped: Sequence[str], names: Iterable[str]) -> list[str]:
-    """Returns the names that the finished files replace: all from their first offset to their last.
+    """Returns the names that the finished files replace: for each swap, all from its first offset to its last.
 
     Raises CorruptLogError if a finished file is damaged.
     """
-    first_offset, end_offset = _OFFSET_MAX, -1
-    for name in swapped:
-        if name.endswith(LOG + SWAP):
-            first_offset = min(first_offset, int(name[:20]))
-            end_offset = max(end_offset, _end_of_swap(files, directory, name))
+    ranges = [
+        range(int(name[:20]), _end_of_swap(files, directory, name)) for name in swapped if name.endswith(LOG + SWAP)
+    ]
     found = []
     for name in names:
         match = _SEGMENT_FILE.match(name)
-        if match and not name.endswith(SWAP) and first_offset <= int(match[1]) < end_offset:
+        if match and not name.endswith(SWAP) and any(int(match[1]) in each for each in ranges):
             found.append(name)
     return found
 

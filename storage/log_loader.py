@@ -48,6 +48,7 @@ from storage.segment import (
     INDEX,
     LOG,
     SUFFIXES,
+    SWAP,
     TIME_INDEX,
     TRANSACTION_INDEX,
     Segment,
@@ -172,7 +173,11 @@ class LogLoader:
             clean_end = self._recovery_point if self._clean_shutdown else None
             names = LeftoverSearch(self._files, self._directory, self._manifest).run(names, clean_end)
         self._damage.inspect_files(names, self._synced, is_clean=self._clean_shutdown)
-        return tidy(self._files, self._directory, names)
+        has_swaps = any(name.endswith(SWAP) for name in names)
+        names = tidy(self._files, self._directory, names)
+        if has_swaps and self._is_partition:  # A swap from an earlier copy may have become a leftover segment.
+            names = LeftoverSearch(self._files, self._directory, self._manifest).run(names, None)
+        return names
 
     def _load_segments(self, names: list[str]) -> list[Segment]:
         """Returns the segments in order, with an empty placeholder for each lost one. Segments that recovery will not

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
+from contextlib import suppress
 from typing import Final, NamedTuple
 
 from fsck.checks.findings import FindingKind, Findings
 from storage.failures import CorruptLogError
 from storage.files import ReadableFiles
-from storage.leftovers import finished_among, leftovers_among, replaced_by, segment_files
+from storage.leftovers import find_short_swaps, finished_among, leftovers_among, replaced_by, segment_files
 from storage.segment import CLEANED, DELETED, LOG, SUFFIXES, SWAP
 
 _MEANINGS: Final = {
@@ -37,6 +38,9 @@ def find_segments(files: ReadableFiles, directory: str, names: list[str], findin
     """Returns the segments in offset order, and reports leftovers."""
     leftovers = leftovers_among(files, directory, names)
     swapped = finished_among(leftovers)
+    with suppress(CorruptLogError):  # It is reported below.
+        short = find_short_swaps(files, directory, swapped)
+        swapped = [name for name in swapped if name not in short]
     _report(directory, leftovers, swapped, findings)
     gone = set(leftovers)
     if swapped:
