@@ -41,6 +41,8 @@ def test_a_broker_deletes_the_logs_that_were_removed_while_it_was_down(tmp_path)
         assert not list(second.data.glob("kept-0.*")), "a replica that was assigned again keeps its log"
         assert sorted(each.name for each in second.data.glob("[a-z]*-0")) == ["again-0", "kept-0"]
         assert not list(second.data.glob("*-stray")) and "Safeguard" not in second.log_text()
+        (note,) = (each for each in rows(commands.run("doctor")) if each["kind"] == "topic-replicas")
+        assert note["text"].endswith(": moved")
 
 
 def test_doctor_names_the_controllers_without_a_vote(tmp_path):
@@ -50,6 +52,7 @@ def test_doctor_names_the_controllers_without_a_vote(tmp_path):
             cluster.add(node_id, roles).start()
         (found,) = (each for each in rows(commands.run("doctor")) if each["kind"] == "controller-without-vote")
         assert found["severity"] == "warning" and found["text"].startswith("controller 2, 3 has no vote")
+        assert "barnabas cluster grow" in found["remedy"]
 
 
 def test_the_registry_works_behind_a_published_port(tmp_path):

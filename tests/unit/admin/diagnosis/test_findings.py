@@ -530,3 +530,17 @@ def test_a_voter_that_has_never_caught_up_is_not_behind_for_decades():
     snapshot.quorum.voters[2].caught_up_ms = -1
     (found,) = findings(snapshot)
     assert found.text.endswith("not up to date since the leader was elected")
+
+
+@pytest.mark.parametrize(
+    ("default", "replicas", "is_named"),
+    [("3", [1], True), ("3", [1, 2], True), ("3", [1, 2, 3], False), ("1", [1], False), ("4", [1, 2, 3], False)],
+)
+def test_a_topic_with_fewer_replicas_than_a_possible_default_gets_a_note(default, replicas, is_named):
+    snapshot = healthy()
+    at(snapshot, 2).configs["default.replication.factor"] = default
+    snapshot.topics.append(
+        Topic(name="old", partitions=[Partition(number=0, leader=1, replicas=replicas, isr=replicas)])
+    )
+    found = [(each.kind, each.severity, each.text.endswith(": old")) for each in findings(snapshot)]
+    assert found == [("topic-replicas", Severity.NOTE, True)] * is_named
