@@ -10,8 +10,7 @@ from client.client import Client
 from client.settings import Settings
 from commands.connecting.connection import open_client
 from commands.connecting.profiles import NO_PROFILE
-from commands.connecting.target import BOOTSTRAP as BOOTSTRAP
-from commands.connecting.target import COMMAND_CONFIG, DEFAULT_BOOTSTRAP, PROFILE, Target, resolve_target
+from commands.connecting.target import BOOTSTRAP, COMMAND_CONFIG, DEFAULT_BOOTSTRAP, PROFILE, Target, resolve_target
 from commands.terminal.rows import OutputFormat, OutputMode, Template, output_mode, warn
 
 Actions: TypeAlias = "argparse._SubParsersAction[argparse.ArgumentParser]"

@@ -106,4 +106,5 @@ def open_registry(options: argparse.Namespace, *, is_dry_run: bool = False) -> I
         with registry_of(options, is_dry_run=is_dry_run) as registry:
             yield registry
     except (RegistryUnavailableError, RegistryRefusedError) as error:
-        raise ClientError(with_remedy(error)) from None
+        hint = target_of(options).hint if isinstance(error, RegistryUnavailableError) else None
+        raise ClientError("\n".join(filter(None, [with_remedy(error), hint]))) from None

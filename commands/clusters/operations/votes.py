@@ -7,7 +7,6 @@ it is an observer while its lost directory still counts as a voter.
 from __future__ import annotations
 
 import argparse
-import os
 import time
 from collections.abc import Collection, Set
 from typing import Final, NamedTuple
@@ -23,7 +22,7 @@ from client.configs import BROKER, Resource, describe_configs
 from client.errors import ClientError, RefusedError, UnsupportedApiError
 from client.settings import Settings
 from client.voters import remove_voter
-from commands.clusters.arguments import BOOTSTRAP, CONTACT_TIMEOUT_S, client_of
+from commands.clusters.arguments import CONTACT_TIMEOUT_S, client_of, target_of
 from commands.connecting.connection import node_file, open_client
 from commands.terminal.rows import Column, Row
 from common.listing import some_of
@@ -95,7 +94,7 @@ def row(controller: Controller, vote: str) -> Row:
 
 def client_of_quorum(options: argparse.Namespace) -> Client:
     """Returns a client of the brokers; if only a server.properties is given, of the controllers that it names."""
-    if not options.bootstrap_server and not os.environ.get(BOOTSTRAP) and options.command_config is not None:
+    if target_of(options).servers is None and options.command_config is not None:
         node = node_file(options.command_config)
         if node is not None:
             settings = Settings(contact_timeout_s=CONTACT_TIMEOUT_S)

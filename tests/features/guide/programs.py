@@ -13,10 +13,8 @@ from tests.support.manual import blocks, section
 from tests.support.needs import needs_tool
 
 GO = ("franz-go", "Sarama", "kafka-go")
-LIBRARIES = (
-    *("confluent-kafka", "kafka-python", "aiokafka"),
-    *(pytest.param(title, marks=pytest.mark.long) for title in ("Java", *GO, "KafkaJS", "Spring Boot")),
-)
+_LONG = ("kafka-python", "aiokafka", "Java", *GO, "KafkaJS", "Spring Boot")
+LIBRARIES = ("confluent-kafka", *(pytest.param(title, marks=pytest.mark.long) for title in _LONG))
 RECEIVED = "received one book"
 
 

@@ -85,6 +85,8 @@ def test_an_unreadable_administrators_file_is_explained(monkeypatch, capsys):
         unreadable = resolve_target()
     monkeypatch.setattr(target, "_system_file", lambda: unreadable)
     assert main(["consume", "orders", "-X", "default.api.timeout.ms=100"]) == 1
+    assert "use sudo" in capsys.readouterr().err
+    assert main(["schema", "list", "--schema-registry", "http://127.0.0.1:1"]) == 1
     assert "use sudo or join the group `barnabas`" in capsys.readouterr().err
 
 
