@@ -114,7 +114,7 @@ def check_service_access(user_id: int, data: Path) -> None:
     if not succeeds_as(user_id, [*UNIT_PROGRAM, "--version"]):
         raise SetupError(
             f"the user {SERVICE_USER} cannot run {UNIT_PROGRAM[0]}, as happens with an installation in a home folder. "
-            "Install Barnabas in /opt/barnabas, readable for all; see 'On a server' in docs/install.md"
+            "Install Barnabas in /opt/barnabas, readable for all; see 'On a server' in the manual"
         )
     check_can_enter(user_id, find_existing_parent(data.parent))
 

@@ -114,7 +114,7 @@ def _choose_voters(cluster: Membership) -> list[Controller]:
         if missing:
             raise SetupError(
                 f"the quorum has a fixed list of voters. Run `{command('cluster', 'upgrade', 'kraft.version=1')}`, and "
-                "follow 'From one node to three' in docs/operate.md"
+                "follow 'From one node to three' in the manual"
             )
         return []
     candidates = [
