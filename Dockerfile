@@ -28,7 +28,7 @@ RUN apt-get update \
 RUN useradd --uid 1000 --user-group --no-create-home --home-dir /var/lib/barnabas --shell /bin/bash barnabas \
     && install -d -o barnabas -g 0 -m 775 /var/lib/barnabas /bitnami/kafka/config /mnt/shared /mnt/shared/config \
     && install -d -o barnabas -g 0 -m 777 /var/lib/barnabas/data /var/lib/kafka /var/lib/kafka/data /bitnami /bitnami/kafka \
-        /bitnami/kafka/data /kafka /tmp/kafka-logs /tmp/kraft-combined-logs
+        /bitnami/kafka/data /kafka /tmp/kafka-logs /tmp/kraft-combined-logs /var/lib/barnabas-nodes
 COPY --from=build /opt/barnabas /opt/barnabas
 COPY ops/docker/entrypoint.sh ops/docker/ready.py /opt/barnabas/docker/
 COPY ops/docker/files /

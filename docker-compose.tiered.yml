@@ -1,7 +1,7 @@
 # One node with tiered storage, and an S3 server for it. docs/tiering.md explains the settings.
 #   docker compose -f docker-compose.tiered.yml up -d --wait
 #   barnabas topic create events -c remote.storage.enable=true -c segment.bytes=1048576 -c local.retention.ms=1000
-# Console: http://localhost:9480.
+# Console: http://localhost:9480. Schema registry: http://localhost:8481; from other containers: http://node:8081.
 # Bootstrap server, from this host: localhost:9092; from other containers of the network: node:19092.
 # The S3 server's console, with the keys below: http://localhost:9001. Ports are opened on this host only.
 name: barnabas-tiered
@@ -27,6 +27,7 @@ services:
     restart: unless-stopped
     stop_grace_period: 60s
     read_only: true
+    tmpfs: [/tmp]
     cap_drop: [ALL]
     security_opt: ["no-new-privileges:true"]
     # The node serves while the store is still starting, and copies later.
@@ -48,7 +49,15 @@ services:
       KAFKA_CONSOLE_HOST: 0.0.0.0
       KAFKA_CONSOLE_PORT: 9480
       KAFKA_CONSOLE_ACCESS_KEY_ENABLE: "false"
-    ports: ["127.0.0.1:${NODE_PORT:-9092}:9092", "127.0.0.1:${CONSOLE_PORT:-9480}:9480"]
+      KAFKA_GATEWAY_HOST: 0.0.0.0
+      KAFKA_GATEWAY_REGISTRY_PORT: 8081
+      # For commands in this container, where the address that EXTERNAL advertises may not work.
+      BARNABAS_BOOTSTRAP_SERVER: node:19092
+      BARNABAS_SCHEMA_REGISTRY: http://node:8081
+    ports:
+      - "127.0.0.1:${NODE_PORT:-9092}:9092"
+      - "127.0.0.1:${REGISTRY_PORT:-8481}:8081"
+      - "127.0.0.1:${CONSOLE_PORT:-9480}:9480"
     volumes: ["node:/var/lib/barnabas/data"]
 
   # Optional: sends a message when something is wrong (docs/watch.md). Set a receiver in .env, and add `--profile watch`.

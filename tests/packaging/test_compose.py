@@ -60,6 +60,7 @@ def test_the_variables_of_each_node_are_a_valid_configuration() -> None:
         assert voters[config.node_id] == (node, config.controller_listeners[0].port)
         internal = next(each for each in config.advertised_listeners if each.listener_name == "INTERNAL")
         assert internal.host == node
+        assert internal.address in environ_of(node)["BARNABAS_BOOTSTRAP_SERVER"].split(",")
         assert config.inter_broker_listener_name == "INTERNAL"
         assert config.metrics_host == "0.0.0.0"
     assert len({environ_of(node)["CLUSTER_ID"] for node in NODES}) == 1
@@ -91,7 +92,7 @@ def test_every_port_is_open_on_this_host_only() -> None:
 def test_each_node_has_a_data_volume() -> None:
     declared = set(compose()["volumes"])
     volumes = [compose()["services"][node]["volumes"] for node in NODES]
-    assert volumes == [[f"{node}:/var/lib/barnabas/data"] for node in NODES]
+    assert volumes == [[f"{node}:/var/lib/barnabas/data", "known-nodes:/var/lib/barnabas-nodes"] for node in NODES]
     assert set(NODES) < declared
     for node in NODES:
         # The image's working directory is the parent folder, and a node without a file stores its data in data/.
@@ -178,7 +179,8 @@ def test_every_command_of_kafka_is_there_under_its_name() -> None:
 def entrypoint(*arguments: str, **environ: str) -> str:
     """Returns the value that the entry point gives its one variable before it runs the command."""
     program = f'barnabas() {{ echo "$* ${{KAFKA_ADVERTISED_LISTENERS-unset}}"; }}\nset -- {" ".join(arguments)}\n'
-    program += (ROOT / "ops/docker/entrypoint.sh").read_text().replace("exec barnabas", "barnabas")
+    script = (ROOT / "ops/docker/entrypoint.sh").read_text()
+    program += re.sub(r'exec (barnabas|bash .*) "\$@"', 'barnabas "$@"; exit', script)
     done = subprocess.run(["sh", "-c", program], env=environ, capture_output=True, text=True, check=True, timeout=60)
     return done.stdout.strip()
 

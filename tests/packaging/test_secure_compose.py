@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import subprocess
@@ -13,6 +14,7 @@ import yaml
 
 from commands.cluster_file.declarations import read_declarations
 from config.properties import load_node_config
+from config.property_file import read_properties
 from tests.packaging.test_compose import ROOT, image_environment
 
 pytestmark = pytest.mark.extended
@@ -95,3 +97,20 @@ def test_the_nodes_and_the_tools_mount_the_folder_of_the_cluster_file() -> None:
     folder = Path(environ_of("node1")["KAFKA_BARNABAS_APPLY_FILE"]).parent
     for name in (*NODES, "tools"):
         assert f"./ops/compose:{folder}:ro" in compose()["services"][name]["volumes"]
+
+
+def test_clients_get_the_addresses_of_listeners_that_accept_their_password(tmp_path: Path) -> None:
+    certificates(tmp_path, "admin")
+    (tmp_path / "containers").mkdir()
+    variables = {**compose()["services"]["certificates"]["environment"], "CONTAINER_CLIENTS": tmp_path / "containers"}
+    subprocess.run(["sh", ROOT / "ops/compose/secrets.sh", tmp_path, "app"], env=os.environ | variables, check=True)
+    listeners = [
+        each for node in NODES for each in load_node_config(None, environ_of(node)).config.advertised_listeners
+    ]
+    for folder, hosts in (("clients", ["localhost"]), ("containers", NODES)):
+        servers = [each.address for each in listeners if each.security_protocol == "SASL_SSL" and each.host in hosts]
+        java = {each.key: each.value for each in read_properties(tmp_path / folder / "app.properties")}
+        librdkafka = json.loads((tmp_path / folder / "app.librdkafka.json").read_text())
+        assert java["bootstrap.servers"] == librdkafka["bootstrap.servers"] == ",".join(servers)
+        ca = (tmp_path / "ca.pem").read_text().strip()
+        assert java["ssl.truststore.certificates"].strip() == librdkafka["ssl.ca.pem"].strip() == ca

@@ -2,8 +2,9 @@
 
     cluster         docker-compose.yml: three nodes and Prometheus, each killed under load
     secure          docker-compose.secure.yml: its user gets in, and nobody else
-    recipes         the recipes of docs/containers.md
+    recipes         the recipes of docs/containers.md for one node, and the advice of `doctor`
     tiered          docker-compose.tiered.yml: records come back from its S3 server (MINIO_IMAGE)
+    volumes         a volume on the data folder's parent; a cluster that loses one volume, and two
     restore         the loss of all volumes, and the manual's recipe for a restore
     discovery       brokers that find one another in ZooKeeper, under load: new addresses, lost disks, a lost ZooKeeper
     files           compose files written for Apache Kafka's images, with the name of the image changed
@@ -19,8 +20,9 @@ from __future__ import annotations
 import argparse
 import sys
 import time
+import traceback
 
-from tests.packaging.compose import cluster, discovery, files, recipes, restore, secure, testcontainers
+from tests.packaging.compose import cluster, discovery, files, recipes, restore, secure, testcontainers, volumes
 from tests.packaging.compose.engine import IMAGE, Check, chosen, docker, say
 
 
@@ -38,6 +40,7 @@ def main() -> int:
         cluster.check(grafana=options.grafana, keep=options.keep),
         secure.check(keep=options.keep),
         *recipes.checks(),
+        *volumes.checks(),
         restore.check(keep=options.keep),
         discovery.check(keep=options.keep),
         *files.checks(keep=options.keep),
@@ -59,8 +62,8 @@ def passes(check: Check) -> bool:
     started = time.monotonic()
     try:
         seen = check.run()
-    except AssertionError as failure:
-        say(f"FAILED {check.name}: {failure}")
+    except AssertionError:
+        say(f"FAILED {check.name}: {traceback.format_exc()}")
         return False
     say(f"{check.name}: {seen} ({time.monotonic() - started:.0f} s)")
     return True

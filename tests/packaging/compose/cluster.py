@@ -7,6 +7,7 @@ cleanly, and asks Prometheus for its targets and alerts.
 from __future__ import annotations
 
 import json
+import re
 import threading
 import time
 import urllib.request
@@ -18,6 +19,8 @@ from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
 from tests.packaging.compose.engine import DEADLINE_S, ROOT, Check, CheckError, Project, say
+from tests.packaging.compose.usage import check_commands, check_watcher, run_recipe
+from tests.support.manual import blocks
 from tests.support.ports import free_ports
 from tests.support.waiting import wait_until
 
@@ -46,11 +49,25 @@ def check(*, grafana: bool, keep: bool) -> Check:
             project.compose("up", "--detach", "--wait", *services)
             bootstrap = ",".join(f"localhost:{ports[name]}" for name in PORT_VARIABLES[:3])
             say(f"up and healthy after {time.monotonic() - started:.1f} s: {bootstrap}")
+            _use_from_containers(project)
             seen = _nodes_die_under_load(project, bootstrap)
             assert TOPIC in console_page(f"localhost:{ports['CONSOLE_PORT']}", "topics")
             return f"{seen}; the console shows the topic; {_prometheus_sees_it(ports['PROMETHEUS_PORT'])}"
 
     return Check("cluster", run)
+
+
+def _use_from_containers(project: Project) -> None:
+    _, inside, from_container = blocks("containers", "Several nodes", "sh")
+    run_recipe(project, inside)
+    assert (project.folder / "orders.csv").read_text() == "id\n1\n"
+    assert "id" in run_recipe(project, from_container)
+    check_commands(project, "node2")
+    check_watcher(project)
+    container = "docker run --rm --network barnabas_default"
+    findings = run_recipe(project, f"{container} barnabas doctor --json -b node2:9092 || true")
+    assert set(re.findall(r'works from here: (.*?)"', findings)) == {"barnabas doctor -b node2:19092"}, findings
+    run_recipe(project, f"{container} barnabas doctor -b node2:19092")
 
 
 def console_page(address: str, path: str) -> str:
@@ -143,6 +160,7 @@ def _nodes_die_under_load(project: Project, bootstrap: str) -> str:
             project.compose("kill", "--signal", "SIGKILL", node)
             wait_until(lambda: len(admin.list_topics(timeout=30).brokers) == 2, f"{node} is fenced")
             load.more()
+            assert "app.node2-value" in project.barnabas(NODES[NODES.index(node) - 1], "schema list")
             project.compose("start", node)
             wait_until(lambda node=node: project.health(node) == "running healthy", f"{node} is healthy again")
             until_in_sync(admin, f"after {node} was killed")

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import json
 import os
+import shlex
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
@@ -64,24 +66,32 @@ class Project:
         self._file = file
         self._variables = variables
         self._keep = keep
+        self._temporary = tempfile.TemporaryDirectory()
+        self.folder = Path(self._temporary.name)
+        """The working directory of scripts."""
 
     def __enter__(self) -> Project:
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, _: object) -> None:
+        self._temporary.cleanup()
         if error is not None:
             say(self.compose("logs", "--timestamps", "--tail", "60"))
         if not self._keep:
-            self.compose("down", "--volumes", "--timeout", "1")
+            self.compose("--profile", "watch", "down", "--volumes", "--timeout", "1")
 
     def compose(self, *arguments: str, stdin: str = "") -> str:
         where = ["--project-name", self.name, "--file", str(self._file)]
         return docker("compose", *where, *arguments, variables=self._variables, stdin=stdin)
 
+    def barnabas(self, service: str, line: str, stdin: str = "") -> str:
+        return self.compose("exec", "--no-TTY", service, "barnabas", *line.split(), stdin=stdin)
+
     def run_script(self, script: str) -> str:
         """Runs shell commands, in which `docker compose` means this project."""
         where = {"COMPOSE_PROJECT_NAME": self.name, "COMPOSE_FILE": str(self._file)}
-        return _run(["sh", "-ec", script], {**self._variables, **where})
+        where["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+        return _run(["sh", "-ec", f"cd {shlex.quote(str(self.folder))}\n{script}"], {**self._variables, **where})
 
     def containers(self, *services: str) -> list[dict[str, Any]]:
         """Returns the running and the exited containers, as `docker compose ps` reports them."""

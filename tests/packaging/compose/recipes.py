@@ -1,6 +1,6 @@
 """The recipes of docs/containers.md from the page's own text, and docker-compose.tiered.yml.
 
-Only the image's name and the host's ports are replaced.
+Only the names of images, containers and volumes, and the host's ports, are replaced.
 """
 
 from __future__ import annotations
@@ -18,6 +18,8 @@ import yaml
 from client.schemas.registry import Definition, Registry
 from tests.packaging.compose.cluster import console_page
 from tests.packaging.compose.engine import IMAGE, ROOT, Check, Project, docker, wait_for
+from tests.packaging.compose.records import through_host
+from tests.packaging.compose.usage import check_commands, check_watcher, run_recipe
 from tests.support.kafka_commands import Commands
 from tests.support.librdkafka import DEADLINE_S, producer, read_all
 from tests.support.manual import blocks
@@ -25,12 +27,18 @@ from tests.support.ports import free_ports
 
 
 def checks() -> list[Check]:
-    return [Check("recipes/run", _run), Check("recipes/listeners", _listeners), Check("tiered", _tiered)]
+    return [
+        Check("recipes/run", _run),
+        Check("recipes/listeners", _listeners),
+        Check("recipes/port", _other_port),
+        Check("tiered", _tiered),
+    ]
 
 
 @contextmanager
 def _container(block: str) -> Iterator[str]:
-    options = re.sub(r"(127\.0\.0\.1):\d+:", r"\1::", block.partition("docker run")[2].replace("\\\n", ""))
+    options = re.sub(r"(127\.0\.0\.1):(9092|9480):", r"\1::", block.partition("docker run")[2].replace("\\\n", ""))
+    options = re.sub(r"--name kafka|--rm|kafka-data:", "", options)
     name = docker("run", "--detach", *shlex.split(options)[:-1], IMAGE).strip()
     try:
         wait_for(lambda: docker("inspect", "-f", "{{.State.Health.Status}}", name).strip() == "healthy", "its health")
@@ -40,14 +48,33 @@ def _container(block: str) -> Iterator[str]:
 
 
 def _run() -> str:
-    with _container(*blocks("containers", "", "sh")) as name:
-        docker("exec", name, "barnabas", "produce", "orders", "one")
+    start, use = blocks("containers", "", "sh")
+    with _container(start) as name:
+        outputs = [docker(*line.replace("kafka", name).split()[1:]) for line in use.splitlines()]
+        assert "one" in outputs[-1]
     with _container(*blocks("containers", "The console", "sh")) as name:
         docker("exec", name, "barnabas", "produce", "orders", "one")
         log = subprocess.run(["docker", "logs", name], capture_output=True, text=True, check=True).stderr
         ((port, query),) = re.findall(r"the console is at http://127.0.0.1:(\d+)/(\S+)", log)
         assert "orders" in console_page(docker("port", name, port).strip(), f"topics{query}")
     return "both containers are healthy, and the console opens with the key from the log"
+
+
+def _other_port() -> str:
+    port, closed_port = free_ports(2)
+    host = Commands(f"localhost:{port}")
+    (recipe,) = blocks("containers", "Another published port", "sh")
+    with _container(recipe.replace("19092", str(port))) as name:
+        docker("exec", name, "barnabas", "produce", "orders", "one")
+        assert "one" in host.text("consume orders -e")
+    # Like `-p 19092:9092`, but doctor must not contact whatever has port 9092 on this machine.
+    start = f"docker run -p 127.0.0.1:{port}:{closed_port}"
+    with _container(f"{start} -e KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:{closed_port} barnabas"):
+        advice = re.findall(r"KAFKA_\w+=\S+", host.run("doctor --json").out)
+    with _container(f"{start} -e {' -e '.join(advice)} barnabas"):
+        through_host(f"localhost:{port}")
+        host.text("doctor")
+    return f"the recipe works, and so does the advice of doctor: {' '.join(advice)}"
 
 
 def _listeners() -> str:
@@ -61,7 +88,7 @@ def _listeners() -> str:
     with tempfile.TemporaryDirectory() as directory:
         (file := Path(directory) / "compose.yml").write_text(yaml.safe_dump(content))
         with Project("listeners", file, {}) as project, Registry(f"http://127.0.0.1:{registry_port}") as registry:
-            project.compose("run", "--rm", "--no-TTY", "app")
+            assert "one" in run_recipe(project, *blocks("containers", "For the host and for other containers", "sh"))
             assert [each.value for each in read_all(f"localhost:{port}", "orders", 1)] == [b"one"]
             assert registry.register("orders-value", Definition('"int"')) == 1
     return "a container writes, the host reads, and the registry works behind other published ports"
@@ -69,11 +96,17 @@ def _listeners() -> str:
 
 def _tiered() -> str:
     file = ROOT / "docker-compose.tiered.yml"
-    ports = dict(zip(("NODE_PORT", "CONSOLE_PORT", "S3_CONSOLE_PORT"), map(str, free_ports(3)), strict=True))
+    ports = dict(
+        zip(("NODE_PORT", "CONSOLE_PORT", "S3_CONSOLE_PORT", "REGISTRY_PORT"), map(str, free_ports(4)), strict=True)
+    )
     bootstrap, values = f"localhost:{ports['NODE_PORT']}", [b"%10000d" % number for number in range(500)]
     with Project("tiered", file, ports) as project:
-        project.compose("up", "--detach", "--wait")
-        Commands(bootstrap).text(*re.findall(r"^# +barnabas (.*)", file.read_text(), re.M))
+        run_recipe(project, *blocks("containers", "Tiered storage", "sh"))
+        check_commands(project, "node")
+        check_watcher(project)
+        run_recipe(project, "docker run --rm --network barnabas-tiered_default barnabas doctor -b node:19092")
+        registry = f"http://localhost:{ports['REGISTRY_PORT']}"
+        assert "app.node" in Commands(bootstrap).text(f"schema list --schema-registry {registry}")
         writer = producer(bootstrap)
         for value in values:
             writer.produce("events", value)

@@ -2,69 +2,90 @@
 
 from __future__ import annotations
 
-import tempfile
-import time
+import json
+import shlex
+import ssl
 from pathlib import Path
 
 from confluent_kafka import KafkaException, Producer
 from confluent_kafka.admin import AdminClient
 
 from tests.packaging.compose.cluster import PORT_VARIABLES
-from tests.packaging.compose.engine import DEADLINE_S, ROOT, Check, CheckError, Project, say
+from tests.packaging.compose.engine import DEADLINE_S, ROOT, Check, CheckError, Project, wait_for
+from tests.packaging.compose.usage import check_commands, check_watcher, run_recipe
 from tests.support.librdkafka import read_all
+from tests.support.manual import blocks
 from tests.support.ports import free_ports
 
-TOPIC = "app.orders"
+TOPIC = "app.numbers"
 AS_ADMIN = ("--bootstrap-server", "node1:19092", "--command-config", "/etc/kafka/secrets/admin.properties")
+SHORTEN_CERTIFICATES = """
+    cd /etc/kafka/secrets
+    for file in node?.pem admin.pem; do
+        { openssl pkey -in $file; openssl x509 -in $file -CA ca.pem -CAkey $AUTHORITY/ca.key -days 9; } > new
+        mv new $file
+    done
+"""
 
 
 def check(*, keep: bool) -> Check:
     def run() -> str:
-        ports = dict(zip(PORT_VARIABLES[:3], free_ports(3), strict=True))
-        variables = {name: str(port) for name, port in ports.items()}
-        with (
-            Project("secure", ROOT / "docker-compose.secure.yml", variables, keep=keep) as project,
-            tempfile.TemporaryDirectory() as directory,
-        ):
-            started = time.monotonic()
-            project.compose("up", "--detach", "--wait")
-            say(f"up and healthy after {time.monotonic() - started:.1f} s")
-            project.compose("cp", "tools:/etc/kafka/secrets/clients", directory)
+        *ports, registry_port = free_ports(4)
+        variables = dict(zip(PORT_VARIABLES, map(str, ports), strict=False), REGISTRY_PORT=str(registry_port))
+        start, from_host, from_container, renew = blocks("containers", "The secure cluster", "sh")
+        (program,) = blocks("containers", "The secure cluster", "python")
+        with Project("secure", ROOT / "docker-compose.secure.yml", variables, keep=keep) as project:
+            run_recipe(project, start)
+            run_recipe(project, from_host)
+            assert project.run_script(shlex.join(["python", "-c", program])) == "delivered\n"
+            check_commands(project, "tools")
+            check_commands(project, "node2")
+            check_watcher(project)
+            _renew_certificates(project, renew, ports)
+            found = run_recipe(project, from_container)
+            assert "one" in found and "two" in found, found
+            assert "app.tools" in run_recipe(project, from_container.replace("consume app.orders -e", "schema list"))
+            as_app = "--command-config clients/app.properties"
+            assert "app.tools" in project.run_script(f"barnabas schema list {as_app}")
+            assert "may not change" in project.run_script(
+                f"""! echo '"int"' | barnabas schema register a - {as_app} 2>&1"""
+            )
+            project.barnabas("tools", "apply /config/cluster.yaml")
             topic = ("--create", "--topic", TOPIC, "--partitions", "3")
             project.compose("exec", "--no-TTY", "tools", "kafka-topics", *AS_ADMIN, *topic)
-            bootstrap = ",".join(f"localhost:{port}" for port in ports.values())
-            seen = _only_the_user_gets_in(bootstrap, Path(directory) / "clients")
+            seen = _only_the_user_gets_in(",".join(f"localhost:{port}" for port in ports), project.folder / "clients")
             _lose_each_node(project)
             return f"{seen}; it takes records without any one node"
 
     return Check("secure", run)
 
 
-def _lose_each_node(project: Project) -> None:
-    def barnabas(line: str) -> None:
-        servers = "node1:19092,node2:19092,node3:19092"
-        project.compose("exec", "--no-TTY", "tools", "barnabas", *line.split(), "-b", servers, *AS_ADMIN[2:])
+def _renew_certificates(project: Project, recipe: str, ports: list[int]) -> None:
+    def fetch_certificates() -> set[str]:
+        return {ssl.get_server_certificate(("127.0.0.1", port)) for port in ports}
 
+    def replace_certificates(script: str) -> None:
+        before = fetch_certificates()
+        run_recipe(project, script)
+        wait_for(lambda: before.isdisjoint(fetch_certificates()), "all nodes present other certificates")
+
+    replace_certificates(f"docker compose run --rm certificates sh -ec {shlex.quote(SHORTEN_CERTIFICATES)}")
+    assert "certificate-expires" in project.run_script("! docker compose exec tools barnabas doctor --json")
+    replace_certificates(recipe)
+    project.barnabas("tools", "doctor")
+
+
+def _lose_each_node(project: Project) -> None:
     for node_id in (1, 2, 3):
-        barnabas(f"cluster can-stop {node_id} --wait --timeout 2m")
+        project.barnabas("tools", f"cluster can-stop {node_id} --wait --timeout 2m")
         project.compose("kill", f"node{node_id}")
         for partition in range(3):
-            barnabas(f"produce {TOPIC} one -p {partition}")
+            project.barnabas("tools", f"produce {TOPIC} one -p {partition}")
         project.compose("up", "--detach", "--wait", f"node{node_id}")
 
 
 def _only_the_user_gets_in(bootstrap: str, clients: Path) -> str:
-    properties = dict(
-        line.split("=", 1) for line in (clients / "app.properties").read_text().splitlines() if "=" in line
-    )
-    password = properties["sasl.jaas.config"].split('password="')[1].split('"')[0]
-    settings: dict[str, str] = {
-        "security.protocol": "SASL_SSL",
-        "ssl.ca.location": str(clients / "ca.pem"),
-        "sasl.mechanism": "SCRAM-SHA-512",
-        "sasl.username": "app",
-        "sasl.password": password,
-    }
+    settings = json.loads((clients / "app.librdkafka.json").read_text())
     producer = Producer({"bootstrap.servers": bootstrap, **settings})
     for number in range(100):
         producer.produce(TOPIC, str(number).encode())

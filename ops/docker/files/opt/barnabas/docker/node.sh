@@ -3,7 +3,9 @@
 # settings as variables, `write_settings` writes all variables to a file, and `start_node` execs the node. Barnabas
 # itself interprets the variables: see config/variables.py.
 
-DATA=/var/lib/barnabas/data
+# shellcheck source=volumes.sh
+. "${BASH_SOURCE[0]%/*}/volumes.sh"
+
 # A file mounted by the user, as in apache/kafka. These scripts leave its settings alone; variables override them.
 MOUNTED_FILE=/mnt/shared/config/server.properties
 # The cluster id if the user gives none, as in apache/kafka. It is fixed so that several nodes form one cluster.
@@ -59,6 +61,7 @@ configure_node() {
     choose_data
     choose_stores
     check_data
+    guard_lost_volume
     run_init_scripts
 }
 
@@ -146,10 +149,12 @@ choose_cluster() {
 
 # If log.dirs is not set, uses the volume that is mounted at the data path of one of the supported images.
 choose_data() {
-    any_of KAFKA_{,CFG_}LOG_DIR{,S} KAFKA_LOGS_DIRS && return
-    grep -Eqs '^[[:blank:]]*log\.dirs?[[:blank:]]*[=:]' "$MOUNTED_FILE" && return
-    local folder=$DATA
-    if [[ -e $DATA/meta.properties ]]; then
+    if has_data_setting; then
+        adjust_data_setting
+        return
+    fi
+    local folder=
+    if [[ -e $DATA/meta.properties || -d $PARENT_DATA ]]; then
         :
     elif is_mounted /var/lib/kafka/data /var/lib/kafka; then
         folder=/var/lib/kafka/data
@@ -164,7 +169,71 @@ choose_data() {
     elif is_mounted /tmp/kafka-logs; then
         folder=/tmp/kafka-logs
     fi
+    [[ -n $folder ]] || folder=$(choose_own_folder)
     export KAFKA_LOG_DIRS=$folder
+}
+
+has_data_setting() {
+    any_of KAFKA_{,CFG_}LOG_DIR{,S} KAFKA_LOGS_DIRS || grep -Eqs '^[[:blank:]]*log\.dirs?[[:blank:]]*[=:]' "$MOUNTED_FILE"
+}
+
+# A variable that names the default folder is treated like the default. Other settings stay as they are.
+adjust_data_setting() {
+    local name folder
+    for name in KAFKA_{,CFG_}LOG_DIR{,S} KAFKA_LOGS_DIRS; do
+        folder=${!name-}
+        if [[ ${folder%/} = "$DATA" ]]; then
+            folder=$(choose_own_folder)
+            export "$name=$folder"
+        elif [[ $folder, = *"$DATA"[/,]* ]] && is_parent_volume_covered; then
+            warn_of_anonymous_volume "$name names it"
+        fi
+    done
+    warn_of_data_in_file "$MOUNTED_FILE"
+}
+
+# For `docker run IMAGE serve ...`, which runs no start script: choose_data_for_serve [ARGUMENT of barnabas serve]...
+choose_data_for_serve() {
+    local argument folder
+    for argument; do
+        if [[ -f $argument ]]; then
+            warn_of_data_in_file "$argument"
+            return
+        elif [[ $argument = --data* || $argument = *log.dir* ]]; then
+            if [[ $* = *"$DATA"* ]] && is_parent_volume_covered; then warn_of_anonymous_volume "the command names it"; fi
+            return
+        fi
+    done
+    if has_data_setting; then
+        adjust_data_setting
+    elif [[ $PWD = "$PARENT" ]]; then
+        folder=$(choose_own_folder)
+        [[ $folder = "$DATA" ]] || export KAFKA_LOG_DIRS=$folder
+    fi
+}
+
+# With fixed voters, a node votes as soon as it has formatted an empty volume. If it had data before, its vote can elect
+# a controller that lacks topics. So the nodes note in a shared folder which of them have had data, and such a node
+# formats a volume only when the others do not need its vote.
+guard_lost_volume() {
+    any_of BARNABAS_KNOWN_NODES_DIR || return 0
+    local id=${KAFKA_NODE_ID:?BARNABAS_KNOWN_NODES_DIR needs it}
+    local folders=${KAFKA_METADATA_LOG_DIR:-${KAFKA_LOG_DIRS:?BARNABAS_KNOWN_NODES_DIR needs it}}
+    local marker=$BARNABAS_KNOWN_NODES_DIR/$id
+    local identity=${folders%%,*}/meta.properties
+    if [[ ! -w $BARNABAS_KNOWN_NODES_DIR ]]; then
+        say "BARNABAS_KNOWN_NODES_DIR names $BARNABAS_KNOWN_NODES_DIR, which cannot be written to"
+        return 1
+    elif [[ ! -e $marker ]]; then
+        # Only after formatting: a first start that fails must not look like a lost volume.
+        (
+            until [[ -e $identity ]]; do sleep 0.1; done
+            touch "$marker"
+            sync "$BARNABAS_KNOWN_NODES_DIR"
+        ) &
+    elif [[ ! -e $identity ]]; then
+        python3 -IS /opt/barnabas/docker/wait_for_quorum.py "$id" "$marker"
+    fi
 }
 
 # Finds keys and certificates. In apache/kafka and cp-kafka, variables name files in a secrets folder, some of which
@@ -207,14 +276,6 @@ read_secret() { # read_secret VARIABLE VARIABLE_WITH_A_FILE
         return 1
     fi
     export "$1=$(< "$file")"
-}
-
-is_mounted() { # is_mounted FOLDER...: whether any of them is itself a mount point
-    local point folder
-    while read -r _ _ _ _ point _; do
-        for folder; do [[ $point != "$folder" ]] || return 0; done
-    done < /proc/self/mountinfo
-    return 1
 }
 
 # A volume that another image wrote may contain files that belong to another user.
