@@ -22,7 +22,9 @@ AS_ADMIN = ("--bootstrap-server", "node1:19092", "--command-config", "/etc/kafka
 SHORTEN_CERTIFICATES = """
     cd /etc/kafka/secrets
     for file in node?.pem admin.pem; do
-        { openssl pkey -in $file; openssl x509 -in $file -CA ca.pem -CAkey $AUTHORITY/ca.key -days 9; } > new
+        openssl pkey -in $file > new
+        openssl x509 -in $file -key $file -x509toreq -copy_extensions copy |
+            openssl x509 -req -copy_extensions copy -CA ca.pem -CAkey $AUTHORITY/ca.key -days 9 >> new
         mv new $file
     done
 """
