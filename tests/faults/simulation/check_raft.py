@@ -77,10 +77,12 @@ class RaftCheck(Check):
         if done.cancelled() or done.exception() is not None:
             return
         response = done.result()
-        asked = request.topics[0].partitions[0]
         assert isinstance(response, VoteResponse)
         answers = [each for topic in response.topics for each in topic.partitions]
-        if answers and answers[0].vote_granted and not asked.pre_vote:
+        if not answers or not answers[0].vote_granted:
+            return
+        asked = request.topics[0].partitions[0]
+        if not asked.pre_vote:
             candidate, epoch = asked.replica_id, asked.replica_epoch
             before = self._votes.setdefault((voter, epoch), candidate)
             self._check_durable(voter, epoch, candidate)
