@@ -30,6 +30,7 @@ GUARDS = [
             *_of("storage.rewrite", "rewrite_range"),
         ],
     ),
+    (["storage/test_stale_swaps.py", "storage/test_recovery.py"], _of("storage.leftovers", "_is_short")),
     (
         ["broker/coordinator/transactions/test_loss_outcomes.py"],
         _of("broker.coordinator.transactions.loss_recovery", "LossRecovery._outcome"),

@@ -5,6 +5,7 @@ import pytest
 from fsck.checks.findings import Findings
 from fsck.checks.layout import find_segments
 from storage.damage.lost_segments import TIME_INDEX_ENTRY
+from storage.leftovers import find_short_swaps, finished_among
 from storage.log_config import LogConfig
 from storage.manifest import LogManifest
 from storage.segment import file_name
@@ -64,3 +65,10 @@ def test_a_segment_that_stays_gets_back_the_transaction_index_that_the_swap_had_
     log.files.rename(path(0, ".txnindex"), path(0, ".txnindex.deleted"))
     reopened = open_log(log.files, clean_shutdown=False, recovery_point=log.log_end_offset)
     assert aborted and list(reopened.segments[0].aborted) == aborted
+
+
+def test_the_first_piece_of_a_split_replaces_the_longer_segment():
+    far = 2**32
+    files = write_folder({0: [1, far], far + 1: [far + 1]}, {0: [1], far: [far]})
+    assert not find_short_swaps(files, DIRECTORY, finished_among(files.list_dir(DIRECTORY)))
+    assert [first for first, _ in offsets(open_log(files, clean_shutdown=False))] == [1, far, far + 1]
