@@ -63,6 +63,8 @@ class LeftoverSearch:
         for base_offset, suffix in segment_files(names):
             if base_offset in known:
                 is_omitted = suffix == TRANSACTION_INDEX and base_offset not in manifest.with_aborts
+            elif (base_offset, suffix) == (clean_end, LOG):
+                is_omitted = self._size(clean_end) > 0  # An empty file there only rolls the log.
             else:
                 has_returned = manifest.lost_start is not None and base_offset in manifest.lost_start.segments
                 is_omitted = suffix in SUFFIXES and not has_returned

@@ -98,3 +98,8 @@ def test_a_batch_across_the_boundary_is_compared_with_the_first_intact_one():
 def test_the_index_of_a_covered_segment_is_no_sign_of_a_loss():
     names, _ = search({0: batches(4, 5)}, LogManifest(), others={(5, ".timeindex"): b"x"})
     assert file_name(5, ".timeindex") not in names
+
+
+@pytest.mark.parametrize(("content", "expected"), [(b"", [10, 20, 21]), (batches(21), [10, 20])])
+def test_a_segment_at_the_end_of_the_log_stays_only_if_it_is_empty(content, expected):
+    assert list(search(LOG, MANIFEST, 21, {(21, ".log"): content})[1]) == expected
