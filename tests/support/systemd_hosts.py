@@ -50,7 +50,7 @@ _CONTAINER_OPTIONS = (
     "--cap-add=SYS_PTRACE",
     *("--tmpfs=/run", "--tmpfs=/run/lock"),
     # Docker would forward unknown names, such as that of a dead host, to this machine's name server.
-    *("--dns=127.0.0.1", "--dns-search=."),
+    *("--dns=127.0.0.1", "--dns-search=.", "--dns-option=timeout:1", "--dns-option=attempts:1"),
 )
 
 

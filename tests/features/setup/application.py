@@ -4,6 +4,7 @@ It logs each acknowledged number to `acknowledged`, and each failed transaction 
 exists, it copies the rest, writes the committed contents of both topics to `result.json`, and exits.
 """
 
+import faulthandler
 import json
 import os
 import time
@@ -51,7 +52,9 @@ def read_to_end(topic, group):
 
 
 def open_producer():
-    producer = Producer(read_settings() | {"transactional.id": "shop.copier", "sticky.partitioning.linger.ms": 0})
+    # The checklist of production.md asks for the idle time, because of librdkafka's issue 5511.
+    own = {"transactional.id": "shop.copier", "connections.max.idle.ms": 10_000, "sticky.partitioning.linger.ms": 0}
+    producer = Producer(read_settings() | own)
     producer.init_transactions(TIMEOUT_S)
     return producer
 
@@ -73,6 +76,7 @@ def work(is_over):
     consumer = open_consumer("shop.in", "shop.copier")
     try:
         while not is_over():
+            faulthandler.dump_traceback_later(2 * TIMEOUT_S)  # The log then shows where it hangs.
             number = time.time_ns()
             transact(producer, consumer, [each for each in consumer.consume(500, 0.1) if not each.error()], number)
             log("acknowledged", number)
