@@ -6,7 +6,7 @@ The ones that need only a new node work in this order, and a test runs them.
 from __future__ import annotations
 
 import argparse
-from typing import Final
+from typing import Final, NoReturn
 
 SHOWN_MAX: Final = 3
 """The limit for a command with actions, since each action has its own examples."""
@@ -175,6 +175,11 @@ class CommandParser(argparse.ArgumentParser):
 
     def format_help(self) -> str:
         return super().format_help() + examples_text(self.prog, has_actions=self._subparsers is not None)
+
+    def error(self, message: str) -> NoReturn:
+        if message.startswith("unrecognized") and "--dir" in message.replace("=", " ").split():
+            message += ". To use the node that `init --dir` has set up, first run: export BARNABAS_DIR=FOLDER"
+        super().error(message)
 
 
 def examples(command: str) -> list[str]:

@@ -10,7 +10,7 @@ from typing import Final
 
 from client.addresses import parse_addresses
 from client.errors import ClientError
-from client.settings import REGISTRY_URL
+from client.settings import REGISTRY_URL, Settings, with_timeouts
 from commands.clusters.arguments import Run, add_output_mode, output_format
 from commands.connecting import profiles
 from commands.connecting.connection import node_file, read_properties
@@ -181,6 +181,7 @@ def _absolute(key: str, value: str, folder: str) -> str:
 
 
 def _save(name: str, properties: dict[str, str]) -> None:
+    from admin.settings import parse_unit
     from client.schemas.transport import endpoints_of
 
     if not properties.get(SERVERS, "").strip():
@@ -189,6 +190,8 @@ def _save(name: str, properties: dict[str, str]) -> None:
         raise ClientError("A property has an invalid key: keys have letters, digits, dots, hyphens and underscores")
     properties[SERVERS] = with_default_port(properties[SERVERS])
     parse_addresses(properties[SERVERS])
+    properties = {key: parse_unit(key, value) for key, value in properties.items()}
+    with_timeouts(properties, Settings())
     if properties.get(REGISTRY_URL):
         endpoints_of(properties[REGISTRY_URL])
     profiles.write_profile(name, properties)

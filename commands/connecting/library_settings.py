@@ -84,10 +84,12 @@ _NAMES: Final = {
 _ASSIGNORS: Final = "partition.assignment.strategy"
 _IGNORES_KEYS: Final = "partitioner.ignore.keys"
 _PARTITIONER: Final = "partitioner.class"
+_LIBRARY_PARTITIONER: Final = "partitioner"
+"""librdkafka's own key. Its producers hash keys differently from Java's, and a command may have to match them."""
 _ROUND_ROBIN: Final = "org.apache.kafka.clients.producer.RoundRobinPartitioner"
 _LEVELS: Final = tuple(f"compression.{codec}.level" for codec in ("gzip", "lz4", "zstd"))
 _LEVEL_MAX: Final = 12
-_OWN_WAYS: Final = {"producer": (_IGNORES_KEYS, *_LEVELS), "consumer": (_ASSIGNORS,)}
+_OWN_WAYS: Final = {"producer": (_IGNORES_KEYS, _LIBRARY_PARTITIONER, *_LEVELS), "consumer": (_ASSIGNORS,)}
 _CLASSES: Final = ("config.providers", "interceptor.classes", _PARTITIONER, "security.providers")
 _REFUSED: Final = {
     **dict.fromkeys(_CLASSES, "Java classes cannot be loaded"),
@@ -139,9 +141,10 @@ def _of_producer(
     properties: Mapping[str, str], numbers: dict[str, int], words: Mapping[str, str]
 ) -> dict[str, str | int]:
     """Returns the settings that depend on several properties, and makes related numbers consistent."""
-    # Partition keys as Java's producer does.
+    # By default, partition keys as Java's producer does.
     ignores_keys = _is_true(properties, _IGNORES_KEYS) or bool(properties.get(_PARTITIONER, "").strip())
-    settings: dict[str, str | int] = {"partitioner": "random" if ignores_keys else "murmur2_random"}
+    default = "random" if ignores_keys else "murmur2_random"
+    settings: dict[str, str | int] = {_LIBRARY_PARTITIONER: properties.get(_LIBRARY_PARTITIONER, "").strip() or default}
     if (
         words.get("acks", "all") in ("all", "-1")
         and numbers.get("retries") != 0

@@ -5,6 +5,7 @@ import re
 from urllib.request import urlopen
 
 import pytest
+from confluent_kafka import Producer
 
 from tests.support.kafka_commands import Commands
 from tests.support.launcher import ROOT
@@ -61,6 +62,22 @@ def test_each_dead_letter_is_replayed_once(shell):
         shell.run(blocks("commands", "Replaying a dead letter topic", "sh")[0])
     replayed = shell.run(r"barnabas consume orders -e -f '%k %v %h\n'").stdout
     assert replayed == "alice first cause=bug\nalice second cause=bug\n"
+
+
+@pytest.mark.extended
+def test_replay_skips_aborted_letters_and_can_partition_like_librdkafka(shell):
+    shell.run("barnabas topic create orders -p 3; barnabas topic create orders-dlt")
+    address = json.loads(shell.run("barnabas cluster info --json").stdout)["brokers"][0]["address"]
+    producer = Producer({"bootstrap.servers": address, "transactional.id": "app"})
+    producer.init_transactions()
+    for topic, value in (("orders", "original"), ("orders-dlt", "aborted"), ("orders-dlt", "letter")):
+        producer.begin_transaction()
+        producer.produce(topic, value, "alice")
+        producer.flush()
+        (producer.abort_transaction if value == "aborted" else producer.commit_transaction)()
+    recipe = blocks("commands", "Replaying a dead letter topic", "sh")[0]
+    shell.run(recipe.replace("-p any", "-p any -X partitioner=consistent_random"))
+    assert shell.run(r"barnabas consume orders -e -f '%p %v\n'").stdout == "2 original\n2 letter\n"
 
 
 @pytest.mark.extended

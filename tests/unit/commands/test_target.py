@@ -156,3 +156,15 @@ def test_working_lines_of_kafkas_tools_stay_unchanged(line):
     profiles.set_current_profile("one")
     name, *words = line.split()
     assert with_default_cluster(name, words) == (words, Target())
+
+
+def test_a_profile_takes_units_and_refuses_an_invalid_time():
+    assert main(["profile", "create", "app", "-b", "h", "--set", "default.api.timeout.ms=5s"]) == 0
+    assert main(["profile", "set", "default.api.timeout.ms=soon"]) == 1
+    assert resolve_target().properties()["default.api.timeout.ms"] == "5000"
+
+
+def test_a_command_without_the_dir_option_names_the_variable(capsys):
+    with pytest.raises(SystemExit):
+        main(["doctor", "--dir", "node1"])
+    assert "export BARNABAS_DIR" in capsys.readouterr().err
