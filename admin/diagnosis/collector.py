@@ -87,6 +87,7 @@ CONFIGS: Final = frozenset(
         STORE_ERROR_KEY,
         GATEWAY_ERROR_KEY,
         "barnabas.backup.interval.ms",
+        "barnabas.backup.url",
         "barnabas.cluster.id",
         *STATUS_KEYS,
     }

@@ -16,9 +16,9 @@ ORIGINAL: Final = "original"
 UNKNOWN: Final = ""
 
 REMEDY: Final = (
-    ". Nodes of different restores never work together. If the cluster still runs, one lost node needs no restore: "
-    "empty the restored node's directories and format them, and it copies the data from the others. Otherwise restore "
-    "all nodes"
+    ". Nodes of different restores never work together. If clients use the restored cluster, stop the old nodes, and "
+    "move their data away. If they still use the old cluster, one lost node needs no restore: empty the restored "
+    "node's directories and format them, and it copies the data from the others. Otherwise restore all nodes"
 )
 
 OwnGeneration = Callable[[], str]

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from admin.backup_status import OK, STATUS_KEYS, backup_status
 from client.client import Client
-from commands.setup.cluster_key import ClusterKey
+from commands.setup.cluster_key import ClusterKey, count_revision
 from commands.setup.environment_file import read_variables
 from commands.setup.host_checks import check_can_enter, check_writable, succeeds_as
 from commands.setup.installation import SERVICE_USER, Installation
@@ -52,7 +52,7 @@ def apply_backup_options(key: ClusterKey, options: argparse.Namespace) -> Cluste
         raise SetupError(
             "credentials with AWS_SESSION_TOKEN expire: give permanent ones with --backup-credentials FILE"
         )
-    return replace(key, backup_url=url, backup_variables=variables)
+    return count_revision(key, replace(key, backup_url=url, backup_variables=variables))
 
 
 def _parse(url: str) -> StoreLocation:
@@ -129,7 +129,9 @@ def wait_for_backup(client: Client, node_id: int) -> None:
         if status is None:
             raise SetupError("the node makes no backup: its server.properties lacks barnabas.backup.url")
         return (
-            None if status.state == OK else f"the node runs, but its backup is {status.state} {status.reason}".strip()
+            None
+            if status.state == OK
+            else f"the node runs, but its backup is {status.state}: {status.reason}".strip(": ")
         )
 
     wait_until_clear(find_obstacle, FIRST_POINT_S)

@@ -19,6 +19,7 @@ from config.text_file import decode_text
 FORMAT: Final = 1
 SIZE_MAX: Final = 1 << 20
 PASSWORD_BYTES: Final = 20
+_SETTINGS: Final = ("backup_url", "backup_variables", "watch_variables")
 
 
 class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
@@ -36,6 +37,8 @@ class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
     """The credentials of the backup's store."""
     watch_variables: dict[str, str] = {}
     """The receivers that the watchers of all hosts share."""
+    settings_revision: int = 0
+    """Counts the changes of the backup and the receivers, so that an older copy of the key does not undo them."""
     user_id: int | None = None
     """The id of the service user. A backup in a shared folder needs the same one on all hosts."""
 
@@ -62,6 +65,18 @@ def create_key(cluster_id: str) -> ClusterKey:
 def create_next_key(old: ClusterKey) -> ClusterKey:
     certificate, private_key = create_authority().encode()
     return replace(old, serial=old.serial + 1, ca_certificate=certificate, ca_private_key=private_key)
+
+
+def count_revision(old: ClusterKey, new: ClusterKey) -> ClusterKey:
+    """Returns the new key, with the next revision if its settings differ."""
+    is_changed = any(name in _SETTINGS for name in describe_changes(old, new))
+    return replace(new, settings_revision=old.settings_revision + is_changed)
+
+
+def keep_newer_settings(key: ClusterKey, other: ClusterKey | None) -> ClusterKey:
+    if other is None or other.settings_revision <= key.settings_revision:
+        return key
+    return replace(key, **{name: getattr(other, name) for name in (*_SETTINGS, "settings_revision")})
 
 
 def read_key(file: Path) -> ClusterKey:

@@ -16,18 +16,20 @@ from broker.node.formatting import generate_cluster_id
 from client.addresses import Address
 from commands.setup import adoption, backup_store
 from commands.setup.client_files import read_client_ca
-from commands.setup.cluster_key import ClusterKey, create_key, read_key
+from commands.setup.cluster_key import ClusterKey, count_revision, create_key, read_key
 from commands.setup.host_checks import check_empty, open_installation, read_identity
 from commands.setup.installation import Installation, rename_durably
-from commands.setup.members import set_addresses
+from commands.setup.members import read_membership, set_addresses
 from commands.setup.node_options import PING_VARIABLE, choose_key, choose_node, read_receivers
 from commands.setup.node_settings import ADMIN_USER, NodeSpec, read_spec
 from commands.setup.node_setup import NodeSetup
 from commands.setup.plan import Plan, SetupError, say
-from commands.setup.restoring import check_no_survivor, plan_restore
+from commands.setup.restoring import check_no_survivor, plan_restore, replace_outdated_key
 from commands.setup.summary import describe_host
 from commands.setup.units import choose_user_id
 from commands.setup.users import BUILT_IN_USERS, set_built_in_users, wait_for_login
+from commands.terminal.rows import warn
+from common.listing import some_of
 
 FIRST_ID = 1
 
@@ -46,7 +48,7 @@ def run(options: argparse.Namespace) -> None:
         setup = _plan_new_cluster(installation, options)
     setup.plan_start()
     setup.plan.add(f"Set up the users {' and '.join(BUILT_IN_USERS)}", lambda: _set_users(setup))
-    if setup.key.backup_url and len(setup.key.brokers) == 1:
+    if setup.key.backup_url:
         setup.plan.add(f"Check that the backup to {setup.key.backup_url} works", lambda: _check_backup(setup))
     setup.plan_watcher()
     if setup.plan.execute(is_dry_run=options.dry_run, is_confirmed=options.yes):
@@ -114,7 +116,8 @@ def _plan_restored_cluster(installation: Installation, options: argparse.Namespa
         check_no_survivor(installation, read_spec(installation).data)
     node = choose_node(installation, options, FIRST_ID, replicas=1)
     check_no_survivor(installation, node.data)
-    key = set_addresses(saved, [node.broker_address], [node.controller_address])
+    key = replace_outdated_key(installation, backup_store.apply_backup_options(saved, options))
+    key = set_addresses(key, [node.broker_address], [node.controller_address])
     setup = _plan_files(installation, options, node, key, installation.read_key())
     plan_restore(setup, saved, options)
     return setup
@@ -131,7 +134,8 @@ def _plan_files(
     receivers = read_receivers(options)
     # Each host needs its own ping, or the others would hide its death.
     shared = {name: value for name, value in receivers.items() if name != PING_VARIABLE}
-    key = backup_store.apply_backup_options(replace(key, watch_variables=key.watch_variables | shared), options)
+    key = count_revision(key, replace(key, watch_variables=key.watch_variables | shared))
+    key = backup_store.apply_backup_options(key, options)
     setup = NodeSetup(Plan(), installation, node, key)
     setup.plan_host()
     if key.backup_url:
@@ -150,7 +154,15 @@ def _set_users(setup: NodeSetup) -> None:
 
 def _check_backup(setup: NodeSetup) -> None:
     with setup.connect() as client:
-        backup_store.wait_for_backup(client, setup.node.id)
+        members = read_membership(client).members.values()
+        others = [each for each in members if each.id != setup.node.id]
+        if lacking := [each.id for each in others if each.settings.get("barnabas.backup.url") != setup.key.backup_url]:
+            warn(
+                f"the backup is not checked, because node {some_of(lacking)} is down or does not have it yet. It works "
+                "only once all nodes have it: copy the key to each, and repeat its `barnabas join`"
+            )
+        else:
+            backup_store.wait_for_backup(client, setup.node.id)
 
 
 def _print_summary(setup: NodeSetup, options: argparse.Namespace) -> None:
@@ -165,8 +177,8 @@ def _print_summary(setup: NodeSetup, options: argparse.Namespace) -> None:
         )
     if not key.backup_url:
         say("Backup    There is none. Run this command again with --backup URL.")
-    elif len(key.brokers) > 1 and (options.backup or options.backup_credentials):
-        say("Backup    The other nodes need it too: copy the key to each, and run its `barnabas join` again.")
+    elif setup.is_running and (options.backup or options.backup_credentials):
+        say("Backup    If there are other nodes, copy the key to each, and repeat its `barnabas join`.")
     say(
         *describe_host(installation, node),
         f"Key       Keep a copy of {installation.key} away from this machine, as in a password manager.",
@@ -175,5 +187,5 @@ def _print_summary(setup: NodeSetup, options: argparse.Namespace) -> None:
     )
     if options.restore:
         say("Next, `barnabas join` the other machines with this key, which has the new address, and grow the cluster.")
-    else:
+    elif not setup.is_running:
         say(f"Next, create the settings of an application: {installation.format_command('client', 'NAME')}")

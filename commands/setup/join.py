@@ -11,6 +11,7 @@ import argparse
 from msgspec.structs import replace
 
 from admin.node_file import NodeFile
+from broker.node.formatting import METADATA_DIRECTORY
 from client.addresses import Address
 from client.client import Client
 from client.errors import ClientError
@@ -28,15 +29,16 @@ from commands.setup.summary import describe_host
 from commands.terminal.rows import warn
 from common.listing import some_of
 from common.quantities import pluralize
+from config.restore_keys import GENERATION
 from credentials.errors import HandshakeError
+from fsck.metadata_salvage import SalvagedMetadata
+from storage.files import DiskFiles
 
 
 def run(options: argparse.Namespace) -> None:
     installation = open_installation(options.dir)
     old_key = installation.read_key()
     key = choose_key(installation, options.key)
-    if old_key is not None and old_key.backup_url and not key.backup_url:  # The copy is from before the backup.
-        key = replace(key, backup_url=old_key.backup_url, backup_variables=old_key.backup_variables)
     node = choose_node(installation, options, options.id, REPLICAS)
     receivers = read_receivers(options)
     identity = read_identity(node.data)
@@ -52,6 +54,8 @@ def run(options: argparse.Namespace) -> None:
     with _connect(key, old_key, options) as client:
         cluster = read_membership(client)
         _check_id(setup, cluster)
+        if identity is not None:
+            _check_same_history(setup, cluster)
         _check_network(setup, cluster)
         _adopt_cluster_settings(setup, cluster)
         setup.plan_files(old_key, receivers=receivers)
@@ -110,6 +114,20 @@ def _check_id(setup: NodeSetup, cluster: Membership) -> None:
             raise SetupError(f"{node.host} is the address of node {other.id}: use that id to rebuild it")
     if cluster.votes.voters.keys() == {node.id} and read_identity(node.data) is None:
         raise SetupError(f"node {node.id} is the only voter, so no other can rebuild it: use `barnabas init --restore`")
+
+
+def _check_same_history(setup: NodeSetup, cluster: Membership) -> None:
+    """A restore keeps the cluster's id, but nodes from before it can never join."""
+    node = setup.node
+    if any(each.address == node.broker_address for each in cluster.serving):
+        return
+    metadata = SalvagedMetadata(DiskFiles(), str(node.data / METADATA_DIRECTORY))
+    own = metadata.image.configs.of_cluster().get(GENERATION, "")
+    if metadata.end_offset and any(each.settings.get(GENERATION, "") not in ("", own) for each in cluster.serving):
+        raise SetupError(
+            f"{node.data} is from before the cluster was restored, and must not run again. Stop the node "
+            f"(`{setup.installation.format_command('service', 'stop')}`), move that folder away, and run this again"
+        )
 
 
 def _check_network(setup: NodeSetup, cluster: Membership) -> None:

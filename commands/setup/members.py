@@ -13,6 +13,7 @@ from client.availability.rules import Allowances, describe_obstacles
 from client.client import Client
 from client.cluster import brokers
 from client.configs import BROKER, Resource, describe_configs
+from client.errors import ClientError
 from client.settings import Settings, settings_of
 from commands.clusters.operations.votes import VoterStatus, observe_votes
 from commands.connecting.connection import open_client
@@ -99,6 +100,16 @@ def connect_with_key(key: ClusterKey, addresses: Iterable[object], settings: Set
         **build_trust(authority.pem),
     }
     return Client(parse_addresses(",".join(map(str, addresses))), settings_of(properties, settings))
+
+
+def is_node_at(key: ClusterKey, address: str) -> bool:
+    """Whether a node with this key's CA responds at the address."""
+    with connect_with_key(key, [address], PROBE_SETTINGS) as client:
+        try:
+            client.connection(parse_addresses(address)[0])
+        except ClientError:
+            return False
+    return True
 
 
 def read_membership(client: Client) -> Membership:

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Final
 
 from admin.watch.receivers import HttpReceiver
-from commands.setup.cluster_key import ClusterKey, read_key
+from commands.setup.cluster_key import ClusterKey, keep_newer_settings, read_key
 from commands.setup.environment_file import read_lines
 from commands.setup.host_checks import choose_bind_address, read_identity
 from commands.setup.installation import Installation
@@ -38,7 +38,7 @@ def choose_node(installation: Installation, options: argparse.Namespace, node_id
     if new != old:
         raise SetupError(
             f"this machine already has node {old.id}, at {old.host}:{old.ports.clients}, with its data in {old.data}. "
-            "`barnabas change-address` gives it another address"
+            "`barnabas change-address` gives it another address. To give it up, stop it, and move that folder away"
         )
     return old
 
@@ -61,7 +61,7 @@ def choose_key(installation: Installation, file: Path | None) -> ClusterKey:
         )
     if own is not None and key.serial < own.serial:
         raise SetupError(f"{file} has been replaced by a newer key, {installation.key}: leave out --key")
-    return key
+    return keep_newer_settings(key, own)
 
 
 def read_receivers(options: argparse.Namespace) -> dict[str, str]:

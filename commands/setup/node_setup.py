@@ -5,16 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from client.addresses import parse_addresses
 from client.availability.rules import Allowances
 from client.client import Client
-from client.errors import ClientError
 from commands.clusters.operations.votes import observe_votes
 from commands.setup.cluster_key import ClusterKey, describe_changes
 from commands.setup.file_changes import FileChange, plan_content, plan_settings
 from commands.setup.host_checks import check_ports_free, check_service_access, check_unused
 from commands.setup.installation import FOR_SERVICE, PRIVATE, PUBLIC, SERVICE_USER, Installation
-from commands.setup.members import PROBE_SETTINGS, connect_with_key, wait_until_each_can_stop
+from commands.setup.members import connect_with_key, is_node_at, wait_until_each_can_stop
 from commands.setup.node_settings import (
     ADMIN_USER,
     NODE_NAME,
@@ -148,7 +146,7 @@ class NodeSetup:
             self.plan.add(f"Check that node {self.node.id} is ready", self.start_and_wait)
 
     def _restart_without_outage(self) -> None:
-        if self.responds(str(self.node.broker_address)):
+        if is_node_at(self.key, str(self.node.broker_address)):
             with self.connect() as client:
                 if len(observe_votes(client).voters) >= len(VOTER_IDS):
                     unavoidable = Allowances(single_replica=True, min_isr_equals_replicas=True)
@@ -182,7 +180,7 @@ class NodeSetup:
         self.start()
         if self.node.is_controller:
             self.wait_until_responding(str(self.node.controller_address))
-        missing = [each for each in self.key.controllers if not self.responds(each)]
+        missing = [each for each in self.key.controllers if not is_node_at(self.key, each)]
         if not missing:
             self.wait_until_responding(str(self.node.broker_address))
         return missing
@@ -196,18 +194,11 @@ class NodeSetup:
                 raise SetupError(
                     f"the node has stopped. Its log ({service.log_hint}) ends:\n{service.read_last_lines()}"
                 )
-            return None if self.responds(address) else f"the node is not ready; `{service.log_hint}` shows why"
+            return (
+                None if is_node_at(self.key, address) else f"the node is still starting (its log: {service.log_hint})"
+            )
 
         wait_until_clear(find_obstacle)
-
-    def responds(self, address: str) -> bool:
-        """Whether a node with this key's CA responds at the address."""
-        with connect_with_key(self.key, [address], PROBE_SETTINGS) as client:
-            try:
-                client.connection(parse_addresses(address)[0])
-            except ClientError:
-                return False
-        return True
 
     def plan_watcher(self) -> None:
         self.plan.add("Start the watcher, unless it runs", self.services.watcher.start)

@@ -41,6 +41,8 @@ class Plan:
         for number, step in enumerate(self.steps, 1):
             say(f"{number:>3}. {escape(step.text)}", *(f"       {escape(each)}" for each in step.details))
         if is_dry_run:
+            if self.question is not None:
+                say("", f"It would ask: {self.question}")
             say("", "The checks have passed. Nothing was changed, because of --dry-run.")
             return False
         if self.question is not None:

@@ -3,19 +3,27 @@
 from __future__ import annotations
 
 import argparse
+import time
 from pathlib import Path
+
+from msgspec.structs import replace
 
 from commands.node.restore import START_ADVICE, say_time_zone
 from commands.setup.backup_store import open_chain
-from commands.setup.cluster_key import ClusterKey
+from commands.setup.cluster_key import ClusterKey, create_next_key
 from commands.setup.host_checks import check_empty, read_identity
 from commands.setup.installation import Installation
+from commands.setup.members import is_node_at
 from commands.setup.node_setup import NodeSetup
 from commands.setup.plan import SetupError, say
 from commands.setup.services import run_as_service
+from commands.setup.users import find_key_serial
+from commands.terminal.rows import warn
+from common.quantities import duration_text
 from common.times import time_text
 from protocol.extensions.files import RESTORE_IN_PROGRESS
 from restore.planning import find_point
+from restore.source import read_image
 
 
 def check_no_survivor(installation: Installation, data: Path) -> None:
@@ -26,6 +34,21 @@ def check_no_survivor(installation: Installation, data: Path) -> None:
         )
 
 
+def replace_outdated_key(installation: Installation, key: ClusterKey) -> ClusterKey:
+    """A key that was replaced may have leaked, so it never returns. But it may be the only one that was saved."""
+    with open_chain(installation, key) as chain:
+        latest = chain.latest()
+        is_own = latest is not None and latest.cluster_id == key.cluster_id
+        serial = find_key_serial(read_image(chain, latest)) if latest is not None and is_own else key.serial
+    if serial <= key.serial:
+        return key
+    warn(
+        "`barnabas replace-key` has replaced this key. If you have the newer one, restore with that instead. With "
+        "this one, the cluster gets a new key and CA: save it, and run `barnabas client NAME` for each application"
+    )
+    return create_next_key(replace(key, serial=serial))
+
+
 def plan_restore(setup: NodeSetup, saved: ClusterKey, options: argparse.Namespace) -> None:
     """`saved` is the key with the addresses of the lost cluster."""
     data = setup.node.data
@@ -34,7 +57,7 @@ def plan_restore(setup: NodeSetup, saved: ClusterKey, options: argparse.Namespac
             return  # The command was interrupted after the restore.
         check_empty(data)
     for address in (*saved.controllers, *saved.brokers):
-        if setup.responds(address):
+        if is_node_at(saved, address):
             raise SetupError(
                 f"a node of this cluster still runs at {address}. If the cluster works, add this machine with "
                 "`barnabas join`, which loses nothing. Otherwise stop that node for good"
@@ -51,7 +74,9 @@ def plan_restore(setup: NodeSetup, saved: ClusterKey, options: argparse.Namespac
     elif options.at.ms is not None:
         words.append(f"--at={time_text(options.at.ms)}")
     setup.is_running = False
-    setup.plan.add(f"Restore backup point {point.number} of {time_text(point.time_ms)}", lambda: _restore(setup, words))
+    age = duration_text(max(round(time.time() - point.time_ms / 1000), 0))
+    details = [f"its point {point.number} is of {time_text(point.time_ms)}, {age} ago; later records are lost"]
+    setup.plan.add(f"Restore the backup at {setup.key.backup_url}", lambda: _restore(setup, words), details)
     setup.plan.question = (
         "Old machines that start again would accept the same clients, and the restored cluster would lack those "
         "records. Are all old machines off, and will they stay off until their data is erased?"

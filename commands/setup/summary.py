@@ -62,7 +62,7 @@ def _describe_disk(installation: Installation, node: NodeSpec) -> list[str]:
 def _describe_watcher(installation: Installation) -> list[str]:
     if any(name.startswith(WATCH_PREFIX) for name in read_variables(installation.watch_variables)):
         return [
-            f"Alerts    The watcher reports to the receivers in {installation.watch_variables}. Check that it arrives."
+            f"Alerts    Check that the receivers in {installation.watch_variables} got the watcher's first message."
         ]
     return ["Alerts    Nobody is told of problems. Run this command again with --webhook, --notify or --ping."]
 

@@ -6,6 +6,7 @@ import secrets
 from collections.abc import Iterable, Mapping
 from typing import Final
 
+from broker.metadata.image import MetadataImage
 from client.acls import Entry, Pattern, create_all_acls
 from client.addresses import Address
 from client.client import Client
@@ -23,6 +24,8 @@ from protocol.sasl.scram import SCRAM_SHA_512
 GENERATED_ITERATIONS: Final = 4127
 """This unusual SCRAM iteration count marks a generated password. The mark is part of Kafka's own metadata, so all hosts
 see it, a restore keeps it, and it disappears when someone sets a password by hand."""
+_SERIALS: Final = range(1, 800)
+"""Other iteration counts, such as 5000 or 8192, were set by hand."""
 BUILT_IN_USERS: Final = (ADMIN_USER, REGISTRY_USER)
 SCHEMAS: Final = Pattern(ResourceType.TOPIC, SCHEMAS_TOPIC, PatternType.LITERAL)
 _REGISTRY_GROUP: Final = Pattern(ResourceType.GROUP, "schema-registry", PatternType.LITERAL)
@@ -43,8 +46,8 @@ def list_users(client: Client) -> tuple[list[str], list[str]]:
     return generated, [name for name in users if name not in generated]
 
 
-def set_password(client: Client, user: str, password: str) -> None:
-    alter_passwords(client, user, {SCRAM_SHA_512: NewPassword(password, GENERATED_ITERATIONS)})
+def set_password(client: Client, user: str, password: str, iterations: int = GENERATED_ITERATIONS) -> None:
+    alter_passwords(client, user, {SCRAM_SHA_512: NewPassword(password, iterations)})
 
 
 def set_built_in_users(client: Client, key: ClusterKey) -> None:
@@ -53,7 +56,14 @@ def set_built_in_users(client: Client, key: ClusterKey) -> None:
         client, {SCHEMAS: allow(REGISTRY_USER, *on_topic), _REGISTRY_GROUP: allow(REGISTRY_USER, Operation.READ)}
     )
     for user in BUILT_IN_USERS:
-        set_password(client, user, key.derive_password(user))
+        set_password(client, user, key.derive_password(user), GENERATED_ITERATIONS + key.serial)
+
+
+def find_key_serial(image: MetadataImage) -> int:
+    """Returns the serial number of a cluster's key, which the iteration counts of its built-in users record."""
+    credentials = [image.scram.credentials.get((SCRAM_SHA_512.type, user)) for user in BUILT_IN_USERS]
+    serials = [each.iterations - GENERATED_ITERATIONS for each in credentials if each is not None]
+    return max((each for each in serials if each in _SERIALS), default=1)
 
 
 def build_client_acls(name: str, *, registers_schemas: bool) -> dict[Pattern, list[Entry]]:

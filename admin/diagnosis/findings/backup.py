@@ -11,6 +11,7 @@ from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.snapshot import Snapshot
 from common.quantities import duration_text
 
+URL: Final = "barnabas.backup.url"
 INTERVAL: Final = "barnabas.backup.interval.ms"
 LATE_S: Final = 60.0
 """How long after its interval a backup point counts as missing."""
@@ -46,6 +47,16 @@ def proven_age_text(snapshot: Snapshot) -> str | None:
 
 
 def find(snapshot: Snapshot) -> Iterator[Finding]:
+    # Nodes that were set up by hand may reach one store by different URLs.
+    urls = {each.id: each.configs.get(URL) for each in snapshot.brokers if each.configs.get("barnabas.cluster.id")}
+    if len(set(urls.values())) > 1:
+        listed = "; ".join(f"node {node}: {url or 'none'}" for node, url in sorted(urls.items()))
+        yield Finding(
+            "backup-urls-differ",
+            Severity.WARNING,
+            f"the nodes have different backups, so none works reliably ({listed})",
+            "copy cluster.key from the node with the right URL to each of the others, and repeat its `barnabas join`",
+        )
     status = status_of(snapshot)
     if status is None:
         return

@@ -9,6 +9,7 @@ import sys
 
 import pytest
 
+from commands.setup.cluster_key import read_key
 from commands.setup.services import PROGRAM
 from tests.features.setup import interrupted
 from tests.features.setup.nodes import DEADLINE_S, kill_services
@@ -58,6 +59,10 @@ def test_two_nodes_then_four(nodes):
     assert "three must" in first.refuse("cluster", "grow")
     third.join(3, first)
     assert first.pid == pid
+    assert "run on the first machine" in second.run("doctor", code=1).stdout
+    first.init("--notify", "true")
+    first.join(1, second)  # That copy of the key is older.
+    assert "NOTIFY" in (first.folder / "watch.env").read_text()
     assert "file of node 1 has to change" in second.refuse("cluster", "grow")
     first.run("config", "set", "topic", "orders", "min.insync.replicas=3")
     assert "would need all replicas" in first.refuse("cluster", "grow")
@@ -167,3 +172,30 @@ def test_apache_kafka_starts_on_unchanged_files(nodes, tmp_path, count):
         kafka.stop()
     first.run("service", "start")
     poll(lambda: first.read_values("shop.orders"), lambda values: values == ["one", "two"])
+
+
+@pytest.mark.extended
+@pytest.mark.timeout(600)
+def test_restore_brings_back_neither_a_replaced_key_nor_an_old_node(nodes, tmp_path):
+    first, second, new, _ = nodes
+    (tmp_path / "backup").mkdir()
+    url = f"file://{tmp_path}/backup"
+    first.init()
+    leaked = read_key(shutil.copy(first.key, tmp_path / "leaked.key"))
+    first.run("replace-key", "-y")
+    second.join(2, first)
+    first.init("--backup", url)
+    assert "backup-urls-differ" in first.run("doctor", code=1).stdout
+    second.join(2, first)
+    poll(lambda: first.run("backup", "status", code=None), lambda done: done.returncode == 0)
+    second.run("service", "stop")
+    first.run("service", "stop")
+    restore = ("init", *new.place, "--restore", "--backup", url, "--key")
+    assert new.run(*restore, first.key, "--dry-run").stderr == ""
+    assert "has replaced this key" in new.run(*restore, "leaked.key", "-y").stderr
+    assert read_key(new.key).ca_private_key != leaked.ca_private_key
+    assert "before the cluster was restored" in second.refuse("join", 2, *second.place, "--key", new.key)
+    shutil.rmtree(second.folder / "data")
+    second.join(2, new)
+    second.run("service", "stop")
+    second.join(2, new)
