@@ -47,8 +47,9 @@ def _of_addresses(snapshot: Snapshot) -> Iterator[Finding]:
     for address, expires_ms in {Address(each.host, each.port): each.certificate_ends_ms for each in probes}.items():
         if expires_ms is not None:
             remedy = (
-                "put a new certificate where ssl.keystore.location of that broker points; then "
-                f"{suggest_command(snapshot, 'config', 'set', 'broker', 'ID', _SAME_STORE)}"
+                "put a new certificate where ssl.keystore.location of that broker points; in the secure Compose "
+                "cluster, `docker compose run --rm certificates` does that. Barnabas loads it within seconds. Apache "
+                f"Kafka also needs: {suggest_command(snapshot, 'config', 'set', 'broker', 'ID', _SAME_STORE)}"
             )
             yield from _check(snapshot, expires_ms, str(address), remedy)
 

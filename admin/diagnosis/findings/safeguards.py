@@ -60,8 +60,8 @@ def _return_log_directory(case: Case) -> str:
 
 
 def _move_stray_log(case: Case) -> str:
-    recover = 'Otherwise see "Records of a stray log" in the manual'
-    return f"{_move_folder(case)}. Delete it there if its topic was deleted or reassigned on purpose. {recover}"
+    recover = 'to get its records back, follow "Records of a stray log" in the manual'
+    return f"{recover}. If its topic was deleted or reassigned on purpose, {_move_folder(case)}"
 
 
 def _resume_retention(case: Case) -> str:
