@@ -54,11 +54,11 @@ def _set_up_client(installation: Installation, client: Client, options: argparse
     acls = users.build_client_acls(name, registers_schemas=options.register_schemas)
     if not _flatten(acls) <= granted:
         schemas = "read, register and delete" if options.register_schemas else "read"
-        rights = [
-            f"all rights to topics, groups and transactional ids that begin with {name}.",
+        details = [
+            f"all operations on topics, groups and transactional ids that begin with {name}.",
             f"{schemas} all schemas",
         ]
-        plan.add(f"Add the ACLs of {name}", lambda: create_all_acls(client, acls), rights)
+        plan.add(f"Add the ACLs of {name}", lambda: create_all_acls(client, acls), details)
     if not keeps_password:
         text = f"Replace the password of {name}" if exists else f"Create the user {name}"
         plan.add(text, lambda: users.set_password(client, name, password))
@@ -75,7 +75,7 @@ def _set_up_client(installation: Installation, client: Client, options: argparse
 def _check_name(installation: Installation, client: Client, name: str, granted: set[tuple[Pattern, Entry]]) -> bool:
     """Returns whether this command has created the user. Raises SetupError if the name is someone else's.
 
-    Users of other mechanisms, such as certificates or OAuth, are visible only in their rights.
+    Users of other mechanisms, such as certificates or OAuth, are visible only in their ACLs.
     """
     passwords = describe_passwords(client, [name]).get(name)
     if passwords and users.is_generated(passwords):
