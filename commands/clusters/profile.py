@@ -14,6 +14,7 @@ from client.settings import REGISTRY_URL, Settings, with_timeouts
 from commands.clusters.arguments import Run, add_output_mode, output_format
 from commands.connecting import profiles
 from commands.connecting.connection import node_file, read_properties
+from commands.connecting.library_settings import check_numbers
 from commands.connecting.profiles import NO_PROFILE
 from commands.connecting.target import (
     BOOTSTRAP,
@@ -30,7 +31,16 @@ from common.exits import OK
 
 _PATH_KEYS: Final = (".location", ".file", "java.security.auth.login.config", "java.security.krb5.conf")
 """The ends of the keys whose values are paths."""
-_PUBLIC_KEYS: Final = (*_PATH_KEYS, REGISTRY_URL, ".credentials.source", "store.type")
+_PUBLIC_KEYS: Final = (
+    *_PATH_KEYS,
+    REGISTRY_URL,
+    ".credentials.source",
+    "store.type",
+    "partitioner",
+    ".ms",
+    ".bytes",
+    ".size",
+)
 """The ends of harmless keys that brokers do not have. Other unknown keys count as secrets."""
 
 
@@ -142,7 +152,7 @@ def _delete(options: argparse.Namespace) -> int:
 def _name(options: argparse.Namespace) -> str:
     name: str | None = options.name or selected_profile()
     if name is None:
-        raise ClientError("No profile is in use, so name one; `barnabas profile list` shows all")
+        raise ClientError("No profile is in use, so name one; `barnabas profile list` shows all, and `create` adds one")
     return name
 
 
@@ -192,6 +202,8 @@ def _save(name: str, properties: dict[str, str]) -> None:
     parse_addresses(properties[SERVERS])
     properties = {key: parse_unit(key, value) for key, value in properties.items()}
     with_timeouts(properties, Settings())
+    for kind in ("producer", "consumer"):
+        check_numbers(kind, properties)
     if properties.get(REGISTRY_URL):
         endpoints_of(properties[REGISTRY_URL])
     profiles.write_profile(name, properties)

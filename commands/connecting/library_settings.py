@@ -123,9 +123,14 @@ def is_of_java(kind: str, key: str) -> bool:
     return has_counterpart(kind, key) or key in _REFUSED or key.startswith(_WITHOUT_EFFECT)
 
 
+def check_numbers(kind: str, properties: Mapping[str, str]) -> dict[str, int]:
+    """Returns the numeric properties, within librdkafka's ranges. Raises ClientError."""
+    return {key: _number(key, properties[key], row) for key, row in _NUMBERS[kind].items() if key in properties}
+
+
 def library_settings(kind: str, properties: Mapping[str, str]) -> dict[str, str | int]:
     """Returns all settings except those of security. `kind` is producer or consumer. Raises ClientError."""
-    numbers = {key: _number(key, properties[key], row) for key, row in _NUMBERS[kind].items() if key in properties}
+    numbers = check_numbers(kind, properties)
     words = {key: properties[key].strip().lower() for key in _WORDS[kind] if key in properties}
     names = {key: properties[key] for key in _NAMES[kind] if key in properties}
     for key, why in _REFUSED.items():
