@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 import os
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
@@ -21,13 +21,16 @@ from commands.setup.members import read_broker_settings
 from commands.setup.plan import Plan, SetupError, wait_until_clear
 from commands.setup.services import STORE_PREFIXES, build_environment
 from commands.setup.units import choose_user_id
+from commands.terminal.rows import warn
+from protocol.extensions.files import BACKUP_MOVED
 from restore.errors import RestoreError
 from restore.store_access import open_retrying_store
 from storage.backup.chain import Chain
 from storage.backup.encoding import BackupFormatError
 from storage.backup.points import PointHeader
-from storage.remote.errors import InvalidLocationError, StoreError
+from storage.remote.errors import InvalidLocationError, ObjectNotFoundError, StoreError
 from storage.remote.location import StoreLocation, parse_url
+from storage.remote.object_store import ObjectStore
 
 FIRST_POINT_S: Final = 60.0
 
@@ -69,7 +72,7 @@ def find_folder(key: ClusterKey) -> Path | None:
 
 
 @contextmanager
-def open_chain(installation: Installation, key: ClusterKey) -> Iterator[Chain]:
+def open_backup(installation: Installation, key: ClusterKey) -> Iterator[ObjectStore]:
     """Opens the backup with the variables that the node will have, because the caller's own would prove nothing."""
     assert key.backup_url is not None
     if (folder := find_folder(key)) is not None and not folder.is_dir():
@@ -77,7 +80,7 @@ def open_chain(installation: Installation, key: ClusterKey) -> Iterator[Chain]:
     own = dict(os.environ)
     _set_environment(build_environment(installation, key.backup_variables))
     try:
-        yield Chain(open_retrying_store(_parse(key.backup_url)))
+        yield open_retrying_store(_parse(key.backup_url))
     except RestoreError as error:
         raise SetupError(str(error)) from None
     except (StoreError, BackupFormatError) as error:
@@ -94,8 +97,8 @@ def _set_environment(variables: dict[str, str]) -> None:
 
 def read_latest_point(installation: Installation, key: ClusterKey) -> PointHeader | None:
     """Raises SetupError if the store cannot be read, or has the backup of another cluster."""
-    with open_chain(installation, key) as chain:
-        latest = chain.latest()
+    with open_backup(installation, key) as store:
+        latest = Chain(store).latest()
     if latest is not None and latest.cluster_id != key.cluster_id:
         raise SetupError(
             f"{key.backup_url} has the backup of another cluster, {latest.cluster_id}. If that still runs, add this "
@@ -103,6 +106,26 @@ def read_latest_point(installation: Installation, key: ClusterKey) -> PointHeade
             "For a new cluster, choose another URL"
         )
     return latest
+
+
+def record_move(installation: Installation, old: ClusterKey, new: ClusterKey) -> None:
+    """Saved keys still name the old backup, which would restore the cluster without its later records."""
+    try:
+        with open_backup(installation, old) as store:
+            store.put(BACKUP_MOVED, [str(new.backup_url).encode()])
+    except SetupError as error:  # Its failure may be the reason for the move.
+        warn(f"{error}. Save the key again, because older copies would restore that outdated backup")
+    with open_backup(installation, new) as store:  # The backup may return to a former place.
+        store.delete([BACKUP_MOVED])
+
+
+def check_not_moved(installation: Installation, key: ClusterKey) -> None:
+    with open_backup(installation, key) as store, suppress(ObjectNotFoundError):
+        url = store.get(BACKUP_MOVED).decode(errors="replace")
+        raise SetupError(
+            f"the backup has moved to {url} since this key was saved. Use a newer key, or name the backup to restore "
+            "with --backup URL"
+        )
 
 
 def plan_folder_access(plan: Plan, installation: Installation, key: ClusterKey) -> None:

@@ -7,6 +7,7 @@ cluster: no node or client trusts the result.
 from __future__ import annotations
 
 import argparse
+from functools import partial
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -16,11 +17,11 @@ from broker.node.formatting import generate_cluster_id
 from client.addresses import Address
 from commands.setup import adoption, backup_store
 from commands.setup.client_files import read_client_ca
-from commands.setup.cluster_key import ClusterKey, count_revision, create_key, read_key
+from commands.setup.cluster_key import ClusterKey, create_key, read_key
 from commands.setup.host_checks import check_empty, open_installation, read_identity
 from commands.setup.installation import Installation, rename_durably
 from commands.setup.members import read_membership, set_addresses
-from commands.setup.node_options import PING_VARIABLE, choose_key, choose_node, read_receivers
+from commands.setup.node_options import choose_key, choose_node, read_receivers, share_receivers
 from commands.setup.node_settings import ADMIN_USER, NodeSpec, read_spec
 from commands.setup.node_setup import NodeSetup
 from commands.setup.plan import Plan, SetupError, say
@@ -109,14 +110,17 @@ def _plan_existing_cluster(installation: Installation, options: argparse.Namespa
 
 
 def _plan_restored_cluster(installation: Installation, options: argparse.Namespace) -> NodeSetup:
-    saved = choose_key(installation, options.key)
+    saved = choose_key(installation, options.key, may_be_replaced=True)
     if not (saved.backup_url or options.backup):
         raise SetupError("the key names no backup. If the cluster got one later, add --backup URL")
     if installation.is_set_up:
         check_no_survivor(installation, read_spec(installation).data)
     node = choose_node(installation, options, FIRST_ID, replicas=1)
     check_no_survivor(installation, node.data)
-    key = replace_outdated_key(installation, backup_store.apply_backup_options(saved, options))
+    key = backup_store.apply_backup_options(saved, options)
+    if not options.backup:
+        backup_store.check_not_moved(installation, key)
+    key = replace_outdated_key(installation, key)
     key = set_addresses(key, [node.broker_address], [node.controller_address])
     setup = _plan_files(installation, options, node, key, installation.read_key())
     plan_restore(setup, saved, options)
@@ -132,15 +136,15 @@ def _plan_files(
     key_file: Path | None = None,
 ) -> NodeSetup:
     receivers = read_receivers(options)
-    # Each host needs its own ping, or the others would hide its death.
-    shared = {name: value for name, value in receivers.items() if name != PING_VARIABLE}
-    key = count_revision(key, replace(key, watch_variables=key.watch_variables | shared))
-    key = backup_store.apply_backup_options(key, options)
+    key = backup_store.apply_backup_options(share_receivers(key, receivers), options)
     setup = NodeSetup(Plan(), installation, node, key)
     setup.plan_host()
     if key.backup_url:
         backup_store.read_latest_point(installation, key)
         backup_store.plan_folder_access(setup.plan, installation, key)
+    if old_key is not None and old_key.backup_url not in (None, key.backup_url) and not options.restore:
+        move = partial(backup_store.record_move, installation, old_key, key)
+        setup.plan.add(f"Note the new URL in the backup at {old_key.backup_url}", move)
     setup.plan_files(old_key, key_file=key_file, receivers=receivers)
     return setup
 

@@ -21,7 +21,7 @@ from commands.setup import backup_store
 from commands.setup.cluster_key import ClusterKey
 from commands.setup.host_checks import check_empty, check_reachable, open_installation, read_identity
 from commands.setup.members import Membership, connect_with_key, read_membership, set_addresses
-from commands.setup.node_options import choose_key, choose_node, read_receivers
+from commands.setup.node_options import choose_key, choose_node, read_receivers, share_receivers
 from commands.setup.node_settings import CLIENTS, CONTROLLER, REPLICAS, choose_ports, is_loopback
 from commands.setup.node_setup import NodeSetup
 from commands.setup.plan import Plan, SetupError, say, wait_until_clear
@@ -49,7 +49,7 @@ def run(options: argparse.Namespace) -> None:
             f"{node.data} has the data of node {identity.node_id} of cluster {identity.cluster_id}: move it away, or "
             "choose another folder with --data"
         )
-    setup = NodeSetup(Plan(), installation, node, key)
+    setup = NodeSetup(Plan(), installation, node, share_receivers(key, receivers))
     setup.plan_host()
     with _connect(key, old_key, options) as client:
         cluster = read_membership(client)

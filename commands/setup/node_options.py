@@ -7,8 +7,10 @@ import os
 from pathlib import Path
 from typing import Final
 
+from msgspec.structs import replace
+
 from admin.watch.receivers import HttpReceiver
-from commands.setup.cluster_key import ClusterKey, keep_newer_settings, read_key
+from commands.setup.cluster_key import ClusterKey, count_revision, keep_newer_settings, read_key
 from commands.setup.environment_file import read_lines
 from commands.setup.host_checks import choose_bind_address, read_identity
 from commands.setup.installation import Installation
@@ -43,7 +45,7 @@ def choose_node(installation: Installation, options: argparse.Namespace, node_id
     return old
 
 
-def choose_key(installation: Installation, file: Path | None) -> ClusterKey:
+def choose_key(installation: Installation, file: Path | None, *, may_be_replaced: bool = False) -> ClusterKey:
     """Returns the key of `--key`, or else the host's own. It must fit the node that the host has."""
     own = installation.read_key()
     if file is None:
@@ -59,7 +61,7 @@ def choose_key(installation: Installation, file: Path | None) -> ClusterKey:
             f"{installation.folder} belongs to cluster {own_id}, and the key to cluster {key.cluster_id}. To give up "
             "this machine's node, stop it, and move that folder and its data away"
         )
-    if own is not None and key.serial < own.serial:
+    if own is not None and key.serial < own.serial and not may_be_replaced:
         raise SetupError(f"{file} has been replaced by a newer key, {installation.key}: leave out --key")
     return keep_newer_settings(key, own)
 
@@ -84,3 +86,9 @@ def read_receivers(options: argparse.Namespace) -> dict[str, str]:
                 raise SetupError(f"--{option}: {error}") from None
         variables[WATCH_PREFIX + option.upper()] = values[0]
     return variables
+
+
+def share_receivers(key: ClusterKey, receivers: dict[str, str]) -> ClusterKey:
+    """Returns the key with the receivers. Each host needs its own ping, or the others would hide its death."""
+    shared = {name: value for name, value in receivers.items() if name != PING_VARIABLE}
+    return count_revision(key, replace(key, watch_variables=key.watch_variables | shared))

@@ -9,7 +9,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from commands.node.restore import START_ADVICE, say_time_zone
-from commands.setup.backup_store import open_chain
+from commands.setup.backup_store import open_backup
 from commands.setup.cluster_key import ClusterKey, create_next_key
 from commands.setup.host_checks import check_empty, read_identity
 from commands.setup.installation import Installation
@@ -24,6 +24,7 @@ from common.times import time_text
 from protocol.extensions.files import RESTORE_IN_PROGRESS
 from restore.planning import find_point
 from restore.source import read_image
+from storage.backup.chain import Chain
 
 
 def check_no_survivor(installation: Installation, data: Path) -> None:
@@ -36,17 +37,23 @@ def check_no_survivor(installation: Installation, data: Path) -> None:
 
 def replace_outdated_key(installation: Installation, key: ClusterKey) -> ClusterKey:
     """A key that was replaced may have leaked, so it never returns. But it may be the only one that was saved."""
-    with open_chain(installation, key) as chain:
+    with open_backup(installation, key) as store:
+        chain = Chain(store)
         latest = chain.latest()
         is_own = latest is not None and latest.cluster_id == key.cluster_id
         serial = find_key_serial(read_image(chain, latest)) if latest is not None and is_own else key.serial
-    if serial <= key.serial:
+    own = installation.read_key() or key
+    if max(serial, own.serial) <= key.serial:
         return key
     warn(
-        "`barnabas replace-key` has replaced this key. If you have the newer one, restore with that instead. With "
-        "this one, the cluster gets a new key and CA: save it, and run `barnabas client NAME` for each application"
+        "`barnabas replace-key` has replaced this key. If you have the newer one, restore with that instead. Otherwise "
+        "the cluster gets another key and CA: save it, and run `barnabas client NAME` for each application"
     )
-    return create_next_key(replace(key, serial=serial))
+    # The serial does not rise, so that the newer key is still accepted if the user finds it after an interruption.
+    newer = own if own.serial >= serial else create_next_key(key)
+    return replace(
+        key, serial=max(serial, own.serial), ca_certificate=newer.ca_certificate, ca_private_key=newer.ca_private_key
+    )
 
 
 def plan_restore(setup: NodeSetup, saved: ClusterKey, options: argparse.Namespace) -> None:
@@ -62,7 +69,8 @@ def plan_restore(setup: NodeSetup, saved: ClusterKey, options: argparse.Namespac
                 f"a node of this cluster still runs at {address}. If the cluster works, add this machine with "
                 "`barnabas join`, which loses nothing. Otherwise stop that node for good"
             )
-    with open_chain(setup.installation, setup.key) as chain:
+    with open_backup(setup.installation, setup.key) as store:
+        chain = Chain(store)
         latest = chain.latest()
         if latest is None:
             raise SetupError(f"there is no backup at {setup.key.backup_url}. If it has moved, add --backup URL")

@@ -39,7 +39,7 @@ def describe_host(installation: Installation, node: NodeSpec) -> list[str]:
     return [
         *_describe_disk(installation, node),
         *([f"Speed     {MISSING}"] if native is None else []),
-        *_describe_watcher(installation),
+        *_describe_watcher(installation, node),
         *_describe_commands(installation),
         *_describe_ports(node),
         *_describe_console(installation, node),
@@ -59,12 +59,13 @@ def _describe_disk(installation: Installation, node: NodeSpec) -> list[str]:
     ]
 
 
-def _describe_watcher(installation: Installation) -> list[str]:
+def _describe_watcher(installation: Installation, node: NodeSpec) -> list[str]:
     if any(name.startswith(WATCH_PREFIX) for name in read_variables(installation.watch_variables)):
         return [
             f"Alerts    Check that the receivers in {installation.watch_variables} got the watcher's first message."
         ]
-    return ["Alerts    Nobody is told of problems. Run this command again with --webhook, --notify or --ping."]
+    command = installation.format_command("init", node.host)
+    return [f"Alerts    Nobody is told of problems. Add --webhook, --notify or --ping to: {command}"]
 
 
 def _describe_commands(installation: Installation) -> list[str]:

@@ -8,6 +8,7 @@ from typing import Final
 from admin.backup_status import OK, STARTING, BackupStatus, backup_status
 from admin.diagnosis.finding import Finding, Severity
 from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.findings.generated import CLUSTER_ID
 from admin.diagnosis.snapshot import Snapshot
 from common.quantities import duration_text
 
@@ -48,14 +49,14 @@ def proven_age_text(snapshot: Snapshot) -> str | None:
 
 def find(snapshot: Snapshot) -> Iterator[Finding]:
     # Nodes that were set up by hand may reach one store by different URLs.
-    urls = {each.id: each.configs.get(URL) for each in snapshot.brokers if each.configs.get("barnabas.cluster.id")}
+    urls = {each.id: each.configs.get(URL) for each in snapshot.brokers if each.configs.get(CLUSTER_ID)}
     if len(set(urls.values())) > 1:
         listed = "; ".join(f"node {node}: {url or 'none'}" for node, url in sorted(urls.items()))
         yield Finding(
             "backup-urls-differ",
             Severity.WARNING,
             f"the nodes have different backups, so none works reliably ({listed})",
-            "copy cluster.key from the node with the right URL to each of the others, and repeat its `barnabas join`",
+            "on each node with a wrong URL, run: sudo barnabas init HOST --backup RIGHT_URL",
         )
     status = status_of(snapshot)
     if status is None:

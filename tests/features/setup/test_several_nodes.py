@@ -49,6 +49,7 @@ def test_two_nodes_then_four(nodes):
     first.init()
     pid = first.pid
     second.join(2, first)
+    assert "wait forever" not in second.run("doctor").stdout
     # The second node's file asks for three replicas, of new topics and of the groups' topic.
     second.run("produce", "orders", "one")
     assert second.read_values("orders", "-g", "readers") == ["one"]
@@ -63,6 +64,8 @@ def test_two_nodes_then_four(nodes):
     first.init("--notify", "true")
     first.join(1, second)  # That copy of the key is older.
     assert "NOTIFY" in (first.folder / "watch.env").read_text()
+    second.join(2, first, "--notify", "cat")
+    assert list(read_key(second.key).watch_variables.values()) == ["cat"]
     assert "file of node 1 has to change" in second.refuse("cluster", "grow")
     first.run("config", "set", "topic", "orders", "min.insync.replicas=3")
     assert "would need all replicas" in first.refuse("cluster", "grow")
@@ -180,7 +183,8 @@ def test_restore_brings_back_neither_a_replaced_key_nor_an_old_node(nodes, tmp_p
     first, second, new, _ = nodes
     (tmp_path / "backup").mkdir()
     url = f"file://{tmp_path}/backup"
-    first.init()
+    (tmp_path / "former").mkdir()
+    first.init("--backup", f"file://{tmp_path}/former")
     leaked = read_key(shutil.copy(first.key, tmp_path / "leaked.key"))
     first.run("replace-key", "-y")
     second.join(2, first)
@@ -190,7 +194,17 @@ def test_restore_brings_back_neither_a_replaced_key_nor_an_old_node(nodes, tmp_p
     poll(lambda: first.run("backup", "status", code=None), lambda done: done.returncode == 0)
     second.run("service", "stop")
     first.run("service", "stop")
+    assert f"has moved to {url}" in new.refuse("init", *new.place, "--restore", "--key", "leaked.key", "-y")
     restore = ("init", *new.place, "--restore", "--backup", url, "--key")
+    (tmp_path / "seen").write_text("")
+    while not new.key.exists():
+        new.run(
+            *restore,
+            "leaked.key",
+            "-y",
+            code=interrupted.EXIT_CODE,
+            program=(sys.executable, "-P", interrupted.__file__),
+        )
     assert new.run(*restore, first.key, "--dry-run").stderr == ""
     assert "has replaced this key" in new.run(*restore, "leaked.key", "-y").stderr
     assert read_key(new.key).ca_private_key != leaked.ca_private_key
