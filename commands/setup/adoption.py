@@ -56,7 +56,7 @@ def plan_adoption(setup: NodeSetup, source: Path) -> None:
                 "to use that folder in place"
             )
         setup.plan.add(f"Copy {source} to {data} ({size_text(size)})", lambda: _copy(source, data))
-    setup.plan.add(f"Give {data} to the node", setup.prepare_directories)
+    setup.plan.add(f"Give {data} to the node", lambda: setup.installation.give_to_service(data, with_contents=True))
 
 
 def _copy(source: Path, data: Path) -> None:

@@ -15,7 +15,7 @@ from admin.backup_status import OK, STATUS_KEYS, backup_status
 from client.client import Client
 from commands.setup.cluster_key import ClusterKey, count_revision
 from commands.setup.environment_file import read_variables
-from commands.setup.host_checks import check_can_enter, check_writable, succeeds_as
+from commands.setup.host_checks import check_can_enter, check_writable, list_contents, succeeds_as
 from commands.setup.installation import SERVICE_USER, Installation
 from commands.setup.members import read_broker_settings
 from commands.setup.plan import Plan, SetupError, wait_until_clear
@@ -138,7 +138,7 @@ def plan_folder_access(plan: Plan, installation: Installation, key: ClusterKey) 
         check_writable(folder)
     elif not succeeds_as(user_id, ["test", "-w", str(folder)]):
         check_can_enter(user_id, folder.parent)
-        if any(each.name != "lost+found" for each in folder.iterdir()):
+        if list_contents(folder):
             raise SetupError(
                 f"the user {SERVICE_USER}, with id {user_id} on this machine, cannot write to {folder}. It needs the "
                 f"same id on all nodes. If no other node uses the folder, run `chown -R {user_id} {folder}`"

@@ -19,6 +19,7 @@ from commands.setup.installation import SERVICE_USER, Installation
 from commands.setup.node_settings import NodeSpec, is_loopback
 from commands.setup.plan import SetupError
 from commands.setup.units import UNIT_PROGRAM
+from common.listing import some_of
 from protocol.errors import DecodeError
 from storage.checkpoints import LOCK, MetaProperties
 from storage.disk_lock import DiskLock
@@ -117,6 +118,18 @@ def check_service_access(user_id: int, data: Path) -> None:
             "Install Barnabas in /opt/barnabas, readable for all; see 'On a server' in the manual"
         )
     check_can_enter(user_id, find_existing_parent(data.parent))
+    if data.is_dir() and data.stat().st_uid != user_id and read_identity(data) is None and list_contents(data):
+        raise _describe_not_empty(data)  # The service user would become the owner of these files.
+
+
+def list_contents(folder: Path) -> list[str]:
+    """Returns the names in a folder, without those that a file system keeps there."""
+    return sorted({each.name for each in folder.iterdir()} - {"lost+found", ".snapshot", ".zfs"})
+
+
+def _describe_not_empty(data: Path) -> SetupError:
+    names = some_of(list_contents(data))
+    return SetupError(f"{data} is not empty ({names}): move its contents away, or choose another folder with --data")
 
 
 def check_can_enter(user_id: int, folder: Path) -> None:
@@ -154,7 +167,7 @@ def check_empty(data: Path) -> None:
     except StartupError as error:
         if missing_mount(DiskFiles(), str(data)):
             raise SetupError(str(error)) from None
-        raise SetupError(f"{data} is not empty: move its contents away, or choose another folder with --data") from None
+        raise _describe_not_empty(data) from None
 
 
 def check_unused(data: Path) -> None:

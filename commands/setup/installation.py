@@ -105,11 +105,11 @@ class Installation:
         except KeyError:
             return None
 
-    def give_to_service(self, folder: Path) -> None:
-        """Creates the folder if necessary, and makes the service user the owner of all in it."""
+    def give_to_service(self, folder: Path, *, with_contents: bool = False) -> None:
+        """Creates the folder if necessary, and makes the service user its owner."""
         make_folder(folder, 0o750)
         if (user := self.find_service_user()) is not None:
-            for path in (folder.resolve(), *folder.rglob("*")):
+            for path in (folder.resolve(), *(folder.rglob("*") if with_contents else ())):
                 os.chown(path, user.pw_uid, user.pw_gid, follow_symlinks=False)
 
 

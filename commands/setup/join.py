@@ -19,7 +19,7 @@ from client.topics import all_topics
 from commands.clusters.operations.add_controller import give_vote
 from commands.setup import backup_store
 from commands.setup.cluster_key import ClusterKey
-from commands.setup.host_checks import check_empty, check_reachable, open_installation, read_identity
+from commands.setup.host_checks import check_empty, check_reachable, list_contents, open_installation, read_identity
 from commands.setup.members import Membership, connect_with_key, read_membership, set_addresses
 from commands.setup.node_options import choose_key, choose_node, read_receivers, share_receivers
 from commands.setup.node_settings import CLIENTS, CONTROLLER, REPLICAS, choose_ports, is_loopback
@@ -161,7 +161,7 @@ def _adopt_cluster_settings(setup: NodeSetup, cluster: Membership) -> None:
             backup_store.read_latest_point(setup.installation, key)
         except SetupError as error:  # An outage of the store must not delay the replacement of a dead node.
             warn(str(error))
-    elif not folder.is_dir() or (setup.node.id not in cluster.members and not any(folder.iterdir())):
+    elif not folder.is_dir() or (read_identity(node.data) is None and not list_contents(folder)):
         raise SetupError(f"the cluster backs up to {folder}, which all nodes must share: mount it here too")
     backup_store.plan_folder_access(setup.plan, setup.installation, key)
 

@@ -264,6 +264,8 @@ def test_adopted_data_with_a_certificate_of_another_ca(kind, tmp_path):
     with folder_hosts(tmp_path) if kind == "folders" else systemd_hosts() as network:
         operator = Operator(network, None)
         name = NAMES[0]
+        if kind == "systemd":  # The service user must not become the owner of a home folder.
+            assert "is not empty (.bash" in operator.run(name, "! sudo barnabas init host1.example --data .")
         port = network.port if kind == "folders" else 9092
         program = f"{sys.executable} -m barnabas" if kind == "folders" else "barnabas"
         operator.run(
