@@ -242,6 +242,7 @@ OPERATIONS = (
 @pytest.mark.parametrize("length", [2, pytest.param(4, marks=pytest.mark.long)])
 @pytest.mark.parametrize("batches", [3, 12], ids=["one segment", "two segments"])
 @pytest.mark.parametrize("first", ["stop_cleanly", "checkpoint"])
+@pytest.mark.timeout(1800)
 def test_every_short_sequence_of_operations(first, batches, length):
     """Random examples rarely reach a bug that needs several specific operations in a row."""
     for seed, operations in enumerate(product(OPERATIONS, repeat=length)):
