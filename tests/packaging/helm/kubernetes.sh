@@ -98,7 +98,8 @@ for each in *.tar; do ctr -n k8s.io images import "$each"; done
 until kubectl get --raw /readyz > /dev/null 2>&1; do sleep 0.5; done
 run kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0 --root-ca-file api.crt \
     --flex-volume-plugin-dir /run/volume-plugins
-run kube-scheduler --kubeconfig kubeconfig --leader-elect=false --secure-port 0
+# The scheduler can miss the creation of a pod's volume claim, and by default tries again only after five minutes.
+run kube-scheduler --kubeconfig kubeconfig --leader-elect=false --secure-port 0 --pod-max-in-unschedulable-pods-duration 5s
 run kubelet --kubeconfig kubeconfig --config kubelet.yaml --root-dir "$PWD/kubelet" --cert-dir /run/kubelet-certificates \
     --hostname-override host --node-ip $HOST --node-labels topology.kubernetes.io/zone=zone-a
 run kube-proxy --kubeconfig kubeconfig --hostname-override host --conntrack-max-per-core 0 --masquerade-all \
