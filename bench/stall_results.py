@@ -123,6 +123,6 @@ COUNTS_HEADER = """
 After each repeat, every acknowledged record is looked up in the topic. `failed` records were given up by the producer.
 `lost` ones were acknowledged, but are missing or at another offset. `duplicated` ones appear twice. `unseen` ones are
 in the topic, but did not reach the consumer within three minutes. `load` is the machine's load average,
-which the six nodes and their clients cause.
+which the nodes and their clients cause; with `--jobs`, several clusters of each server run at once.
 
 """

@@ -1,6 +1,6 @@
 """Measures how long clients stall when nodes die, hang or are partitioned, and does the same for Apache Kafka.
 
-    python -m bench.stalls [--rows TEXT ...] [--servers NAME ...] [--minutes N] [--resume] [--write] [--list]
+    python -m bench.stalls [--rows TEXT ...] [--servers NAME ...] [--jobs N] [--minutes N] [--resume] [--write] [--list]
 
 With `--write`, each repeat is saved in bench/stalls.json at once, and bench/STALLS.md is rewritten. Measuring a row
 again discards its earlier repeats. `--resume` keeps them, even those of other commits, and measures only the missing
@@ -149,16 +149,22 @@ def gather(
         keep(host_row, measure_on_hosts(host_row, server, directory / f"hosts{on_hosts.index(host_row)}", JVM))
 
 
-def gather_all(servers: Sequence[str], chosen: Sequence[AnyRow], results: StallResults, minutes: float) -> None:
-    """From all servers at once: most of the time a cluster waits for something to time out."""
+def gather_all(
+    servers: Sequence[str], shares: Sequence[Sequence[AnyRow]], results: StallResults, minutes: float
+) -> None:
+    """Measures each share of the rows on each server, all at once: a cluster mostly waits for a timeout."""
     directory = Path(tempfile.mkdtemp(prefix="barnabas-stalls-"))
     deadline, ended = time.monotonic() + 60 * minutes, threading.Event()
 
     def go_on() -> bool:
         return time.monotonic() < deadline and not ended.is_set()
 
-    with ThreadPoolExecutor() as threads:
-        jobs = [threads.submit(gather, each, chosen, results, directory / each, go_on) for each in servers]
+    with ThreadPoolExecutor(len(servers) * len(shares)) as threads:
+        jobs = [
+            threads.submit(gather, server, share, results, directory / f"{server}{number}", go_on)
+            for server in servers
+            for number, share in enumerate(shares)
+        ]
         try:
             for job in as_completed(jobs):
                 job.result()
@@ -173,6 +179,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--rows", nargs="*", default=[], help="only rows whose name contains one of these texts")
     parser.add_argument("--servers", nargs="*", default=list(SERVERS), help="default: %(default)s")
+    parser.add_argument("--jobs", type=int, default=1, help="how many clusters of each server run at once")
     parser.add_argument("--minutes", type=float, default=math.inf, help="begin no repeat later than that")
     parser.add_argument("--resume", action="store_true", help="measure only what is missing of the repeats")
     parser.add_argument("--write", action="store_true", help="keep what is measured")
@@ -191,7 +198,8 @@ def main() -> int:
     results = StallResults(is_kept=options.write)
     if not options.resume:
         results.drop(chosen, options.servers)
-    gather_all(options.servers, chosen, results, options.minutes)
+    shares = [chosen[first :: options.jobs] for first in range(options.jobs)]
+    gather_all(options.servers, shares, results, options.minutes)
     sys.stdout.write(results.page(chosen))
     return 0
 
