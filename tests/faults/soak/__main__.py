@@ -15,13 +15,13 @@ from tests.faults.soak.monitor import monitoring
 from tests.faults.soak.verdict import false_alarms, log_alarms, missing_messages, trends, watcher_alarms
 from tests.support.long_runs import say
 
-LAST_RELEASE = "3c8db702"
+LAST_RELEASE = "c749a931"
 # The pause after each fault is longer than verdict.GRACE_S, by enough for each monitor to take a sample.
 PLAN = """
     120 upgrade 75 check kill 75 freeze:1 75 renew_certificates renew_password 30 more_partitions 45 store_away 75
     verify kill_all 75 recreate_topic 75 add_broker 75 remove_broker 75 replace_disk 75 check maintenance 75 freeze 75
     recreate_topic_during_restart 75 kill_all_one_late 75 redeploy 240 verify drain check restore check resume 75
-    rolling_restart 75 drain check verify
+    saturate_cpus saturate_disks 75 rolling_restart 75 drain check verify
 """
 
 

@@ -13,6 +13,7 @@ import yaml
 
 from tests.faults.soak.installation import CURRENT, EXTRA_BROKER, Installation
 from tests.faults.soak.records import RecordChecker
+from tests.faults.soak.saturation import saturate_cpus, saturate_disk
 from tests.support.long_runs import say
 from tests.support.waiting import poll
 
@@ -124,6 +125,14 @@ class Events:
             time.sleep(30)
         finally:
             os.killpg(node.pid, signal.SIGCONT)
+        self._await_health()
+
+    def saturate_cpus(self, seconds=45):
+        saturate_cpus(seconds)
+        self._await_health()
+
+    def saturate_disks(self, seconds=45):
+        saturate_disk(self._site.directory, seconds)
         self._await_health()
 
     def kill_all(self):

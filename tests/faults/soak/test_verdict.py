@@ -19,6 +19,7 @@ EVENTS = [
         (131 + GRACE_S, "any", 1),
         (310, "any", 1),
         (110, "traceback", 1),
+        (110, "impaired", 1),
     ],
 )
 def test_only_a_recent_fault_justifies_an_alarm(at, kind, count):
@@ -30,10 +31,12 @@ def test_the_alarms_in_a_log():
         "WARNING node slow",
         "ERROR   node broker 2 failed",
         "INFO    kafka.authorizer.logger Principal = User:a is Denied operation = READ",
+        "WARNING node Broker 2 is impaired: the disk of /data hangs. Other replicas take over.",
         "ERROR   node failed\n    Traceback (most recent call last):",
     )
     log = "".join(f"2026-07-14 09:12:44.218 {line}\n" for line in lines)
-    assert [each["kind"] for each in log_alarms("node1", log)] == ["node broker N failed", "denied", "traceback"]
+    kinds = [each["kind"] for each in log_alarms("node1", log)]
+    assert kinds == ["node broker N failed", "denied", "impaired", "traceback"]
 
 
 def test_a_leak_differs_from_a_cache_that_fills():

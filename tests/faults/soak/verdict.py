@@ -15,7 +15,7 @@ GRACE_S = 45
 """How long an alarm may last after its fault is over: clients reconnect and catch up, and Prometheus scrapes again."""
 TOLERANCES = {"memory_mb": 2, "descriptors": 8, "threads": 2, "series": 40}
 """By how much the median of the last quarter of a steady run may exceed those of the earlier quarters."""
-NEVER_JUSTIFIED = {"traceback", "denied", "RequestExceptions", "check-failed", "group-without-commit"}
+NEVER_JUSTIFIED = {"traceback", "denied", "impaired", "RequestExceptions", "check-failed", "group-without-commit"}
 NOTIFYING_SOURCES = {"watcher", "alert"}
 """These reach a person, so a rolling restart does not justify them."""
 MUST_BE_REPORTED = {"maintenance": "broker-fenced", "store_away": "backup-failing"}
@@ -28,6 +28,8 @@ def log_alarms(name: str, log: str) -> Iterator[Row]:
             kind = "traceback"
         elif " is Denied " in text:
             kind = "denied"
+        elif " is impaired" in text:  # No event lets only one node's disk hang, or closes a port.
+            kind = "impaired"
         elif level in ("ERROR", "CRITICAL"):
             kind = re.sub(r"\S*\d\S*", "N", text.strip())[:60]
         else:
