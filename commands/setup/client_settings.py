@@ -19,11 +19,13 @@ from protocol.sasl.scram import SCRAM_SHA_512
 
 _REFRESH_MS: Final = 5000
 _CONNECT_TIMEOUT_MS: Final = 5000
+_JAVA_CONNECT_TIMEOUT_MS: Final = 2000
+"""Unlike librdkafka's, it covers only the TCP handshake, and doubles after each failure."""
 _REQUEST_TIMEOUT_MS: Final = 10_000
 
 _JAVA: Final = {
     "metadata.max.age.ms": str(_REFRESH_MS),
-    "socket.connection.setup.timeout.ms": str(_CONNECT_TIMEOUT_MS),
+    "socket.connection.setup.timeout.ms": str(_JAVA_CONNECT_TIMEOUT_MS),
     "request.timeout.ms": str(_REQUEST_TIMEOUT_MS),  # Java's producer is idempotent by default.
 }
 _LIBRDKAFKA: Final = {
