@@ -35,6 +35,7 @@ import org.apache.kafka.clients.producer.ProducerRecord;
  */
 public class StallClient {
     private static final long DEADLINE_S = 180;
+    private static final long WARM_UP_MS = 500;
 
     private static final Properties GIVEN = new Properties();
     private static String bootstrap;
@@ -141,7 +142,7 @@ public class StallClient {
         reader.start();
         sender = new Thread(() -> send(topic, intervalMs));
         sender.start();
-        return until(100);
+        return until(WARM_UP_MS / intervalMs);
     }
 
     /** Until so many more records were acknowledged and consumed. */

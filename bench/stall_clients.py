@@ -15,13 +15,14 @@ from typing import NamedTuple, Protocol, TypeVar
 
 from confluent_kafka import Consumer, KafkaError, Message, Producer
 
-from tests.support.kafka_peer import kafka_libs, programs
+from tests.support.kafka_peer import QUICK, kafka_libs, programs
 from tests.support.librdkafka import read_all
 from tests.support.waiting import wait_until
 
 T = TypeVar("T")
 
 INTERVAL_S = 0.005
+WARM_UP_S = 0.5
 DEADLINE_S = 180.0
 QUIET_S = 1.0
 """How long it is watched, once everything is through, whether more comes of it."""
@@ -50,7 +51,7 @@ class End(NamedTuple):
 class StallClient(Protocol):
     name: str
 
-    def begin(self, bootstrap: str, topic: str) -> None: ...
+    def begin(self, bootstrap: str, topic: str, interval_s: float = INTERVAL_S) -> None: ...
     def mark(self) -> None: ...
     def probe(self) -> None: ...
     def look(self) -> Sample: ...
@@ -95,7 +96,7 @@ class JavaClient:
 
     def __init__(self, directory: Path, settings: Path | None = None) -> None:
         self._register = directory / "register"
-        command = ["java", "-Xms256m", "-Xmx256m", "-cp", f"{programs()}:{kafka_libs()}/*", "StallClient"]
+        command = ["java", "-Xms256m", "-Xmx256m", *QUICK, "-cp", f"{programs()}:{kafka_libs()}/*", "StallClient"]
         if settings is not None:
             command.append(str(settings))
         self._process = subprocess.Popen(
@@ -115,8 +116,8 @@ class JavaClient:
         """The node that leads the quorum."""
         return int(self._do("controller", bootstrap)["id"])
 
-    def begin(self, bootstrap: str, topic: str) -> None:
-        self._do("begin", bootstrap, topic, round(INTERVAL_S * 1000))
+    def begin(self, bootstrap: str, topic: str, interval_s: float = INTERVAL_S) -> None:
+        self._do("begin", bootstrap, topic, round(interval_s * 1000))
 
     def mark(self) -> None:
         self._do("mark")
@@ -167,8 +168,9 @@ class LibrdkafkaClient:
         self._producer_settings = producer or {}
         self._consumer_settings = consumer or {}
 
-    def begin(self, bootstrap: str, topic: str) -> None:
+    def begin(self, bootstrap: str, topic: str, interval_s: float = INTERVAL_S) -> None:
         self._topic = topic
+        self._interval_s = interval_s
         self._acknowledged: dict[int, int] = {}
         self._consumed: set[int] = set()
         self._failed = 0
@@ -184,7 +186,7 @@ class LibrdkafkaClient:
         self._threads = [threading.Thread(target=run, daemon=True) for run in (self._send, self._receive)]
         for thread in self._threads:
             thread.start()
-        self._until(100)
+        self._until(round(WARM_UP_S / interval_s))
 
     def _until(self, count: int) -> None:
         deadline = time.monotonic() + DEADLINE_S
@@ -197,7 +199,7 @@ class LibrdkafkaClient:
     def _send(self) -> None:
         due_s = time.monotonic()
         while self._is_sending:
-            due_s += INTERVAL_S
+            due_s += self._interval_s
             self._producer.poll(max(0.0, due_s - time.monotonic()))
             while time.monotonic() < due_s:
                 self._producer.poll(max(0.0, due_s - time.monotonic()))

@@ -28,6 +28,8 @@ from tests.support.kafka_peer import kafka_libs
 from tests.support.launcher import ServerProcess, is_listening
 
 APPLICATION = "stalls"
+INTERVAL_S = 0.2
+"""These stalls last for seconds. More synced writes would only take CPU time from the other clusters."""
 
 
 class KafkaOnHost(ServerProcess):
@@ -63,7 +65,7 @@ def measure_on_hosts(row: HostRow, server: str, directory: Path, jvm: Sequence[s
         clients: list[StallClient] = [java, LibrdkafkaClient(producer, consumer)]
         topics = [_create_topic(admin, each.name, leader) for each in clients]
         for client, topic in zip(clients, topics, strict=True):
-            client.begin(bootstrap, topic)
+            client.begin(bootstrap, topic, INTERVAL_S)
 
         def strike() -> None:
             with row.fault(hosts[leader - 1].victim):

@@ -115,7 +115,8 @@ seconds, with the lowest and highest repeat in parentheses. The ratio is Barnaba
 
 A row that names a host has a new cluster from `barnabas init`, `join` and `cluster grow`, with TLS and synced writes.
 Apache Kafka starts on the same files, and the clients load the settings of `barnabas client`. The host leads the
-clients' partitions and coordinates their groups. A hung block device is a loop device below ext4.
+clients' partitions and coordinates their groups. The producers send a record every 200 ms. A hung block device is a
+loop device below ext4.
 
 """
 COUNTS_HEADER = """
