@@ -65,12 +65,7 @@ x-cluster: &cluster
 services:
   certificates:
     <<: *image
-    command:
-      - sh
-      - -c
-      - >-
-        sh /certificates.sh /etc/kafka/secrets node1=node1,localhost node2=node2,localhost node3=node3,localhost admin
-        && sh /secrets.sh /etc/kafka/secrets app
+    command: [sh, /secrets.sh, /etc/kafka/secrets, app]
     environment:
       AUTHORITY: /var/lib/barnabas/data
       HOST_SERVERS: localhost:${NODE1_PORT:-9092},localhost:${NODE2_PORT:-9093},localhost:${NODE3_PORT:-9094}
@@ -78,7 +73,6 @@ services:
       CONTAINER_CLIENTS: /mnt/shared/config
     healthcheck: {disable: true}
     volumes:
-      - ./ops/certificates.sh:/certificates.sh:ro
       - ./ops/compose/secrets.sh:/secrets.sh:ro
       - secrets:/etc/kafka/secrets
       - clients:/mnt/shared/config

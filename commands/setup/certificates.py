@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ipaddress
 import secrets
+from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from typing import Final, NamedTuple
@@ -39,15 +40,18 @@ class Authority(NamedTuple):
 
     def issue(self, name: str, host: str | None = None) -> str:
         """Returns a PEM key store. Without a host, only a client can use it."""
+        return self.issue_for_hosts(name, [] if host is None else [host])
+
+    def issue_for_hosts(self, name: str, hosts: Sequence[str]) -> str:
         key = ec.generate_private_key(ec.SECP256R1())
         builder = _begin_certificate(_build_name(name), key, self.certificate.subject, self.private_key)
         uses = [ExtendedKeyUsageOID.CLIENT_AUTH]
-        if host is not None:
+        if hosts:
             uses.append(ExtendedKeyUsageOID.SERVER_AUTH)
-            builder = builder.add_extension(x509.SubjectAlternativeName([_build_host_name(host)]), critical=False)
+            builder = builder.add_extension(x509.SubjectAlternativeName(map(_build_host_name, hosts)), critical=False)
         builder = builder.add_extension(x509.ExtendedKeyUsage(uses), critical=False)
         certificate = builder.sign(self.private_key, hashes.SHA256()).public_bytes(Encoding.PEM)
-        return (key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()) + certificate).decode()
+        return encode_key(key) + certificate.decode()
 
     def has_issued(self, store: bytes, host: str | None = None) -> bool:
         """Whether a PEM key store has a certificate of this CA for the host."""
@@ -64,7 +68,11 @@ class Authority(NamedTuple):
 def create_authority() -> Authority:
     key = ec.generate_private_key(ec.SECP256R1())
     # TLS libraries find a CA by its name, so one that trusts two clusters needs two names.
-    name = _build_name(f"Barnabas CA {secrets.token_hex(6)}")
+    return build_authority(f"Barnabas CA {secrets.token_hex(6)}", key)
+
+
+def build_authority(common_name: str, key: ec.EllipticCurvePrivateKey) -> Authority:
+    name = _build_name(common_name)
     return Authority(_begin_certificate(name, key, name, key).sign(key, hashes.SHA256()), key)
 
 
@@ -79,6 +87,18 @@ def decode_authority(certificate: bytes, private_key: bytes) -> Authority:
     except InvalidSignature:
         raise ValueError("the CA's certificate is damaged") from None
     return Authority(parsed, key)
+
+
+def encode_key(key: ec.EllipticCurvePrivateKey) -> str:
+    return key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()).decode()
+
+
+def list_hosts(certificate: x509.Certificate) -> list[str]:
+    try:
+        names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    except x509.ExtensionNotFound:
+        return []
+    return [str(each.value) for each in names if isinstance(each, (x509.DNSName, x509.IPAddress))]
 
 
 def _begin_certificate(

@@ -161,7 +161,7 @@ def build_server_settings(installation: Installation, node: NodeSpec, key: Clust
         "controller.quorum.bootstrap.servers": ",".join(key.controllers),
         # By default a node exits if the others do not start within a minute.
         "initial.broker.registration.timeout.ms": str(_DAY_MS),
-        **_build_stores(installation, installation.node_store),
+        **build_stores(installation.ca, installation.node_store),
         **{f"listener.name.{each.lower()}.ssl.client.auth": "required" for each in ports if each != CLIENTS},
         "sasl.enabled.mechanisms": SCRAM_SHA_512.name,
         "listener.name.clients.scram-sha-512.sasl.jaas.config": f"{_SCRAM_MODULE};",
@@ -188,7 +188,7 @@ def build_registry_settings(installation: Installation, node: NodeSpec, key: Clu
     return {
         "host.name": node.host,
         **{f"kafkastore.{name}": value for name, value in login.items()},
-        **_build_stores(installation, installation.node_store),
+        **build_stores(installation.ca, installation.node_store),
     }
 
 
@@ -197,7 +197,7 @@ def build_admin_settings(installation: Installation, node: NodeSpec, key: Cluste
     return {
         "bootstrap.servers": ",".join(dict.fromkeys([str(node.broker_address), *key.brokers])),
         "security.protocol": "SSL",
-        **_build_stores(installation, installation.admin_store),
+        **build_stores(installation.ca, installation.admin_store),
         REGISTRY_URL: f"https://{Address(node.host, node.ports.registry)}",
         "basic.auth.credentials.source": "USER_INFO",
         "basic.auth.user.info": f"{ADMIN_USER}:{key.derive_password(ADMIN_USER)}",
@@ -216,10 +216,10 @@ def build_trust(ca: str) -> dict[str, str]:
     return {"ssl.truststore.type": "PEM", "ssl.truststore.certificates": ca}
 
 
-def _build_stores(installation: Installation, key_store: Path) -> dict[str, str]:
+def build_stores(ca: Path, key_store: Path) -> dict[str, str]:
     return {
         "ssl.keystore.type": "PEM",
         "ssl.keystore.location": str(key_store),
         "ssl.truststore.type": "PEM",
-        "ssl.truststore.location": str(installation.ca),
+        "ssl.truststore.location": str(ca),
     }

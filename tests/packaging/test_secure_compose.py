@@ -6,6 +6,7 @@ import json
 import os
 import re
 import subprocess
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -59,6 +60,11 @@ def certificates(directory: Path, *arguments: str, **variables: str) -> str:
     return subprocess.run(line, env={**os.environ, **variables}, capture_output=True, text=True, check=True).stdout
 
 
+def write_secrets(directory: Path, **variables: str) -> None:
+    environment = {**os.environ, "PATH": f"{sys.prefix}/bin:{os.defpath}", **variables}
+    subprocess.run(["sh", ROOT / "ops/compose/secrets.sh", directory, "app"], env=environment, check=True)
+
+
 def test_certificates_are_made_once_and_the_key_of_the_authority_lies_apart(tmp_path: Path) -> None:
     made, authority = tmp_path / "made", tmp_path / "authority"
     certificates(made, "node1=node1,localhost,10.0.0.1", "admin", AUTHORITY=str(authority))
@@ -81,12 +87,11 @@ def test_certificates_are_made_once_and_the_key_of_the_authority_lies_apart(tmp_
 
 
 def test_the_password_of_the_cluster_file_is_the_one_that_clients_get(tmp_path: Path) -> None:
-    (tmp_path / "ca.pem").touch()
     file = tmp_path / "cluster.yaml"
     file.write_text((ROOT / "ops/compose/cluster.yaml").read_text().replace("/etc/kafka/secrets/", ""))
     passwords = set()
     for _ in range(2):
-        subprocess.run(["sh", ROOT / "ops/compose/secrets.sh", tmp_path, "app"], check=True)
+        write_secrets(tmp_path)
         passwords.add(read_declarations(str(file)).users["app"].read_password())
     (password,) = passwords
     assert f'password="{password}";' in (tmp_path / "clients/app.properties").read_text()
@@ -100,10 +105,8 @@ def test_the_nodes_and_the_tools_mount_the_folder_of_the_cluster_file() -> None:
 
 
 def test_clients_get_the_addresses_of_listeners_that_accept_their_password(tmp_path: Path) -> None:
-    certificates(tmp_path, "admin")
-    (tmp_path / "containers").mkdir()
-    variables = {**compose()["services"]["certificates"]["environment"], "CONTAINER_CLIENTS": tmp_path / "containers"}
-    subprocess.run(["sh", ROOT / "ops/compose/secrets.sh", tmp_path, "app"], env=os.environ | variables, check=True)
+    volumes = {"AUTHORITY": str(tmp_path), "CONTAINER_CLIENTS": str(tmp_path / "containers")}
+    write_secrets(tmp_path, **compose()["services"]["certificates"]["environment"] | volumes)
     listeners = [
         each for node in NODES for each in load_node_config(None, environ_of(node)).config.advertised_listeners
     ]
@@ -112,5 +115,6 @@ def test_clients_get_the_addresses_of_listeners_that_accept_their_password(tmp_p
         java = {each.key: each.value for each in read_properties(tmp_path / folder / "app.properties")}
         librdkafka = json.loads((tmp_path / folder / "app.librdkafka.json").read_text())
         assert java["bootstrap.servers"] == librdkafka["bootstrap.servers"] == ",".join(servers)
+        assert json.loads((tmp_path / folder / "app/python.json").read_text())["bootstrap_servers"] == servers
         ca = (tmp_path / "ca.pem").read_text().strip()
         assert java["ssl.truststore.certificates"].strip() == librdkafka["ssl.ca.pem"].strip() == ca

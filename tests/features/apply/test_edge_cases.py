@@ -396,16 +396,6 @@ def test_a_certificate_that_cannot_be_made_is_reported(tmp_path, name, reason):
     assert done.returncode == 1 and reason in done.stderr
 
 
-def test_damaged_properties_do_not_empty_the_password_file(tmp_path):
-    (tmp_path / "ca.pem").touch()
-    assert run_script("compose/secrets.sh", tmp_path, "app").returncode == 0
-    password = (tmp_path / "app.password").read_text()
-    (tmp_path / "clients/app.properties").write_text("")
-    done = run_script("compose/secrets.sh", tmp_path, "app")
-    assert done.returncode == 1 and "app.properties has no line" in done.stderr
-    assert (tmp_path / "app.password").read_text() == password
-
-
 def test_a_minimum_of_one_replica_is_exported_if_it_overrides_the_brokers_file(target, tmp_path):
     assert "min.insync.replicas" not in target.export()
     with Broker({"min.insync.replicas": "2"}) as broker:

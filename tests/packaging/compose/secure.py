@@ -20,13 +20,15 @@ from tests.support.ports import free_ports
 TOPIC = "app.numbers"
 AS_ADMIN = ("--bootstrap-server", "node1:19092", "--command-config", "/etc/kafka/secrets/admin.properties")
 SHORTEN_CERTIFICATES = """
-    cd /etc/kafka/secrets
-    for file in node?.pem admin.pem; do
-        openssl pkey -in $file > new
-        openssl x509 -in $file -key $file -x509toreq -copy_extensions copy |
-            openssl x509 -req -copy_extensions copy -CA ca.pem -CAkey $AUTHORITY/ca.key -days 9 >> new
-        mv new $file
-    done
+import datetime, pathlib, sys, barnabas
+sys.path.insert(0, barnabas._APP)
+from commands.setup import certificates
+from commands.setup.compose.main import main
+
+certificates.LIFETIME = datetime.timedelta(days=9)
+for name in ("node1", "node2", "node3", "admin"):
+    pathlib.Path(f"/etc/kafka/secrets/{name}.pem").unlink()
+sys.exit(main(["/etc/kafka/secrets"]))
 """
 
 
@@ -44,7 +46,7 @@ def check(*, keep: bool) -> Check:
             check_commands(project, "node2")
             check_watcher(project)
             _renew_certificates(project, renew, ports)
-            found = run_recipe(project, from_container)
+            found = run_recipe(project, from_container.replace("--rm", "--rm --user 4321"))
             assert "one" in found and "two" in found, found
             assert "app.tools" in run_recipe(project, from_container.replace("consume app.orders -e", "schema list"))
             as_app = "--command-config clients/app.properties"
@@ -71,7 +73,7 @@ def _renew_certificates(project: Project, recipe: str, ports: list[int]) -> None
         run_recipe(project, script)
         wait_for(lambda: before.isdisjoint(fetch_certificates()), "all nodes present other certificates")
 
-    replace_certificates(f"docker compose run --rm certificates sh -ec {shlex.quote(SHORTEN_CERTIFICATES)}")
+    replace_certificates(f"docker compose run --rm certificates python3 -c {shlex.quote(SHORTEN_CERTIFICATES)}")
     assert "certificate-expires" in project.run_script("! docker compose exec tools barnabas doctor --json")
     replace_certificates(recipe)
     project.barnabas("tools", "doctor")
