@@ -52,6 +52,7 @@ class RestoreResult(NamedTuple):
     losses: Sequence[Loss] = ()
     retention_risk: str | None = None
     """A warning, if the node may delete records that the original has kept."""
+    has_acls: bool = False
 
 
 def no_progress(step: str, size: int) -> AbstractContextManager[Callable[[int], None]]:
@@ -106,7 +107,7 @@ def restore(
             losses = sorted({*planner.losses, *(loss for each in restores for loss in each.losses)})
             size = sum(each.size for each in restores)
             risk = None if point.header.has_settings else describe_retention_risk(image, directories[0].config)
-            return RestoreResult(plan, partitions_count, size, point.header, losses, risk)
+            return RestoreResult(plan, partitions_count, size, point.header, losses, risk, bool(image.acls.acls))
     except (RestoreError, BackupFormatError, StoreError) as error:
         if planner is not None:
             planner.check_not_expired()

@@ -17,10 +17,12 @@ from common.exits import FAILED, OK, unusable
 if TYPE_CHECKING:
     from config.node_config import NodeConfig
     from restore.original_settings import LackingSettings
-    from restore.plan import RestorePlan
+    from restore.restoring import RestoreResult
     from storage.remote.location import StoreLocation
 
 START_ADVICE = "Start it with"
+COPY_PORT = 9192
+"""A copy often runs on a machine of the original, which has the default port."""
 _HELP = """\
 Restores a node from the backup at URL into empty directories. The result is the cluster as it was at one instant, in
 Kafka's own format. The node's settings come from FILE, the environment, --data and --override, as for `barnabas serve`.
@@ -225,7 +227,7 @@ def run(options: argparse.Namespace) -> int:
         warn(lacking.warning)
     if result.retention_risk:
         warn(result.retention_risk)
-    print_result(result, _next_steps(options, configs, result.plan, lacking), as_json=options.json)
+    print_result(result, _next_steps(options, configs, result, lacking), as_json=options.json)
     return OK
 
 
@@ -249,9 +251,21 @@ def _load_configs(options: argparse.Namespace) -> list[NodeConfig]:
     return [config for config, _ in process_configs(load, options.processes)]
 
 
+def _has_default_address(options: argparse.Namespace, config: NodeConfig) -> bool:
+    """Such a node listens only on loopback, and takes --port."""
+    from config.checks import BUILT_IN
+
+    sources = {config.sources.get(key, BUILT_IN) for key in ("listeners", "advertised.listeners")}
+    return options.config is None and sources == {BUILT_IN}
+
+
 def _next_steps(
-    options: argparse.Namespace, configs: Sequence[NodeConfig], plan: RestorePlan, lacking: LackingSettings
+    options: argparse.Namespace, configs: Sequence[NodeConfig], result: RestoreResult, lacking: LackingSettings
 ) -> list[str]:
+    from broker.metadata.unsupported import AUTHORIZER
+    from config.authorizer import has_authorizer
+
+    plan = result.plan
     lines = []
     if plan.stale:
         lines.append(f"The point is incomplete: {len(plan.stale)} partitions are older than the others.")
@@ -263,6 +277,18 @@ def _next_steps(
     words = ["barnabas", "serve", *([str(options.config)] if options.config else [])]
     words += [] if options.data is None else ["--data", str(options.data)]
     words += [] if options.processes is None else ["--processes", str(options.processes)]
+    has_default_address = _has_default_address(options, configs[0])
+    if has_default_address and (options.read_only or options.fork):
+        words += ["--port", str(COPY_PORT)]
+    if result.has_acls and not has_authorizer(configs[0]):
+        if has_default_address:
+            words += ["--insecure-ignore", AUTHORIZER]
+            lines.append("This node has no logins and ignores the backup's ACLs: all users of this machine get access.")
+        else:
+            lines.append(
+                "The backup has ACLs, so the node does not start until it has an authorizer: "
+                'see "ACLs" in security.md of the manual.'
+            )
     url = "" if options.read_only else options.fork or options.url
     if (configs[0].barnabas_backup_url or "") != url:
         words += ["--override", f"barnabas.backup.url={url}"]

@@ -12,6 +12,7 @@ from protocol.features import FEATURES, LATEST_METADATA_VERSION, METADATA_VERSIO
 from protocol.ids import TopicPartition, derived_id
 from protocol.metadata.brokers import RegisterBrokerRecord
 from protocol.metadata.configs import ConfigRecord
+from protocol.metadata.security import AccessControlEntryRecord
 from protocol.metadata.serde import encode_record
 from protocol.metadata.topics import PartitionRecord, RemoveTopicRecord, TopicRecord
 from protocol.records.batch import iter_batches
@@ -78,6 +79,10 @@ class BackupBuilder:
             self.partitions[name, number] = PartitionBackup(topic_id=topic_id(name), partition=number)
         for key, value in {"retention.ms": "-1", **(config or {})}.items():
             self._records.append((ConfigRecord(resource_type=2, resource_name=name, name=key, value=value), 0))
+
+    def add_acl(self, topic):
+        fields = {"resource_type": 2, "resource_name": topic, "principal": "User:shop", "host": "*"}
+        self._records.append((AccessControlEntryRecord(id=topic_id(topic), **fields), 0))
 
     def delete_topic(self, name):
         self._records.append((RemoveTopicRecord(topic_id=topic_id(name)), 0))

@@ -8,6 +8,7 @@ import time
 import pytest
 
 from commands.main import main
+from config.authorizer import STANDARD
 from tests.support.files_check import assert_sound
 from tests.support.node import running_node
 from tests.unit.restore.backups import CLUSTER_ID, START_MS, BackupBuilder, contents
@@ -57,6 +58,26 @@ def test_a_restore_says_how_to_start_the_node(url, run, tmp_path):
     ]
     assert_sound(data)
     assert [each["restore_of"] for each in rows(run("backup", "list", url, "--json"))] == [None, None, None, 2]
+
+
+@pytest.mark.parametrize(
+    ("options", "ending", "note"),
+    [
+        ("--topics orders", " --port 9192 --insecure-ignore authorizer", "all users of this machine"),
+        ("--force", " --insecure-ignore authorizer --override barnabas.backup.url=URL", "all users of this machine"),
+        (f"--read-only --override authorizer.class.name={STANDARD}", " --port 9192", "Restored"),
+        ("--read-only --override listeners=PLAINTEXT://host1.example:9092", "", "until it has an authorizer"),
+    ],
+)
+def test_the_printed_command_ignores_acls_only_on_loopback(run, tmp_path, options, ending, note):
+    backup = BackupBuilder()
+    backup.topic("orders")
+    backup.add_acl("orders")
+    backup.point()
+    url = saved(backup, tmp_path)
+    *_, last_note, command = run("restore", url, "--data", tmp_path / "data", *options.split()).splitlines()
+    assert command.endswith(f"barnabas serve --data {tmp_path}/data{ending.replace('URL', url)}")
+    assert note in last_note
 
 
 def test_all_nodes_of_serve_processes_are_restored_together(url, run, tmp_path):
