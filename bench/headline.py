@@ -2,18 +2,31 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
+from typing import NamedTuple
 
-from bench.generated_rows import GENERATED_ROWS
+from bench.generated_rows import GENERATED_ROWS, MEMORY, NOT_SYNCED, SYNCED
 from bench.pages import PERFORMANCE, Section, wrap
 from bench.results import Results, describe_conditions, median_and_spread, server_title, three_digits
 from bench.row import Row
 from bench.rows import ROWS, START
-from bench.streams_row import PER_SECOND, STREAMS
-from bench.tool_rows import TOOL_ROWS, WRITE_RATE
+from bench.streams_row import STREAMS
+from bench.tool_rows import PACED_P99, READ_RATE, TOOL_ROWS, WRITE_RATE
 
 _WITH_OWN_TABLE = (*TOOL_ROWS, *GENERATED_ROWS)
+_SIZES = ("one node", "three nodes")
+
+
+class _Headline(NamedTuple):
+    """A line of the README's table."""
+
+    title: str
+    row: Row
+    figure: str
+
+    def is_measured(self, results: Results) -> bool:
+        return self.row.name in results and self.figure in results.figures(self.row.name, "kafka")
 
 
 def sections(results: Results) -> list[Section]:
@@ -22,22 +35,40 @@ def sections(results: Results) -> list[Section]:
     for name, rows in ("streams", [STREAMS]), ("clients", others), *((row.name, [row]) for row in _WITH_OWN_TABLE):
         if measured := [row for row in rows if row.name in results]:
             found.append(Section(PERFORMANCE, name, _table(results, measured)))
-    if STREAMS.name in results:
-        found.append(Section(Path("README.md"), "streams", _streams_sentence(results)))
-    if START.name in results:
-        found.append(Section(Path("README.md"), "start", wrap(_start_sentence(results))))
-    if all(row.name in results for row in TOOL_ROWS):
-        found.append(Section(Path("README.md"), "perf tools", _tools_sentence(results)))
+    if shown := [each for each in _list_headlines() if each.is_measured(results)]:
+        found.append(Section(Path("README.md"), "comparison", _comparison(results, shown)))
     return found
 
 
-def _tools_sentence(results: Results) -> str:
-    one, three = (_ratio(results, row, WRITE_RATE) for row in TOOL_ROWS)
-    return (
-        f"With Kafka's own perf tool and 1 KB records on {results.conditions(TOOL_ROWS[0].name).cores} shared cores, "
-        f"it writes [{one:.1f} times as fast on one node and {three:.1f} times on three]"
-        f"(docs/performance.md#kafkas-perf-tools) as {_kafka(results, TOOL_ROWS)}."
+def _list_headlines() -> Iterator[_Headline]:
+    yield _Headline("start of an empty node", START, "start")
+    yield _Headline("its idle memory (Kafka with 1 GB of heap)", START, "idle memory")
+    for size, row in zip(_SIZES, TOOL_ROWS, strict=True):
+        yield _Headline(f"{size} without TLS: writing", row, WRITE_RATE)
+        yield _Headline(f"{size} without TLS: reading", row, READ_RATE)
+    for size, row in zip(_SIZES, GENERATED_ROWS, strict=True):
+        for mode in (SYNCED, NOT_SYNCED):
+            yield _Headline(f"{size} from `init`, {mode}: writing", row, f"{mode}: {WRITE_RATE}")
+            yield _Headline(f"{size} from `init`, {mode}: p99 latency", row, f"{mode}: {PACED_P99}")
+        yield _Headline(f"{size} from `init`: memory", row, MEMORY)
+    yield _Headline("three nodes under Kafka Streams: CPU time", STREAMS, "CPU time")
+    yield _Headline("their memory (Kafka with 512 MB of heap each)", STREAMS, "memory")
+
+
+def _comparison(results: Results, headlines: Sequence[_Headline]) -> str:
+    rows = [each.row for each in headlines]
+    lines = [f"| | Barnabas | {_kafka(results, rows)} | ratio |", "|---|---:|---:|---:|"]
+    for title, row, figure in headlines:
+        unit = row.figures[figure].unit.partition(",")[0]
+        ours, theirs = (three_digits(results.median(row.name, each, figure)) for each in ("barnabas", "kafka"))
+        lines.append(f"| {title} | {ours} {unit} | {theirs} {unit} | {_ratio(results, row, figure):.2f} |")
+    cores = " and ".join(sorted({str(results.conditions(row.name).cores) for row in rows}))
+    note = (
+        f"These are medians, with all nodes and clients on {cores} shared cores. Rates are from Kafka's own perf "
+        "tools, with 1 KB records. [Performance](docs/performance.md) has the conditions, the ranges, and the cases "
+        "in which Apache Kafka is faster."
     )
+    return "\n".join(lines) + "\n\n" + wrap(note)
 
 
 def _kafka(results: Results, rows: Sequence[Row]) -> str:
@@ -55,28 +86,5 @@ def _table(results: Results, rows: Sequence[Row]) -> str:
     return "\n".join(lines) + "\n\n" + wrap(describe_conditions([results.conditions(row.name) for row in rows]))
 
 
-def _streams_sentence(results: Results) -> str:
-    ratios = " and ".join(
-        f"{_ratio(results, STREAMS, name):.2f} times the {name}"
-        for name in results.figures(STREAMS.name, "kafka")
-        if name in ("CPU time", "memory")
-    )
-    return (
-        f"Under Kafka Streams at {PER_SECOND:,} records per second, three new nodes take "
-        f"[{ratios}](docs/performance.md#kafka-streams-with-exactly-once) of {_kafka(results, [STREAMS])} "
-        f"with 512 MB of heap each (Python {results.conditions(STREAMS.name).python})."
-    )
-
-
 def _ratio(results: Results, row: Row, figure: str) -> float:
     return results.median(row.name, "barnabas", figure) / results.median(row.name, "kafka", figure)
-
-
-def _start_sentence(results: Results) -> str:
-    def start_and_memory(server: str) -> tuple[str, str]:
-        start, memory = (three_digits(results.median(START.name, server, name)) for name in START.figures)
-        return f"{start} ms", f"{memory} MB"
-
-    start, memory = start_and_memory("barnabas")
-    theirs = f"{_kafka(results, [START])} with 1 GB of heap: {' and '.join(start_and_memory('kafka'))}"
-    return f"An empty node starts in {start} and idles at {memory} ({theirs}). See [performance](docs/performance.md)."

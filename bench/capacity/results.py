@@ -105,7 +105,6 @@ def publish(measured: Results, root: Path = ROOT) -> None:
 def sections(results: Results) -> list[Section]:
     table = _row_table(warmed_up(results))
     return [
-        Section(Path("README.md"), "capacity", _readme_line(results)),
         Section(PERFORMANCE, "capacity", f"{wrap(_headline(results))}\n\n{_group_table(warmed_up(results))}"),
         Section(PERFORMANCE, "slower", _slower_table(results)),
         Section(PAGE, "rows", f"{table}\n\n{wrap(summary_line(results))}\n\n{_conditions(results)}"),
@@ -133,23 +132,6 @@ def _headline(results: Results) -> str:
 
 def _slower(results: Results) -> list[tuple[str, RowResult]]:
     return sorted(((name, each) for name, each in results.items() if each.ratio > 1), key=lambda row: -row[1].ratio)
-
-
-def _readme_line(results: Results) -> str:
-    """Shows the replicated rows, or the mean while Kafka was not warmed up for them."""
-    warm = warmed_up(results)
-    replicated = {row.name: warm[row.name] for row in ROWS if row.nodes > 1 and row.name in warm}
-    if replicated:
-        ratios = " and ".join(f"{each.ratio:.2f} on {name.partition(': ')[2]}" for name, each in replicated.items())
-        return (
-            f"Relative to {kafka_title(replicated)}, the CPU time of a write to three replicas is "
-            f"[{ratios}](docs/performance.md#capacity-per-core) (16 KB batches, without TLS; {_python(replicated)})."
-        )
-    return (
-        f"On one core, a request takes [{_mean(warm.values())} times the CPU time]"
-        f"(docs/performance.md#capacity-per-core) of {kafka_title(results)} "
-        f"(geometric mean of {len(warm)} kinds; {len(_slower(results)) or 'none'} slower; {_python(warm)})."
-    )
 
 
 def _slower_table(results: Results) -> str:

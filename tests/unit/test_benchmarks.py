@@ -18,6 +18,7 @@ from bench.capacity.load import ResponseError
 from bench.capacity.measure import FLOOR, Plan, Round, Series, is_stable, measure
 from bench.capacity.rows import ROWS
 from bench.capacity.workload import Client
+from bench.generated_rows import GENERATED_ROWS
 from bench.pages import ROOT
 from bench.results import Conditions, Results
 from bench.row import Figure, Row
@@ -89,7 +90,7 @@ def test_a_whole_name_selects_one_row():
 
 
 def test_publishing_averages_warmed_up_rows_and_names_those_where_kafka_is_faster(tmp_path):
-    for page in "README.md", "docs/performance.md", results.PAGE:
+    for page in "docs/performance.md", results.PAGE:
         (tmp_path / page).parent.mkdir(exist_ok=True)
         shutil.copy(ROOT / page, tmp_path / page)
     conditions = Conditions("2026-01-01 00:00", "abc", 1, 0.4, "3.11", "4.4.0", 2, 0.1)
@@ -100,12 +101,21 @@ def test_publishing_averages_warmed_up_rows_and_names_those_where_kafka_is_faste
 
     results.publish({"fetch 1 MB": result(90, 10), "SCRAM login": result(20, 10)}, tmp_path)
     results.publish({"fetch 1 MB": result(1, 8), "fetch 16 KB": result(1, 50, is_stable=False)}, tmp_path)
-    readme = " ".join((tmp_path / "README.md").read_text().split())
-    assert "0.49 times the CPU time" in readme and "(geometric mean of 2 kinds; 1 slower; Python 3.11)" in readme
-    assert "| SCRAM login | 2.00 |" in (tmp_path / "docs/performance.md").read_text()
+    page = " ".join((tmp_path / "docs/performance.md").read_text().split())
+    assert "with Python 3.11, Barnabas takes 0.49 times the CPU time" in page and "(geometric mean of 2 kinds" in page
+    assert "| SCRAM login | 2.00 |" in page
     assert "| fetch 16 KB |" not in (tmp_path / results.PAGE).read_text()
-    results.publish({ROWS[-2].name: result(1, 4), ROWS[-1].name: result(1, 2)}, tmp_path)
-    assert "[0.25 on the leader and 0.50 on a follower]" in (tmp_path / "README.md").read_text()
+
+
+def test_the_readme_compares_the_figures_that_are_measured(tmp_path):
+    stored = Results(tmp_path / "results.json")
+    row = GENERATED_ROWS[1]
+    measured = {"barnabas": {name: [1, 2, 9] for name in row.figures}, "kafka": {name: [8] for name in row.figures}}
+    stored.put(row.name, Conditions("2026-01-01 00:00", "abc", 3, 1, "3.11", "4.4.0", 2, 0.1), measured)
+    table = headline.sections(stored)[-1].text
+    assert "| three nodes from `init`, synced: writing | 2 records/s | 8 records/s | 0.25 |" in table
+    assert "| three nodes from `init`, not synced: p99 latency | 2 ms | 8 ms | 0.25 |" in table
+    assert "one node" not in table
 
 
 @pytest.mark.parametrize(
@@ -139,7 +149,8 @@ def test_a_busy_machine_is_waited_for(monkeypatch):
 def test_the_pages_show_the_stored_results():
     measured = [*headline.sections(Results()), processes.section(Results(processes.DATA))]
     tables = ["streams", "clients", "perf tools, one node", "perf tools, three nodes"]
-    assert [section.name for section in measured] == [*tables, "streams", "start", "perf tools", "processes"]
+    tables += [row.name for row in GENERATED_ROWS if row.name in Results()]
+    assert [section.name for section in measured] == [*tables, "comparison", "processes"]
     measured += aged.sections(Results(aged.DATA))
     measured.append(durable.section(results.load(data=durable.DATA)))
     measured.append(transaction_syncs.section(Results(transaction_syncs.DATA)))

@@ -100,13 +100,15 @@ def test_barnabas_is_installed_from_its_repository() -> None:
 
 def _figures(text: str) -> set[tuple[str, str]]:
     """Returns numbers with their units. A table has the unit in a column of its own, and a range after each median."""
-    rows = re.findall(r"\| (ms|s|MB) (\|.*)", text)
+    rows = re.findall(r"\| (ms|s|MB)(?:, [\w ]+)? (\|.*)", text)
     medians = {(number, unit) for unit, cells in rows for number in re.findall(rf"\| ({NUMBER.pattern}) \(", cells)}
     return medians | set(FIGURE.findall(text))
 
 
 def test_the_figures_of_the_readme_are_on_the_page_that_it_links_to() -> None:
-    claims = [part for part in re.split(r"\n- |\n\n", (ROOT / "README.md").read_text()) if FIGURE.search(part)]
+    # A table has its link in the next paragraph. Kafka's heap is a condition, not a result.
+    readme = re.sub(r"\d+ MB of heap", "", (ROOT / "README.md").read_text()).replace("|\n\n", "|\n")
+    claims = [part for part in re.split(r"\n- |\n\n", readme) if FIGURE.search(part)]
     assert claims
     for claim in claims:
         [page] = re.findall(r"\]\((docs/\w+\.md)", claim)
