@@ -65,5 +65,6 @@ def _describe(config: QuorumConfig, theirs: CommittedVoters) -> str:
         "voters too. To copy their data while they run, move this node's directories aside, and rebuild it as after a "
         f"lost disk (after `init`: `barnabas join {config.node_id} HOST --via OTHER_HOST`). "
         "Or stop all nodes, and run "
-        f'{format_command(config, other_ids[0])} on each. See "A node from an old snapshot" in the manual'
+        f"{format_command(config, other_ids[0])} on each. "
+        'See "A node from an old snapshot" in repair.md of the manual'
     )

@@ -60,7 +60,7 @@ def _return_log_directory(case: Case) -> str:
 
 
 def _move_stray_log(case: Case) -> str:
-    recover = 'to get its records back, follow "Records of a stray log" in the manual'
+    recover = 'to get its records back, follow "Records of a stray log" in repair.md of the manual'
     return f"{recover}. If its topic was deleted or reassigned on purpose, {_move_folder(case)}"
 
 
@@ -134,8 +134,8 @@ def _recover_records(case: Case) -> str:
 
 def _keep_one_history(case: Case) -> str:
     return (
-        'choose the node whose records to keep ("Two histories of metadata" in the manual). Then stop all nodes, and '
-        "run on each: barnabas keep-history NODE LOG_DIR"
+        'choose the node whose records to keep ("Two histories of metadata" in repair.md of the manual). '
+        "Then stop all nodes, and run on each: barnabas keep-history NODE LOG_DIR"
     )
 
 
