@@ -81,7 +81,7 @@ The first of these that sets a key wins. `barnabas properties` prints the result
 2. Environment variables, as in [Apache Kafka's images](containers.md): `KAFKA_LOG_DIRS` is `log.dirs`; two underscores
    mean one, and three a dash. `--no-environment` ignores them.
 3. The file: `barnabas serve server.properties`. Any encoding and line endings work.
-4. The defaults. Without a file they are those of [a single node](operate.md#one-node), unless you set
+4. The defaults. Without a file they are those of [a single node](setup-by-hand.md#one-node), unless you set
    `controller.quorum.*` or only one role: that describes a cluster, which gets Apache Kafka's defaults.
 
 Unknown keys cause a warning. Invalid values prevent the start, with a message that names the key, the value, its

@@ -147,15 +147,15 @@ def test_the_manual_installs_replaces_and_removes_it_with_pipx(repository, tmp_p
 def test_three_services_are_installed_and_upgraded_and_survive_the_loss_of_any_one(repository, tmp_path):
     clone = shutil.copytree(repository[0], tmp_path / "clone")
     _, installation = blocks("install", "On a server", "sh")
-    preparation, _, format_first, format_other, enabling = blocks("operate", "systemd", "sh")
-    check = blocks("operate", "Several nodes", "sh")[-1]
+    preparation, _, format_first, format_other, enabling = blocks("setup-by-hand", "systemd", "sh")
+    check = blocks("setup-by-hand", "Several nodes", "sh")[-1]
     with ExitStack() as stack:
         site = Site(tmp_path, stack)
         site.bootstrap = site.localize("host1.example:9092,host2.example:9092")
         machines = {each: ServiceMachine(tmp_path / f"host{each}", site.localize) for each in (1, 2, 3)}
         for node_id, machine in machines.items():
             stack.callback(machine.kill)
-            text = re.sub(r"(//host|id=)1", rf"\g<1>{node_id}", *blocks("operate", "Several nodes", "properties"))
+            text = re.sub(r"(//host|id=)1", rf"\g<1>{node_id}", *blocks("setup-by-hand", "Several nodes", "properties"))
             (clone / "server.properties").write_text(machine.relocate(text))
             own_format = (format_first if node_id == 1 else format_other).replace("CLUSTER_ID", CLUSTER_ID)
             machine.follow(installation + preparation + own_format + enabling, clone)

@@ -1,6 +1,6 @@
-"""Runs the shell recipes of docs/operate.md as written, on the manual's own cluster, also with another node down.
+"""Runs the recipes of operate.md and setup-by-hand.md on the cluster of the latter, also with another node down.
 
-Addresses are replaced, questions are answered with --yes, waits are shortened, and systemctl is the test's own start
+Addresses are replaced, questions are answered with --yes, waits are shortened, and the service is the test's own start
 and stop.
 """
 
@@ -24,40 +24,48 @@ pytestmark = pytest.mark.extended
 
 SECTIONS = {
     text.partition("\n")[0]: re.findall(r"^ *```sh\n(.*?)^ *```", text, re.M | re.S)
-    for text in (ROOT / "docs/operate.md").read_text().split("\n## ")
-}
+    for page in ("operate", "setup-by-hand")
+    for text in (ROOT / f"docs/{page}.md").read_text().split("\n## ")
+} | {"Nodes set up by hand": blocks("upgrade", "Nodes set up by hand", "sh")}
 RECIPES = {
     # The node that is down in the second run, and whether the recipe must then refuse.
-    "Running commands on a cluster": (2, False),
     "Giving all topics three replicas": (3, True),
     "Adding a broker": (2, True),
     "Removing a node": (2, True),
     "Replacing a node": (2, False),
     "Rebalancing": (2, True),
     "A full disk": (2, False),
-    "Records that are too large": (2, False),
     "Restarting a node": (3, True),
-    "Upgrading": (3, True),
+    "Nodes set up by hand": (3, True),
 }
 STARTS = ("One node", "Several nodes", "From one node to three", "Several cores", "systemd")
 """These start nodes, as the fixture below, the last test, test_documented_files.py and
 tests/packaging/test_installations.py do."""
+SECURED = ("One secured node", "Several secured nodes", "A certificate for a new node")
+"""test_security_recipes.py runs these."""
+AFTER_INIT = ("Administering from a laptop", "From three machines to one", "Starting over")
+"""tests/features/setup/test_recipes.py runs these."""
 ASKS = ("add-controller", "rebalance", "decommission", "unregister", "delete", "trim", "upgrade")
 COMBINED = (
-    NODE_FILES["operate-2"]
+    NODE_FILES["setup-by-hand-2"]
     + "broker.session.timeout.ms=4000\n"
     + "".join(
         f"{topic}.num.partitions=3\n"
         for topic in ("offsets.topic", "transaction.state.log", "share.coordinator.state.topic")
     )
 )
-BROKER = dedent(*blocks("operate", "Adding a broker", "properties")) + COMBINED.removeprefix(NODE_FILES["operate-2"])
+BROKER = dedent(*blocks("setup-by-hand", "Adding a broker", "properties")) + COMBINED.removeprefix(
+    NODE_FILES["setup-by-hand-2"]
+)
 
 
 def commands_of(section):
+    """Yields the node and the words of each command."""
     for block in SECTIONS[section]:
+        host = re.match(r"# on host(\d)", block)
         for line in block.replace("\\\n", " ").splitlines():
-            yield [word for word in shlex.split(line, comments=True) if word != "&&"]
+            if words := [word for word in shlex.split(line, comments=True) if word not in ("&&", "sudo")]:
+                yield int(host[1]) if host else 1, words
 
 
 class Operator:
@@ -74,23 +82,19 @@ class Operator:
 
     def follow(self, section):
         """Returns the output of the command that has refused, or None."""
-        for words in commands_of(section):
-            if words[0] == "barnabas":
-                code, output = self.run(words[1:])
-                assert code in (0, 1) and "Traceback" not in output, output
-                if code:
-                    return output
-            elif words[0] == "export":
-                name, _, value = words[1].partition("=")
-                self.variables = {name: self.site.localize(value)}
-            elif "systemctl" in words:
-                node_id = int(words[1][len("host")]) if words[0] == "ssh" else 1
+        for node_id, (program, *words) in commands_of(section):
+            if program == "sh":
+                assert words == ["barnabas-*.run"]  # The tests of the package run it.
+            elif program == "systemctl" or words[0] == "service":
                 self.nodes[node_id].stop()
                 if {"start", "restart"} & set(words):
                     self.nodes[node_id].log_file.unlink()
                     self.nodes[node_id] = self.site.start(COMBINED, node_id)
             else:
-                assert "wheels" in " ".join(words), words  # tests/packaging/test_installations.py runs these.
+                code, output = self.run(words)
+                assert code in (0, 1) and "Traceback" not in output, output
+                if code:
+                    return output
         return None
 
     def run(self, words):
@@ -116,7 +120,7 @@ class Operator:
 
 
 def test_every_recipe_is_run():
-    assert {title for title, scripts in SECTIONS.items() if scripts} == {*RECIPES, *STARTS}
+    assert {title for title, scripts in SECTIONS.items() if scripts} == {*RECIPES, *STARTS, *SECURED, *AFTER_INIT}
 
 
 @pytest.mark.long
@@ -132,7 +136,6 @@ def test_a_recipe_succeeds_or_refuses_with_the_reason(tmp_path, section, has_fai
             operator.nodes[4] = site.start(BROKER, 4)
         site.run("topic", "create", "old-events", "events", "-p", "4")
         site.use_all_features("before")
-        (operator.directory / "big.json").write_text("x" * 2_000_000)
         if section == "Adding a broker":
             operator.nodes[4] = site.start(BROKER, 4)
         elif section == "Replacing a node":
@@ -158,10 +161,10 @@ def test_a_recipe_succeeds_or_refuses_with_the_reason(tmp_path, section, has_fai
 def test_the_recipes_that_start_a_node_alone(tmp_path, section):
     with ExitStack() as stack:
         site = Site(tmp_path, stack)
-        (words,) = commands_of(section)
+        [(_, words)] = commands_of(section)
         port = site.bootstrap.rpartition(":")[2]
         words = [re.sub(r"(0\.0\.0\.0|my-host\.example):9092", site.bootstrap, word) for word in words]
-        text = re.sub(r"log\.dirs=.*", "log.dirs=data\nmetrics.port=-1", NODE_FILES["operate-1"])
+        text = re.sub(r"log\.dirs=.*", "log.dirs=data\nmetrics.port=-1", NODE_FILES["setup-by-hand-1"])
         (tmp_path / "server.properties").write_text(site.localize(text))
         quiet = {f"KAFKA_{key}_PORT": "-1" for key in ("METRICS", "CONSOLE", "GATEWAY_REGISTRY", "GATEWAY_REST")}
         environment = {**os.environ, **quiet, "PYTHONPATH": str(ROOT)}

@@ -42,7 +42,7 @@ def test_three_nodes_are_restored(tmp_path):
     store = tmp_path / "store"
     store.mkdir()
     url = store.as_uri()
-    text = f"{NODE_FILES['operate-2']}barnabas.backup.url={url}\nbarnabas.backup.interval.ms=1000\n"
+    text = f"{NODE_FILES['setup-by-hand-2']}barnabas.backup.url={url}\nbarnabas.backup.interval.ms=1000\n"
     with ExitStack() as stack:
         site = Site(tmp_path, stack)
         nodes = {1: site.start(text, formatting="--standalone")}

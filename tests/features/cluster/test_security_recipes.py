@@ -1,4 +1,4 @@
-"""Follows docs/security.md with the page's own files and commands. Only addresses and directories are replaced."""
+"""Follows the secured setups of the manual with their files and commands. Only addresses and folders are replaced."""
 
 import json
 import os
@@ -19,9 +19,9 @@ from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.long
 
-SERVER, ADMIN, ALICE = map(properties, blocks("security", "One node, step by step", "properties"))
-CERTIFICATES, CREATE_USER, USE = blocks("security", "One node, step by step", "sh")
-(PRODUCER,) = blocks("security", "One node, step by step", "python")
+SERVER, ADMIN, ALICE = map(properties, blocks("setup-by-hand", "One secured node", "properties"))
+CERTIFICATES, CREATE_USER, USE = blocks("setup-by-hand", "One secured node", "sh")
+(PRODUCER,) = blocks("setup-by-hand", "One secured node", "python")
 NODES = (1, 2, 3)
 
 
@@ -61,7 +61,7 @@ class Reader:
         wait_until(lambda: "Kafka Server started" in self.nodes[node_id].log_since_start(), f"node {node_id} runs")
 
     def start_three(self, values):
-        recipe = blocks("operate", "Several nodes", "sh")
+        recipe = blocks("setup-by-hand", "Several nodes", "sh")
         _, first, others, check = (each.splitlines()[0].replace("CLUSTER_ID", CLUSTER_ID) for each in recipe)
         for node_id in NODES:
             self.write_node(node_id, values)
@@ -131,12 +131,12 @@ def test_tls_alone(reader):
 
 def start_secured_cluster(reader):
     """Returns the settings of its first node."""
-    reader.type(blocks("security", "Several nodes", "sh")[0])
-    (servers,) = re.findall(r"`(bootstrap\.servers=.*?)`", section("security", "Several nodes"))
+    reader.type(blocks("setup-by-hand", "Several secured nodes", "sh")[0])
+    (servers,) = re.findall(r"`(bootstrap\.servers=.*?)`", section("setup-by-hand", "Several secured nodes"))
     reader.write("admin", ADMIN | properties(servers))
     reader.write("alice", ALICE | on_two_hosts(9092))
     shared = {key: value for key, value in SERVER.items() if not key.startswith(("offsets.", "transaction."))}
-    values = shared | properties(*blocks("security", "Several nodes", "properties"))
+    values = shared | properties(*blocks("setup-by-hand", "Several secured nodes", "properties"))
     reader.start_three(values)
     reader.type(CREATE_USER + USE)
     return values
@@ -145,7 +145,7 @@ def start_secured_cluster(reader):
 def test_a_dead_node_is_replaced_without_a_restart_of_the_others(reader):
     values = start_secured_cluster(reader)
     reader.nodes[3].kill()
-    reader.type(*blocks("security", "Adding or replacing a node", "sh"))
+    reader.type(*blocks("setup-by-hand", "A certificate for a new node", "sh"))
     reader.write_node(4, values)
     reader.type(f"barnabas format -t {CLUSTER_ID} -c server4.properties --no-initial-controllers")
     reader.start(4)
@@ -197,10 +197,10 @@ def test_an_open_cluster_is_secured_and_survives_the_loss_of_any_node(reader):
             reader.write_node(node_id, values)
             reader.start(node_id)
 
-    values = properties(*blocks("operate", "Several nodes", "properties")) | {"gateway.registry.port": 8081}
+    values = properties(*blocks("setup-by-hand", "Several nodes", "properties")) | {"gateway.registry.port": 8081}
     reader.write("admin", on_two_hosts(9092))
     reader.start_three(values)
-    reader.type(blocks("security", "Several nodes", "sh")[0])
+    reader.type(blocks("setup-by-hand", "Several secured nodes", "sh")[0])
     keys = list(SERVER)
     for key in keys[keys.index("ssl.keystore.type") : keys.index("authorizer.class.name") + 1]:
         values[key.replace("name.controller", "name.controllers")] = SERVER[key]

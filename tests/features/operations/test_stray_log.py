@@ -62,12 +62,12 @@ def test_the_recipe_copies_the_records_into_the_cluster(tmp_path):
             places = {
                 "barnabas ": f"{sys.executable} -m broker ",
                 "localhost:9192": rescue.bootstrap,
-                "host1.example:9092": cluster.bootstrap,
                 " data/": f" {cluster.data}/",
                 " rescue": f" {rescue.data}",
             }
             for name, place in places.items():
                 block = block.replace(name, place)
+            block = f"export BARNABAS_BOOTSTRAP_SERVER={cluster.bootstrap}\n{block}"
             subprocess.run(["bash", "-eo", "pipefail", "-c", block], cwd=ROOT, check=True, timeout=120)
 
         create, replace, copy = blocks("repair", "Records of a stray log", "sh")

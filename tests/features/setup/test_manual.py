@@ -128,7 +128,7 @@ def follow_both_pages(operator, show_log, after_growth=lambda operator: None):
     move_all_machines(operator)
     lose_all_machines(operator, settings)
     replace_key(operator)
-    operator.follow("production", "Changing settings")
+    operator.follow("operate", "Restarting a node")
     operator.stop_and_check_application()
     admin_password = operator.hosts[NAMES[0]].run("cat /etc/barnabas/admin.password").output.strip()
     operator.run(NAMES[0], show_log)

@@ -84,7 +84,9 @@ def test_records_are_copied_and_groups_continue_where_they_stopped(tmp_path):
         site = Site(tmp_path, stack)
         new = site.bootstrap
         for node_id in (1, 2, 3):
-            site.start(NODE_FILES["operate-2"], node_id, "--standalone" if node_id == 1 else "--no-initial-controllers")
+            site.start(
+                NODE_FILES["setup-by-hand-2"], node_id, "--standalone" if node_id == 1 else "--no-initial-controllers"
+            )
         settings, start, checks = (
             site.localize(textwrap.dedent(block)).replace("managed.example:9092", old)
             for block in blocks(*SECTION, "properties") + blocks(*SECTION, "sh")
