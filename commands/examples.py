@@ -31,6 +31,7 @@ service restart
 change-address new1.example --nodes new1.example,new2.example,new3.example
 replace-key
 replace-key --key cluster.key
+uninstall --dry-run
 format -t "$(barnabas random-uuid)" -c server.properties
 restore file:///mnt/backup --data /var/lib/barnabas
 restore file:///mnt/backup --force -c server.properties

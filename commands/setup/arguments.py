@@ -46,6 +46,18 @@ def add(commands: Commands) -> None:
     )
     _add_credentials(key)
     _add_yes(key)
+    text = "remove this machine's services and program, but not its data, settings or key"
+    uninstall = commands.add_parser("uninstall", help=text, description=f"{text.capitalize()}.")
+    add_stop_options(uninstall, "30s")
+    uninstall.set_defaults(run=_run, command="uninstall")
+
+
+def add_stop_options(parser: argparse.ArgumentParser, timeout: str) -> None:
+    """Adds the options of a command that replaces or removes the program."""
+    _add_dry_run(parser)
+    _add_yes(parser)
+    text = f"how long to wait until the node can stop (default: {timeout})"
+    parser.add_argument("--timeout", metavar="TIME", type=parse_duration, default=timeout, help=text)
 
 
 def _add_init(commands: Commands) -> None:
@@ -138,7 +150,7 @@ def _add_command(commands: Commands, name: str, text: str, more: str = "") -> ar
         type=_parse_text,
         help="the node is in this folder, without root or systemd ($BARNABAS_DIR)",
     )
-    parser.add_argument("--dry-run", action="store_true", help="only check, and show the plan")
+    _add_dry_run(parser)
     parser.set_defaults(run=_run, command=name)
     return parser
 
@@ -177,6 +189,10 @@ def _add_credentials(parser: argparse.ArgumentParser) -> None:
         type=Path,
         help="the bucket's keys, in lines such as AWS_ACCESS_KEY_ID=...",
     )
+
+
+def _add_dry_run(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--dry-run", action="store_true", help="only check, and show the plan")
 
 
 def _add_yes(parser: argparse.ArgumentParser) -> None:
@@ -269,6 +285,8 @@ def _run(options: argparse.Namespace) -> int:
             from commands.setup.change_address import run
         case "replace-key":
             from commands.setup.replace_key import run
+        case "uninstall":
+            from commands.installer.uninstall import run
     try:
         run(options)
     except (ClientError, OSError) as error:

@@ -90,12 +90,20 @@ def read_revision(text: str) -> int:
     return int(found[1] or 0) if found else 0
 
 
+def read_header(text: str) -> str:
+    """A file without one counts as a file of 0.4.0."""
+    found = _HEADER.search(text)
+    return found[0] if found else GENERATED_HEADER
+
+
 def update_header(text: str) -> str:
     """A newer release's header stays, or that release would apply its rows a second time."""
-    if read_revision(text) > len(DEFAULT_CHANGES):
-        return text
+    return text if read_revision(text) > len(DEFAULT_CHANGES) else set_header(text, format_header())
+
+
+def set_header(text: str, header: str) -> str:
     if has_header(text):
-        return _HEADER.sub(format_header(), text, count=1)
+        return _HEADER.sub(header, text, count=1)
     # As the first line, it would make the commands use an admin.properties that they have ignored so far.
     line_end = "\r\n" if "\r\n" in text else "\n"
-    return f"{line_end}{format_header()}. Keep this line.{line_end}{text}"
+    return f"{line_end}{header}. Keep this line.{line_end}{text}"

@@ -30,7 +30,7 @@ class FileChange(NamedTuple):
     content: bytes
     mode: int
     description: list[str]
-    keys: frozenset[str] | None = None
+    values: Mapping[str, Any] | None = None
     """The keys that change, which are none for a new header. None if the whole file is new."""
 
 
@@ -102,16 +102,25 @@ def plan_settings(
     wanted = {key: after.get(key) for key in keys} | dict(overrides)
     changes = {key: value for key, value in wanted.items() if value != present.get(key)}
     description = [_describe(file, key, value) for key, value in changes.items()]
-    new_text = form.edit(text, changes) if changes else text
+    new_text = edit_settings(file, changes)
     if is_upgrade and update_header(text) != text:
         new_text = update_header(new_text)
         description += _describe_upgrade(file, upgrade, {**present, **changes}, after)
     if new_text == text:
         return []
-    # Apache Kafka reads Latin-1, so another encoding would change the values of other keys.
-    is_latin_1 = file.suffix == ".properties" and text == file.read_bytes().decode("latin-1")
-    content = new_text.encode("latin-1" if is_latin_1 else "utf-8")
-    return [FileChange(file, content, mode, description, frozenset(changes))]
+    return [FileChange(file, encode_settings(file, new_text), mode, description, changes)]
+
+
+def edit_settings(file: Path, changes: Mapping[str, Any]) -> str:
+    """Returns the file's text with the changes."""
+    text = read_text(file)
+    return _FORMATS[file.suffix].edit(text, changes) if changes else text
+
+
+def encode_settings(file: Path, text: str) -> bytes:
+    """Apache Kafka reads Latin-1, so another encoding than the file's would change the values of other keys."""
+    is_latin_1 = file.suffix == ".properties" and read_text(file) == file.read_bytes().decode("latin-1")
+    return text.encode("latin-1" if is_latin_1 else "utf-8")
 
 
 def _describe_upgrade(

@@ -85,11 +85,7 @@ class Installation:
     def lock(self) -> None:
         """Keeps other commands away until this process ends. A new folder is locked when it is created."""
         if self._lock is None and self.folder.is_dir():
-            self._lock = os.open(self.folder, os.O_RDONLY)
-            try:
-                fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-            except BlockingIOError:
-                raise SetupError(f"another barnabas command is changing {self.folder}: wait for it") from None
+            self._lock = lock_folder(self.folder)
 
     def write(self, file: Path, content: bytes, mode: int = PRIVATE) -> None:
         if not self.folder.exists():
@@ -113,6 +109,17 @@ class Installation:
         if (user := self.find_service_user()) is not None:
             for path in (folder.resolve(), *(folder.rglob("*") if with_contents else ())):
                 os.chown(path, user.pw_uid, user.pw_gid, follow_symlinks=False)
+
+
+def lock_folder(folder: Path) -> int:
+    """Returns the file descriptor that holds the lock."""
+    descriptor = os.open(folder, os.O_RDONLY)
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        os.close(descriptor)
+        raise SetupError(f"another barnabas command is changing {folder}: wait for it") from None
+    return descriptor
 
 
 def make_folder(folder: Path, mode: int) -> None:

@@ -27,12 +27,11 @@ from commands.setup.node_options import choose_key, choose_node, read_receivers,
 from commands.setup.node_settings import REPLICAS, choose_ports
 from commands.setup.node_setup import NodeSetup
 from commands.setup.peer_checks import check_own_ports, warn_of_faulty_nodes
-from commands.setup.plan import Plan, SetupError, say, wait_until_clear
+from commands.setup.plan import Plan, SetupError, say
 from commands.setup.rules import joining
 from commands.setup.summary import describe_host
 from commands.terminal.rows import warn
 from common.listing import some_of
-from common.quantities import pluralize
 from config.restore_keys import GENERATION
 from credentials.errors import HandshakeError
 from fsck.metadata_salvage import SalvagedMetadata
@@ -77,9 +76,7 @@ def run(options: argparse.Namespace) -> None:
             setup.plan.add(
                 f"Make sure that node {node.id} votes", lambda: give_vote(client, NodeFile(file).controller())
             )
-        setup.plan.add(
-            f"Wait until node {node.id} has copied its partitions", lambda: _wait_for_replicas(setup, client)
-        )
+        setup.plan.add(f"Wait until node {node.id} has copied its partitions", lambda: setup.wait_for_replicas(client))
         setup.plan_watcher()
         if setup.plan.execute(is_dry_run=options.dry_run, is_confirmed=options.yes):
             installation.restore_marker.unlink(missing_ok=True)
@@ -160,25 +157,6 @@ def _ask_about_only_copies(setup: NodeSetup, client: Client) -> None:
             f"Only the old disk of node {node_id} has all records of {some_of(topics)}, and no other node can give "
             "them to an empty one. Join without these records?"
         )
-
-
-def _wait_for_replicas(setup: NodeSetup, client: Client) -> None:
-    node = setup.node
-
-    def find_registration_obstacle() -> str | None:
-        listed = client.fresh_view().nodes.get(node.id)
-        return None if listed and listed.address == node.broker_address else f"the cluster does not list node {node.id}"
-
-    def find_obstacle() -> str | None:
-        setup.wait_until_responding(str(node.broker_address))
-        own = [each for topic in all_topics(client) for each in topic.partitions if node.id in each.replicas]
-        behind = sum(each.leader is not None and node.id not in each.isr for each in own)
-        return f"{behind} of {pluralize(len(own), 'partition')} left; Ctrl-C does not stop the copy" if behind else None
-
-    wait_until_clear(find_registration_obstacle)
-    wait_until_clear(find_obstacle, timeout_s=None)
-    if offline := [topic.name for topic in all_topics(client) if any(each.leader is None for each in topic.partitions)]:
-        warn(f"partitions of {some_of(offline)} have no leader: `barnabas doctor` says what to do")
 
 
 def _print_summary(setup: NodeSetup, before: Membership) -> None:

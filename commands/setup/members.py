@@ -22,7 +22,7 @@ from commands.setup.cluster_key import ClusterKey
 from commands.setup.host_checks import check_reachable
 from commands.setup.installation import Installation
 from commands.setup.node_settings import ADMIN_USER, CLIENTS, CONTROLLER, build_trust
-from commands.setup.plan import wait_until_clear
+from commands.setup.plan import WAIT_S, wait_until_clear
 
 SETTINGS: Final = Settings(contact_timeout_s=10)
 PROBE_SETTINGS: Final = Settings(request_timeout_s=3, setup_timeout_s=3)
@@ -137,11 +137,13 @@ def read_broker_settings(client: Client, broker: int, keys: Sequence[str] | None
     return {each.name: each.value or "" for each in describe_configs(client, [resource], keys=keys)[resource]}
 
 
-def wait_until_each_can_stop(client: Client, nodes: Collection[int], allowances: Allowances) -> None:
+def wait_until_each_can_stop(
+    client: Client, nodes: Collection[int], allowances: Allowances, timeout_s: float = WAIT_S
+) -> None:
     def find_obstacle() -> str | None:
         for node in nodes:
             if obstacles := observe_for_stop(client, {node}).obstacles(allowances):
                 return f"node {node} cannot stop: {describe_obstacles(obstacles)[0]}"
         return None
 
-    wait_until_clear(find_obstacle)
+    wait_until_clear(find_obstacle, timeout_s)

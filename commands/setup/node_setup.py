@@ -9,6 +9,7 @@ from pathlib import Path
 from admin.votes import observe_votes
 from client.availability.rules import Allowances
 from client.client import Client
+from client.topics import all_topics
 from commands.setup.cluster_key import ClusterKey, describe_changes
 from commands.setup.environment_file import find_trailing_comments
 from commands.setup.file_changes import FileChange, plan_content, plan_settings, read_settings
@@ -31,6 +32,8 @@ from commands.setup.receiver_check import try_receivers
 from commands.setup.services import NODE_UNIT, WATCH_UNIT, find_services, run_as_service
 from commands.setup.units import UNIT_FOLDER, choose_user_id, create_service_user, plan_units, update_unit_exceptions
 from commands.terminal.rows import warn
+from common.listing import some_of
+from common.quantities import pluralize
 from config.gateway import REST_HTTPS_KEY
 
 
@@ -83,6 +86,11 @@ class NodeSetup:
         self._is_upgrade = True
         if self.installation.is_set_up:
             self._keep_scheme_of_rest_proxy()
+
+    def list_new_defaults(self) -> list[FileChange]:
+        """Returns the changes of `upgrade_defaults` alone, without missing files and certificates."""
+        self.upgrade_defaults()
+        return [each for each in self._plan_generated_files(self.node, self.key, {}) if each.values is not None]
 
     def _keep_scheme_of_rest_proxy(self) -> None:
         """The clients of an existing proxy have its URL."""
@@ -277,6 +285,33 @@ class NodeSetup:
 
         wait_until_clear(find_obstacle)
 
+    def wait_for_replicas(self, client: Client) -> None:
+        node = self.node
+
+        def find_registration_obstacle() -> str | None:
+            listed = client.fresh_view().nodes.get(node.id)
+            return (
+                None
+                if listed and listed.address == node.broker_address
+                else f"the cluster does not list node {node.id}"
+            )
+
+        def find_obstacle() -> str | None:
+            self.wait_until_responding(str(node.broker_address))
+            own = [each for topic in all_topics(client) for each in topic.partitions if node.id in each.replicas]
+            behind = sum(each.leader is not None and node.id not in each.isr for each in own)
+            return (
+                f"{behind} of {pluralize(len(own), 'partition')} left; Ctrl-C does not stop the copy"
+                if behind
+                else None
+            )
+
+        wait_until_clear(find_registration_obstacle)
+        wait_until_clear(find_obstacle, timeout_s=None)
+        topics = all_topics(client)
+        if offline := [topic.name for topic in topics if any(each.leader is None for each in topic.partitions)]:
+            warn(f"partitions of {some_of(offline)} have no leader: `barnabas doctor` says what to do")
+
     def plan_watcher(self) -> None:
         if self.installation.is_set_up and self.services.watcher.is_running():
             self.plan.after_failure = self.services.watcher.start
@@ -289,4 +324,4 @@ def _affects(changes: Sequence[FileChange], files: Sequence[Path]) -> bool:
     """Whether a service that reads these files has to restart. A running node learns the addresses of the others from
     the quorum."""
     relevant = [each for each in changes if each.file in files]
-    return any(each.keys is None or each.keys - {"controller.quorum.bootstrap.servers"} for each in relevant)
+    return any(each.values is None or each.values.keys() - {"controller.quorum.bootstrap.servers"} for each in relevant)

@@ -17,13 +17,15 @@ from commands.setup.installation import PUBLIC, SERVICE_USER, SYSTEM_DATA, Insta
 from commands.setup.plan import SetupError
 from commands.setup.services import NODE_UNIT, WATCH_UNIT, run_tool
 from commands.setup.unit_file import parse_unit
+from common.packages import find_package_prefix
 from config.node_config import NodeConfig
 from storage.remote.errors import InvalidLocationError
 from storage.remote.location import parse_url
 
 UNIT_FOLDER: Final = Path("/etc/systemd/system")
-UNIT_PROGRAM: Final = (sys.executable, "-P", "-m", "barnabas")
-"""It names no folder of a Python version, so that the unit survives an upgrade of the system."""
+_PREFIX: Final = find_package_prefix()
+UNIT_PROGRAM: Final = (str(_PREFIX / "bin" / "barnabas"),) if _PREFIX else (sys.executable, "-P", "-m", "barnabas")
+"""It names no folder of a release or of a Python version, so that the unit survives upgrades."""
 _TEMPLATES: Final = {NODE_UNIT: "commands.setup", WATCH_UNIT: "admin.watch"}
 _READ_ONLY_FOLDERS: Final = ("/usr", "/etc", "/boot", "/efi")
 """Those of ProtectSystem=full."""

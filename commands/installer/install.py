@@ -1,0 +1,98 @@
+"""`sh barnabas-VERSION.run`: installs the unpacked release from which this process runs."""
+
+from __future__ import annotations
+
+import argparse
+import subprocess
+import sys
+from pathlib import Path
+
+from broker.environment.child_process import ENTRY
+from commands.installer.file_edits import record_edit
+from commands.installer.local_node import EXEC_START, LocalNode
+from commands.installer.releases import LINK_FOLDER, VENV_MARKER, Releases
+from commands.installer.rules import VENV, FileEdit, Phase, choose_command_line, choose_installation, find_python
+from commands.installer.switch import Switch
+from commands.setup.default_changes import has_header
+from commands.setup.file_changes import read_settings
+from commands.setup.host_checks import succeeds_as
+from commands.setup.plan import Plan, SetupError
+from commands.setup.units import UNIT_FOLDER
+from commands.terminal.rows import warn
+from common.packages import RELEASE_FILE
+from config.property_file import read_text
+
+
+def run(options: argparse.Namespace) -> None:
+    unpacked = Path(sys.prefix).parent
+    release = (unpacked / RELEASE_FILE).read_text().strip()
+    releases = Releases(options.prefix)
+    node = LocalNode(releases)
+    active = releases.read_active()
+    environment = _find_environment(releases, node) if active in (None, VENV) else None
+    _check_nothing_is_overwritten(releases, environment)
+    _check_program(unpacked / "bin" / "barnabas", releases, node)
+    edits, description = _plan_edits(releases, node)
+    upgrade = choose_installation(releases.read_upgrade(), VENV if environment else active, release, edits)
+    plan = Plan()
+    if not releases.has_copy(release, unpacked):
+        plan.add(f"Put release {release} into {releases.folder}", lambda: releases.store(release, unpacked))
+    if environment is not None and upgrade.phase is Phase.PREPARED:
+        text = f"Take over from the virtual environment in {environment}"
+        plan.add(text, lambda: releases.store_environment(environment, ENTRY.parent))
+    if any((environment or releases.current / "python").glob("lib/*/site-packages/duckdb")):
+        warn("the package does not include the libraries of `barnabas sql`; that command says how to add them")
+    Switch(releases, node, upgrade).run(plan, options, description)
+
+
+def _find_environment(releases: Releases, node: LocalNode) -> Path | None:
+    """Returns the virtual environment that the services or the command run from."""
+    programs = [Path(each) for each in map(find_python, node.units.values()) if each is not None]
+    programs += [releases.command, releases.locate_python(VENV), *(each.resolve() for each in releases.links)]
+    for program in programs:
+        script = program.with_name("barnabas")
+        if (program.parent.parent / VENV_MARKER).exists() and script.is_file() and not script.is_symlink():
+            return program.parent.parent
+    return None
+
+
+def _check_nothing_is_overwritten(releases: Releases, environment: Path | None) -> None:
+    links = [releases.current, *releases.links, *([] if environment else [releases.command])]
+    for link in links:
+        if link.exists() and not link.is_symlink():
+            raise SetupError(f"{link} belongs to another installation: remove that, or move the file away")
+
+
+def _check_program(program: Path, releases: Releases, node: LocalNode) -> None:
+    settings = node.installation.server_settings
+    arguments = [str(settings)] if node.units and settings.exists() else []
+    done = subprocess.run([program, "package-installer", "check", *arguments], check=False)
+    if done.returncode:
+        raise SetupError(f"the new program has failed its check with exit code {done.returncode}. Nothing was changed")
+    user = node.installation.find_service_user() if node.units else None
+    if user is None:
+        return
+    folders = [each for each in (releases.command.parent, releases.folder) if each.exists()]
+    for words in ([str(program), "version"], *(["test", "-x", str(each)] for each in folders)):
+        if not succeeds_as(user.pw_uid, words):
+            raise SetupError(
+                f"the user {user.pw_name} cannot run programs in {releases.command.parent}: let all users enter that "
+                "folder and its parents, with `chmod a+rx`. Nothing was changed"
+            )
+
+
+def _plan_edits(releases: Releases, node: LocalNode) -> tuple[list[FileEdit], list[str]]:
+    """Returns the edits and their description. Units come first, because they may name the old program."""
+    values: dict[Path, dict[str, str | None]] = {}
+    description = []
+    programs = [str(releases.command), str(releases.prefix.resolve() / "bin/barnabas"), str(LINK_FOLDER / "barnabas")]
+    for unit, effective in node.units.items():
+        file = UNIT_FOLDER / unit
+        generated = read_settings(file).get(EXEC_START) if has_header(read_text(file)) else None
+        if line := choose_command_line(unit, effective, generated, programs):
+            values[file] = {EXEC_START: line}
+            description.append(f"{unit}: ExecStart={line}")
+    for change in node.setup.list_new_defaults() if node.has_key else ():
+        values.setdefault(change.file, {}).update(change.values or {})
+        description += change.description
+    return [record_edit(file, each) for file, each in values.items()], description

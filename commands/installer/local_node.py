@@ -1,0 +1,151 @@
+"""The node and the watcher that systemd runs from an installation, and their cluster."""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from functools import cached_property, partial
+from typing import Final
+
+from client.availability.admin_source import observe_for_stop
+from client.availability.rules import Allowances, describe_obstacles
+from client.errors import ClientError
+from client.features import describe_features
+from commands.connecting.target import SYSTEM_DIRECTORY
+from commands.installer.releases import Releases
+from commands.installer.rules import NodeState, classify_unit, describe_pause, is_needed_for_quorum
+from commands.setup.cluster_key import read_key
+from commands.setup.host_checks import SYSTEMD_MARKER
+from commands.setup.installation import Installation, lock_folder
+from commands.setup.members import is_node_at, wait_until_each_can_stop
+from commands.setup.node_settings import load_config, read_spec
+from commands.setup.node_setup import NodeSetup
+from commands.setup.plan import Plan, SetupError, wait_until_clear
+from commands.setup.services import NODE_UNIT, STOP_S, WATCH_UNIT, run_tool
+from commands.setup.unit_file import parse_unit
+from commands.setup.units import UNIT_FOLDER, update_unit_exceptions
+from commands.terminal.rows import warn
+
+EXEC_START: Final = "Service.ExecStart"
+_STOP_ADVICE: Final = "To accept an outage, first stop the node: sudo systemctl stop barnabas"
+
+
+class LocalNode:
+    """It locks the installation and the node's settings until the process ends."""
+
+    def __init__(self, releases: Releases) -> None:
+        self.installation = Installation(str(SYSTEM_DIRECTORY))
+        self.units = {
+            unit: line
+            for unit, line in _read_command_lines().items()
+            if releases.is_system or f"{releases.prefix}/" in line
+        }
+        """The command line of each unit."""
+        if (releases.is_system or self.units) and os.geteuid() != 0:
+            raise SetupError("this changes the machine's installation: run it with sudo")
+        if releases.prefix.exists():
+            lock_folder(releases.prefix)
+        self.state = NodeState.ABSENT
+        self.has_key = False
+        if NODE_UNIT in self.units:
+            self.installation.lock()
+            self.state = _read_state(NODE_UNIT)
+            self.has_key = self.installation.is_set_up and self.installation.key.exists()
+
+    @cached_property
+    def setup(self) -> NodeSetup:
+        return NodeSetup(Plan(), self.installation, read_spec(self.installation), read_key(self.installation.key))
+
+    def plan_stop_check(self, plan: Plan, timeout_s: float) -> str | None:
+        """Plans the wait for `can-stop`. Returns the unavoidable outage, which the user has to confirm."""
+        if not self.has_key:
+            raise SetupError(
+                f"the node runs, and without {self.installation.key} from `barnabas init`, this command cannot ask its "
+                "cluster. Run `barnabas cluster can-stop` and `sudo systemctl stop barnabas` first; see docs/upgrade.md"
+            )
+        node_id = self.setup.node.id
+        try:
+            with self.setup.connect() as client:
+                cluster = observe_for_stop(client, {node_id})
+        except ClientError as error:
+            raise SetupError(f"it is unknown whether node {node_id} can stop: {error}\n{_STOP_ADVICE}") from None
+        voters = cluster.liveness.voters if cluster.liveness else frozenset()
+        pause = describe_pause(node_id, voters, cluster.partitions)
+        if not is_needed_for_quorum(node_id, voters):
+            allowances = Allowances(single_replica=bool(pause), min_isr_equals_replicas=bool(pause))
+            obstacles = [f"at present: {each}" for each in describe_obstacles(cluster.obstacles(allowances))]
+            wait = partial(self._await_can_stop, allowances, timeout_s)
+            plan.add(f"Wait until the cluster can do without node {node_id}", wait, obstacles)
+        return pause
+
+    def _await_can_stop(self, allowances: Allowances, timeout_s: float) -> None:
+        try:
+            with self.setup.connect() as client:
+                wait_until_each_can_stop(client, [self.setup.node.id], allowances, timeout_s)
+        except ClientError as error:
+            raise SetupError(f"{error}\n{_STOP_ADVICE}") from None
+
+    def read_feature_levels(self) -> dict[str, int]:
+        with self.setup.connect() as client:
+            return {name: each.level for name, each in describe_features(client).items()}
+
+    def restart(self) -> None:
+        """Restarts the units that nobody has stopped. systemd completes a restart even if this process ends."""
+        if self.has_key:
+            update_unit_exceptions(self.installation, load_config(self.installation))
+        run_tool("systemctl", "daemon-reload")
+        for unit in self.units:
+            if _read_state(unit) is not NodeState.STOPPED:
+                _restart(unit)
+
+    def await_sync(self) -> None:
+        setup = self.setup
+        if self.state is not NodeState.SERVING and setup.node.is_controller:
+            # The same fault may have stopped all nodes, and the user repairs one after the other.
+            setup.wait_until_responding(str(setup.node.controller_address))
+            missing = [each for each in setup.key.controllers if not is_node_at(setup.key, each)]
+            if 2 * len(missing) >= len(setup.key.controllers):
+                warn(f"the node runs, and serves once most controllers do. These do not respond: {', '.join(missing)}")
+                return
+        setup.wait_until_responding(str(setup.node.broker_address))
+        with setup.connect() as client:
+            setup.wait_for_replicas(client)
+
+
+def _read_command_lines() -> dict[str, str]:
+    """Reads the units and their drop-ins from disk, because an interrupted command may not have reloaded them."""
+    lines = {}
+    for unit in (NODE_UNIT, WATCH_UNIT):
+        if SYSTEMD_MARKER.is_dir() and (UNIT_FOLDER / unit).is_file():
+            text = run_tool("systemctl", "cat", unit).replace("\\\n", " ")
+            lines[unit] = parse_unit(text).get(EXEC_START, "").rpartition("\n")[2]
+    return lines
+
+
+def _show(unit: str) -> dict[str, str]:
+    output = run_tool("systemctl", "show", "--property=ActiveState,SubState,InvocationID,Job", unit)
+    return dict(line.split("=", 1) for line in output.splitlines())
+
+
+def _read_state(unit: str) -> NodeState:
+    """Only the end of a stop shows whether it was part of a restart."""
+    shown: dict[str, str] = {}
+
+    def find_obstacle() -> str | None:
+        shown.update(_show(unit))
+        is_about_to_start = shown["ActiveState"] == "inactive" and shown["Job"] not in ("", "0")
+        if shown["ActiveState"] == "deactivating" or is_about_to_start:
+            return f"systemd is still stopping or starting {unit}"
+        return None
+
+    wait_until_clear(find_obstacle, 2 * STOP_S)
+    return classify_unit(shown["ActiveState"], shown["SubState"])
+
+
+def _restart(unit: str) -> None:
+    """Waits until the old process has ended, so that nobody takes its responses for those of the new one."""
+    old = _show(unit)["InvocationID"]
+    with suppress(SetupError):  # It fails for a unit that is not loaded.
+        run_tool("systemctl", "reset-failed", unit)
+    run_tool("systemctl", "restart", "--no-block", unit)
+    wait_until_clear(lambda: f"{unit} is still stopping" if _show(unit)["InvocationID"] == old else None, 2 * STOP_S)

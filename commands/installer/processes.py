@@ -1,0 +1,21 @@
+"""Finds the processes that run from a folder. Python loads code at any time, so their files must stay."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Collection
+from contextlib import suppress
+from pathlib import Path
+
+
+def find_processes(folder: Path, ignored_units: Collection[str] = ()) -> list[int]:
+    """Returns the other processes that have loaded a program or a library from the folder."""
+    wanted = os.fsencode(f" {folder.resolve()}/")
+    found = []
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):  # It has ended, or belongs to another user.
+            if int(process.name) != os.getpid() and wanted in (process / "maps").read_bytes():
+                groups = (process / "cgroup").read_text()
+                if not any(f"/{unit}\n" in groups for unit in ignored_units):
+                    found.append(int(process.name))
+    return sorted(found)

@@ -1,0 +1,182 @@
+"""The folder in which releases lie side by side, normally /opt/barnabas. Each change is atomic, and can be repeated.
+
+    releases/NAME/          a package's files
+    releases/venv/          the way back to a virtual environment
+    current                 a link to one of them
+    bin/barnabas            a link through `current`, or a virtual environment's own script
+    bin/barnabas-rollback   a script that needs only the previous release
+    upgrade.json            the last upgrade
+
+The folder may be a virtual environment too. Of that, only `bin/barnabas` is replaced.
+"""
+
+from __future__ import annotations
+
+import filecmp
+import os
+import shlex
+import shutil
+from collections.abc import Collection
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from commands.installer.processes import find_processes
+from commands.installer.rules import VENV, Upgrade
+from commands.setup.installation import PRIVATE, PUBLIC, make_folder, rename_durably, write_file
+from commands.setup.plan import SetupError
+from commands.setup.services import run_tool
+from common.packages import RELEASE_FILE
+
+SYSTEM_PREFIX: Final = Path("/opt/barnabas")
+LINK_FOLDER: Final = Path("/usr/local/bin")
+VENV_MARKER: Final = "pyvenv.cfg"
+EXECUTABLE: Final = 0o755
+_TEMPORARY: Final = ".barnabas-temporary"
+_UNPACKED: Final = ".barnabas-unpacked-"
+"""A package unpacks itself into a folder with this prefix and its process id."""
+
+
+class Releases:
+    def __init__(self, prefix: Path) -> None:
+        self.prefix = prefix.resolve()
+        self.is_system = self.prefix == SYSTEM_PREFIX.resolve()
+        if self.is_system:
+            self.prefix = SYSTEM_PREFIX  # Units have this name, even if it is a link.
+        self.folder = self.prefix / "releases"
+        self.current = self.prefix / "current"
+        self.command = self.prefix / "bin" / "barnabas"
+        self.rollback_command = self.prefix / "bin" / "barnabas-rollback"
+        self.upgrade_file = self.prefix / "upgrade.json"
+
+    @property
+    def links(self) -> dict[Path, Path]:
+        """The links that put the commands on the path."""
+        commands = (self.rollback_command, self.command) if self.is_system else ()
+        return {LINK_FOLDER / each.name: each for each in commands}
+
+    def read_active(self) -> str | None:
+        if self.command.is_symlink():
+            return self.current.readlink().name if self.current.is_symlink() else None
+        return VENV if self.command.exists() else None
+
+    def read_upgrade(self) -> Upgrade | None:
+        try:
+            return msgspec.json.decode(self.upgrade_file.read_bytes(), type=Upgrade)
+        except FileNotFoundError:
+            return None
+        except msgspec.DecodeError as error:
+            raise SetupError(
+                f"{self.upgrade_file} is damaged ({error}). Delete it; the last upgrade then cannot be undone"
+            ) from None
+
+    def write_upgrade(self, upgrade: Upgrade) -> None:
+        write_file(self.upgrade_file, msgspec.json.format(msgspec.json.encode(upgrade)), PRIVATE)
+
+    def locate_python(self, release: str) -> Path:
+        return (self.folder / release / "python").resolve() / "bin" / "python3"
+
+    def has_copy(self, release: str, unpacked: Path) -> bool:
+        for file in filter(Path.is_file, unpacked.rglob("*")):
+            copy = self.folder / release / file.relative_to(unpacked)
+            if not (copy.is_file() and copy.stat().st_mode == file.stat().st_mode):
+                return False
+            if not filecmp.cmp(file, copy, shallow=False):
+                return False
+        return True
+
+    def store(self, release: str, unpacked: Path) -> None:
+        """This process runs from `unpacked`, so the files get a second name instead of moving."""
+        if found := find_node_folders(self.folder / release):
+            raise SetupError(f"{found[0]} has a node's files, and lies in a damaged release: move it away first")
+        self.remove(self.folder / release)
+        temporary = self._clear_temporary()
+        shutil.copytree(unpacked, temporary, symlinks=True, copy_function=os.link)
+        self._publish(temporary, release)
+
+    def store_environment(self, environment: Path, code: Path) -> None:
+        """The environment's release may have no installer, so its Python gets a copy of this one's `code`."""
+        self.remove(self.folder / VENV)
+        temporary = self._clear_temporary()
+        shutil.copytree(code, temporary / "installer", ignore=shutil.ignore_patterns("__pycache__"))
+        (temporary / "python").symlink_to(environment)
+        (temporary / "bin").mkdir()
+        write_file(temporary / "bin" / "barnabas", (environment / "bin" / "barnabas").read_bytes(), EXECUTABLE)
+        write_file(temporary / RELEASE_FILE, f"{VENV}\n".encode(), PUBLIC)
+        self._publish(temporary, VENV)
+
+    def _publish(self, temporary: Path, release: str) -> None:
+        make_folder(self.folder, EXECUTABLE)
+        run_tool("sync", "-f", str(temporary))
+        rename_durably(temporary, self.folder / release)
+
+    def write_rollback_command(self, previous: str | None) -> None:
+        if previous is None:
+            lines = ["echo 'barnabas: this machine has no previous release to go back to' >&2", "exit 1"]
+        else:
+            entry = [str(self.folder / VENV / "installer" / "__main__.py")] if previous == VENV else ["-m", "barnabas"]
+            program = shlex.join([str(self.locate_python(previous)), "-I", *entry])
+            lines = [
+                f"if ! {shlex.quote(str(self.folder / previous / 'bin' / 'barnabas'))} version > /dev/null; then",
+                "    echo 'barnabas: the previous release no longer runs on this machine. Nothing was changed.' >&2",
+                "    exit 1",
+                "fi",
+                f'exec {program} package-installer rollback --prefix {shlex.quote(str(self.prefix))} "$@"',
+            ]
+        make_folder(self.command.parent, EXECUTABLE)
+        write_file(self.rollback_command, "\n".join(["#!/bin/sh", *lines, ""]).encode(), EXECUTABLE)
+        self._put_on_path(self.rollback_command)
+
+    def activate(self, release: str) -> None:
+        _set_link(self.current, Path(self.folder.name, release))
+        if release == VENV:
+            write_file(self.command, (self.current / "bin" / "barnabas").read_bytes(), EXECUTABLE)
+        else:
+            _set_link(self.command, Path("..", self.current.name, "bin", "barnabas"))
+        self._put_on_path(self.command)
+
+    def _put_on_path(self, command: Path) -> None:
+        if self.is_system:
+            _set_link(LINK_FOLDER / command.name, command)
+
+    def list_stored(self) -> list[Path]:
+        return sorted(each.parent for each in self.folder.glob(f"*/{RELEASE_FILE}"))
+
+    def list_leftovers(self) -> list[Path]:
+        """Returns the folders that killed installers have unpacked."""
+        found = self.prefix.glob(f"{_UNPACKED}*")
+        return [each for each in found if not Path("/proc", each.name.removeprefix(_UNPACKED)).exists()]
+
+    def remove_unused(self, kept: Collection[str | None]) -> None:
+        self._clear_temporary()
+        for each in (*self.list_stored(), *self.list_leftovers()):
+            if each.name not in kept and not find_processes(each) and not find_node_folders(each):
+                self.remove(each)
+
+    def remove(self, path: Path) -> None:
+        """It follows no link. A folder first loses its name, so that nobody takes a part of it for a release."""
+        if path.is_dir() and not path.is_symlink():
+            rename_durably(path, self._clear_temporary())
+            self._clear_temporary()
+        else:
+            path.unlink(missing_ok=True)
+
+    def _clear_temporary(self) -> Path:
+        temporary = self.prefix / _TEMPORARY
+        if temporary.exists():
+            shutil.rmtree(temporary)
+        return temporary
+
+
+def find_node_folders(folder: Path) -> list[Path]:
+    """`barnabas serve` puts its data into the working directory, which may have been one of the program's."""
+    return [each.parent for name in ("meta.properties", "cluster.key") for each in folder.rglob(name)]
+
+
+def _set_link(link: Path, target: Path) -> None:
+    make_folder(link.parent, EXECUTABLE)
+    temporary = link.with_name(f".{link.name}.tmp")
+    temporary.unlink(missing_ok=True)
+    temporary.symlink_to(target)
+    rename_durably(temporary, link)

@@ -1,0 +1,189 @@
+"""Decides what an installation, an upgrade or a rollback still has to do, and what it may do. Pure."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from enum import Enum, auto
+from typing import Final
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from client.availability.rules import PartitionState
+from commands.setup.node_settings import VOTER_IDS
+from commands.setup.plan import SetupError
+from common.listing import some_of
+
+VENV: Final = "venv"
+"""The name of a virtual environment among the releases."""
+_PYTHON_COMMAND: Final = re.compile(r'("[^"]+"|\S+) -P -m barnabas(?= )')
+
+
+class FileEdit(Struct, frozen=True):
+    """An upgrade's change to a generated file. None stands for an absent key."""
+
+    file: str
+    old: dict[str, str | None]
+    new: dict[str, str | None]
+    old_header: str
+    new_header: str
+
+    def invert(self) -> FileEdit:
+        return FileEdit(self.file, self.new, self.old, self.new_header, self.old_header)
+
+    def select_changes(self, present: Mapping[str, str]) -> dict[str, str | None]:
+        """A key that someone else has changed in the meantime stays."""
+        return {key: value for key, value in self.new.items() if present.get(key) == self.old[key]}
+
+
+class Phase(Enum):
+    PREPARED = "prepared"
+    """Links, files and services are still those of the previous release."""
+    SWITCHING = "switching"
+    """Each of them may be of either release."""
+    RESTARTED = "restarted"
+    DONE = "done"
+
+
+class Upgrade(Struct, frozen=True):
+    """A machine's last upgrade, as it is stored."""
+
+    previous: str | None
+    release: str
+    phase: Phase
+    edits: tuple[FileEdit, ...] = ()
+    is_going_back: bool = False
+
+    @property
+    def target(self) -> str:
+        return self.previous if self.is_going_back and self.previous else self.release
+
+
+class NodeState(Enum):
+    ABSENT = auto()
+    STOPPED = auto()
+    FAILED = auto()
+    STARTING = auto()
+    SERVING = auto()
+
+
+class Action(Enum):
+    PREPARE = auto()
+    AWAIT_CAN_STOP = auto()
+    SWITCH = auto()
+    RESTART = auto()
+    AWAIT_SYNC = auto()
+    FINISH = auto()
+
+
+def choose_installation(stored: Upgrade | None, active: str | None, release: str, edits: Sequence[FileEdit]) -> Upgrade:
+    """`active` is the release that the command runs now. `edits` are those that the files still lack."""
+    last = _unless_outdated(stored, active)
+    if last is not None and release == last.previous:
+        return choose_rollback(last, active)
+    if active not in (None, VENV) and _parse_version(release) < _parse_version(active or ""):
+        raise SetupError(
+            f"this package has {release}, which is older than the installed {active}. `sudo barnabas-rollback` goes "
+            "back to the previous release"
+        )
+    if last is not None and last.target == release and last.phase in (Phase.RESTARTED, Phase.DONE):
+        return last
+    if last is None or last.phase in (Phase.PREPARED, Phase.DONE):
+        return Upgrade(None if active == release else active, release, Phase.PREPARED, tuple(edits))
+    # The unfinished release may never have worked, so the way back still leads to the one before it.
+    added = [each for each in edits if each not in last.edits]
+    return Upgrade(last.previous, release, Phase.SWITCHING, (*last.edits, *added))
+
+
+def choose_rollback(stored: Upgrade | None, active: str | None) -> Upgrade:
+    last = _unless_outdated(stored, active)
+    if last is None or last.previous is None:
+        raise SetupError("this machine has no previous release to go back to")
+    if last.is_going_back:
+        return last
+    return replace(last, is_going_back=True, phase=Phase.DONE if last.phase is Phase.PREPARED else Phase.SWITCHING)
+
+
+def _unless_outdated(stored: Upgrade | None, active: str | None) -> Upgrade | None:
+    """Someone else may have replaced the command since, as pip does in a virtual environment."""
+    if stored is None or stored.phase is Phase.SWITCHING:
+        return stored
+    expected = stored.previous if stored.phase is Phase.PREPARED else stored.target
+    return stored if active == expected else None
+
+
+def _parse_version(release: str) -> list[int]:
+    """Builds of the same version have no order."""
+    return [int(each) for each in re.findall(r"\d+", release)[:3]]
+
+
+def list_actions(phase: Phase, node: NodeState, *, has_key: bool) -> list[Action]:
+    must_switch = phase in (Phase.PREPARED, Phase.SWITCHING)
+    should_run = phase is not Phase.DONE and node not in (NodeState.ABSENT, NodeState.STOPPED)
+    is_needed = {
+        Action.PREPARE: phase is Phase.PREPARED,
+        Action.AWAIT_CAN_STOP: must_switch and node is NodeState.SERVING,
+        Action.SWITCH: must_switch,
+        Action.RESTART: must_switch or (should_run and node is NodeState.FAILED),
+        Action.AWAIT_SYNC: should_run and has_key,
+        Action.FINISH: True,
+    }
+    return [each for each in Action if is_needed[each]]
+
+
+def classify_unit(active_state: str, sub_state: str) -> NodeState:
+    """A state that is not known here counts as serving, so that the node does not stop unchecked."""
+    if active_state == "activating":
+        return NodeState.FAILED if sub_state.startswith("auto-restart") else NodeState.STARTING
+    return {"inactive": NodeState.STOPPED, "failed": NodeState.FAILED}.get(active_state, NodeState.SERVING)
+
+
+def is_needed_for_quorum(node_id: int, voters: Collection[int]) -> bool:
+    return node_id in voters and len(voters) < len(VOTER_IDS)
+
+
+def describe_pause(node_id: int, voters: Collection[int], partitions: Iterable[PartitionState]) -> str | None:
+    """Returns the outage that stopping the node causes even in a healthy cluster, so that no waiting avoids it."""
+    if is_needed_for_quorum(node_id, voters):
+        return f"The cluster cannot serve without node {node_id}."
+    topics = {each.topic for each in partitions if node_id in each.replicas and len(each.replicas) <= each.min_isr}
+    if topics:
+        return f"These topics have no spare replica, and need node {node_id}: {some_of(sorted(topics))}."
+    return None
+
+
+def check_features(release: str, levels: Mapping[str, int], supported: Mapping[str, Sequence[int]]) -> None:
+    for name, level in levels.items():
+        lowest, highest = supported.get(name, (0, 0))
+        if not lowest <= level <= highest:
+            raise SetupError(
+                f"the cluster has {name}={level}, and {describe_release(release)} supports only {lowest} to {highest}, "
+                "so the node would not start. See docs/upgrade.md"
+            )
+
+
+def describe_release(release: str) -> str:
+    return "the virtual environment" if release == VENV else f"release {release}"
+
+
+def find_python(command_line: str) -> str | None:
+    """Returns the Python of a unit that `init` has written in a virtual environment."""
+    found = _PYTHON_COMMAND.search(command_line)
+    return None if found is None else found[1].strip('"')
+
+
+def choose_command_line(unit: str, effective: str, generated: str | None, programs: Sequence[str]) -> str | None:
+    """Returns a new ExecStart that runs the first of `programs`, or None if the unit runs one of them already.
+
+    `effective` takes drop-ins into account. `generated` is the line in the unit itself, if `init` has written that.
+    """
+    if any(each in effective for each in programs):
+        return None
+    if effective == generated and find_python(effective) is not None:
+        return _PYTHON_COMMAND.sub(lambda _: shlex.quote(programs[0]), effective, count=1)
+    raise SetupError(
+        f"{unit} runs `{effective}`, so it would not use this package. Let that line run {programs[0]}; "
+        f"`systemctl cat {unit}` shows its file"
+    )
