@@ -19,6 +19,9 @@ image:
 fullnameOverride: ""
 clusterDomain: cluster.local
 
+# Syncs records to disk before they are acknowledged, so that a power failure of all hosts loses none.
+durable: false
+
 # Additional broker settings, such as log.retention.hours: 72. Quote numbers of more than 15 digits.
 config: {}
 
@@ -119,6 +122,22 @@ console:
   hosts: []
   resources:
     requests: {cpu: 50m, memory: 128Mi}
+    limits: {memory: 512Mi}
+
+watch:
+  # Runs `barnabas doctor --watch`, which sends a message when something is wrong.
+  enabled: false
+  # A Secret with the key `webhook`, `ping` or both. Each has one URL per line.
+  secretName: ""
+  # The time between checks, and how long a problem must last before it is reported.
+  interval: 30s
+  hold: 3m
+  # Kinds of findings and groups that it does not report, such as [disk-filling, "group:test-*"].
+  ignore: []
+  # Its additional environment variables, such as https_proxy.
+  extraEnv: []
+  resources:
+    requests: {cpu: 20m, memory: 64Mi}
     limits: {memory: 512Mi}
 
 registry:

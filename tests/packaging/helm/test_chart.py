@@ -2,9 +2,7 @@
 
 import importlib
 import json
-import shutil
 import socket
-import subprocess
 import sys
 from http.client import HTTPConnection
 
@@ -13,18 +11,10 @@ import yaml
 
 from commands.cluster_file.declarations import read_declarations
 from config.properties import load_node_config
-from tests.support.needs import needs_tool
+from tests.packaging.helm.chart import CHART, EVERYTHING, WATCHED, helm, render
 from tests.support.node import ROOT
 
 pytestmark = pytest.mark.extended
-
-CHART = ROOT / "ops/helm/barnabas"
-EVERYTHING = (
-    "tls.secretName=tls,auth.nodeSecretName=nodes,auth.usersSecretName=users,auth.acls=true,external.enabled=true,"
-    "console.enabled=true,registry.enabled=true,metrics.podMonitor.enabled=true,spread.rackFromZone=true,"
-    "networkPolicy.enabled=true,commonLabels.team=data,serviceAccount.annotations.role=backup,"
-    "config.log\\.retention\\.bytes=10737418240"
-)
 
 
 @pytest.fixture
@@ -37,22 +27,11 @@ def script(monkeypatch):
         sys.modules.pop(each.stem, None)
 
 
-def helm(*words):
-    needs_tool(shutil.which("helm") is not None, "helm")
-    return subprocess.run(["helm", *words], capture_output=True, text=True)
-
-
-def render(values):
-    done = helm("template", "kafka", CHART, "--namespace=default", f"--set={values}")
-    assert done.returncode == 0, done.stderr
-    return {(each["kind"], each["metadata"]["name"]): each for each in yaml.safe_load_all(done.stdout) if each}
-
-
 @pytest.mark.parametrize(
     ("layout", "ids"), [("single", [0]), ("combined", [0, 1, 2]), ("dedicated", [0, 1, 2, 9000, 9001, 9002])]
 )
 def test_each_pod_gets_valid_properties(layout, ids, script, tmp_path, monkeypatch):
-    values = f"layout={layout},{EVERYTHING}"
+    values = f"layout={layout},{EVERYTHING},{WATCHED}"
     linted = helm("lint", "--strict", CHART, f"--set={values}")
     assert linted.returncode == 0, linted.stdout
     manifests = render(values)
@@ -87,6 +66,32 @@ def test_the_value_apply_becomes_the_cluster_file_of_the_nodes(script, tmp_path)
     assert str(found["barnabas.apply.file"]) == "/etc/barnabas/chart/cluster.yaml"
 
 
+@pytest.mark.parametrize(
+    ("values", "interval"),
+    [
+        ("layout=combined", None),
+        (r"config.log\.flush\.interval\.messages=9", 9),
+        (r"config.log\.flush\.interval\.messages=1,durable=true", 1),
+    ],
+)
+def test_released_values_keep_their_flush_interval(values, interval, script):
+    settings = json.loads(render(values)["ConfigMap", "kafka"]["data"]["settings.json"])
+    found = script("properties").node_properties("kafka-0", settings, "", "10.0.0.1")
+    assert found.get("log.flush.interval.messages") == interval
+
+
+def test_the_watcher_needs_no_default_values_and_no_service_selects_it():
+    removed = ",".join(f"watch.{each}=null" for each in ("interval", "hold", "extraEnv", "resources"))
+    manifests = render(f"{EVERYTHING},{WATCHED},{removed},watch.ignore[0]=group:a: *")
+    pod = manifests["Deployment", "kafka-watch"]["spec"]["template"]
+    assert pod["spec"]["containers"][0]["command"][2:] == ["--ignore=group:a: *"]
+    labels = pod["metadata"]["labels"].items()
+    services = [each["spec"] for each in manifests.values() if each["kind"] == "Service"]
+    assert not any(each["selector"].items() <= labels for each in services)
+    (own_pods,) = manifests["NetworkPolicy", "kafka"]["spec"]["ingress"][0]["from"]
+    assert own_pods["podSelector"]["matchLabels"].items() <= labels
+
+
 def test_pods_prefer_different_hosts_without_zone_labels():
     pods = render("brokers.affinity.nodeAffinity.x=y")["StatefulSet", "kafka"]["spec"]
     affinity = pods["template"]["spec"]["affinity"]
@@ -117,9 +122,10 @@ def test_a_pod_with_an_empty_volume_responds_in_both_address_families(host, scri
         ("brokers.replicas=3", "brokers.replicas=5"),
         ("layout=dedicated,brokers.replicas=1", "layout=dedicated,brokers.replicas=3"),
         ("restore.enabled=true", "upgrade.allowUnhealthy=true"),
+        ("watch=null,durable=null", WATCHED),
     ],
 )
-def test_scaling_and_restore_values_restart_no_pod(before, after):
+def test_scaling_restoring_and_watching_restart_no_node(before, after):
     def templates(values):
         return {key: each["spec"]["template"] for key, each in render(values).items() if key[0] == "StatefulSet"}
 
@@ -129,7 +135,9 @@ def test_scaling_and_restore_values_restart_no_pod(before, after):
 def test_the_values_of_the_first_release_suffice():
     """`helm upgrade --reuse-values` ignores the defaults of values that were added later."""
     added = ("restore", "upgrade", "networkPolicy", "serviceAccount", "commonLabels", "extraVolumes", "image.digest")
-    removed = ",".join(f"{each}=null" for each in (*added, "extraVolumeMounts", "metrics.prometheusRule"))
+    removed = ",".join(
+        f"{each}=null" for each in (*added, "extraVolumeMounts", "metrics.prometheusRule", "durable", "watch")
+    )
     manifests = render(removed)
     assert manifests.keys() == render("layout=combined").keys()
     assert json.loads(manifests["ConfigMap", "kafka"]["data"]["restore.json"]) == {}
@@ -150,7 +158,7 @@ def test_the_hook_allows_min_isr_equal_to_replicas_only_on_request(value):
 def test_common_values_reach_their_objects():
     digest = "sha256:" + "ab" * 32
     volumes = "extraVolumes[0].name=backup,extraVolumeMounts[0].name=backup,extraVolumeMounts[0].mountPath=/backup"
-    manifests = render(f"{EVERYTHING},image.digest={digest},metrics.prometheusRule.enabled=true,{volumes}")
+    manifests = render(f"{EVERYTHING},{WATCHED},image.digest={digest},metrics.prometheusRule.enabled=true,{volumes}")
     pods = [each["spec"]["template"] for each in manifests.values() if "template" in each.get("spec", ())]
     assert {each["metadata"]["labels"]["team"] for each in (*manifests.values(), *pods)} == {"data"}
     assert {each["image"].partition("@")[2] for pod in pods for each in pod["spec"]["containers"]} == {digest}
@@ -212,6 +220,10 @@ def test_only_a_url_that_is_known_to_have_no_backup_allows_a_new_cluster(script,
         ("commonLabels.barnabas/node=x", "the chart sets it"),
         (r"podLabels.app\.kubernetes\.io/name=x", "the chart sets it"),
         ("podAnnotations.checksum/settings=x", "the chart sets it"),
+        ("watch.enabled=true", "needs watch.secretName"),
+        (f"{WATCHED},watch.webhook=http://127.0.0.1:1", "webhook"),
+        (r"durable=true,config.log\.flush\.interval\.messages=9", "would override durable"),
+        ("durable=true,extraEnv[0].name=KAFKA_LOG_FLUSH_INTERVAL_MESSAGES", "would override durable"),
         ("image.digest=latest", "digest"),
         ("config.node\\.id=1", "the chart sets it"),
     ],

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from tests.packaging.helm.test_chart import EVERYTHING, render
+from tests.packaging.helm.chart import EVERYTHING, render
 from tests.support.node import running_node
 
 pytestmark = [pytest.mark.extended, pytest.mark.xdist_group("hooks")]

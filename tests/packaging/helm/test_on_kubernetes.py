@@ -9,8 +9,8 @@ from contextlib import contextmanager
 import pytest
 import yaml
 
+from tests.packaging.helm.chart import CHART, EVERYTHING
 from tests.packaging.helm.kubernetes import DEADLINE_S, HOST, running_kubernetes
-from tests.packaging.helm.test_chart import CHART, EVERYTHING
 from tests.support.waiting import wait_until
 
 # One worker runs them all: a small machine is too slow for several Kubernetes clusters at once.

@@ -81,6 +81,8 @@ def node_properties(pod: str, settings: Settings, password: str, host_ip: str) -
         "share.coordinator.state.topic.replication.factor": replicas,
         "share.coordinator.state.topic.min.isr": min_isr,
     }
+    if settings["is_durable"]:
+        found["log.flush.interval.messages"] = 1
     if has_tls(settings):
         found |= KEY_STORE | TRUST_STORE
     if has_sasl(settings):

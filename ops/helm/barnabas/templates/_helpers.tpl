@@ -78,6 +78,7 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
   "is_dedicated" $isDedicated
   "replication_factor" (include "barnabas.brokerCount" . | int | min 3)
   "protocol" (include "barnabas.protocol" .)
+  "is_durable" (.Values.durable | default false)
   "has_acls" .Values.auth.acls
   "super_users" .Values.auth.superUsers
   "external" (.Values.external.enabled | ternary (pick .Values.external "type" "host" "firstNodePort") nil)

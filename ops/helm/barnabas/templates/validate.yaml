@@ -13,6 +13,21 @@
 {{- if and .Values.auth.superUsers (not .Values.auth.acls) }}
 {{- fail "auth.superUsers has no effect without auth.acls=true" }}
 {{- end }}
+{{- if .Values.durable }}
+{{- if ne (dig "log.flush.interval.messages" 1 .Values.config | toString) "1" }}
+{{- fail "log.flush.interval.messages in config would override durable=true: remove one of them" }}
+{{- end }}
+{{- range .Values.extraEnv }}
+{{- if and (regexMatch "^KAFKA_(CFG_)?LOG_FLUSH_INTERVAL_MESSAGES$" .name) (ne (toString .value) "1") }}
+{{- fail (printf "%s in extraEnv would override durable=true: remove one of them" .name) }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- with .Values.watch }}
+{{- if and .enabled (not .secretName) }}
+{{- fail "watch.enabled needs watch.secretName: a Secret with the receivers' URLs in the key webhook, ping or both" }}
+{{- end }}
+{{- end }}
 {{- if and .Values.external.enabled (eq .Values.external.type "LoadBalancer") }}
 {{- if or (not .Values.external.host) (and (gt $brokers 1) (not (contains "{ordinal}" .Values.external.host))) }}
 {{- fail "each load balancer needs a name of its own: set external.host, such as kafka-{ordinal}.example.com" }}
