@@ -41,6 +41,7 @@ def add(parser: argparse.ArgumentParser) -> None:
     listing.add_argument("words", metavar="WORD", nargs="*", help=f"only those about {_WORDS}")
     remove = add_action(actions, "remove", _run_remove, "remove ACLs", asks=True)
     remove.add_argument("words", metavar="WORD", nargs="+", help=f"those about {_WORDS}; any part may be left out")
+    remove.add_argument("--only-deny", action="store_true", help="keep the ACLs that allow something")
 
 
 def _run_create(options: argparse.Namespace) -> int:
@@ -79,10 +80,17 @@ def _parse_spec(options: argparse.Namespace) -> AclSpec:
         usage_error(options, str(error))
 
 
-def _find_acls(client: Client, wanted: AclSpec, *, with_wider: bool) -> dict[Pattern, list[Entry]]:
+def _find_acls(
+    client: Client, wanted: AclSpec, *, with_wider: bool, only_deny: bool = False
+) -> dict[Pattern, list[Entry]]:
     """Returns the ACLs that match the spec."""
     found = {
-        pattern: [entry for entry in entries if matches_spec(wanted, pattern, entry, with_wider=with_wider)]
+        pattern: [
+            entry
+            for entry in entries
+            if matches_spec(wanted, pattern, entry, with_wider=with_wider)
+            and (entry.permission is Permission.DENY or not only_deny)
+        ]
         for pattern, entries in describe_acls(client, EVERYTHING).items()
     }
     return {pattern: entries for pattern, entries in found.items() if entries}
@@ -91,7 +99,7 @@ def _find_acls(client: Client, wanted: AclSpec, *, with_wider: bool) -> dict[Pat
 def _run_remove(options: argparse.Namespace) -> int:
     wanted = _parse_spec(options)
     with client_of(options) as client:
-        found = _find_acls(client, wanted, with_wider=False)
+        found = _find_acls(client, wanted, with_wider=False, only_deny=options.only_deny)
         if not found:
             raise ClientError(f"There is no such ACL. `{command('acl', 'list')}` lists the ACLs.")
         show(_rows(found), _COLUMNS, output_format(options))
