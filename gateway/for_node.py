@@ -60,11 +60,11 @@ class LaunchSpec(msgspec.Struct):
 
 
 class _LogForwarder(logging.Handler):
-    """The node writes this process's log, with its own format and levels."""
+    """The node writes this process's log, with its own format and levels, and remembers the registry's denials."""
 
     def emit(self, record: logging.LogRecord) -> None:
         try:
-            send_to_node((record.name, record.levelno, self.format(record)))
+            send_to_node((record.name, record.levelno, self.format(record), getattr(record, "denial", None)))
         except OSError:
             if record.levelno != logging.WARNING:  # Warnings now only say that the node has gone.
                 sys.stderr.write(f"{record.name} {self.format(record)}\n")
@@ -77,6 +77,7 @@ def main() -> int:
         return 0  # The node stopped while this process was starting.
     logging.getLogger().addHandler(_LogForwarder())
     audit.logger.setLevel(logging.INFO)
+    logging.getLogger("gateway.registry.cluster.authorizer").setLevel(logging.INFO)
     registry = next((spec for spec in specs if spec.name == REGISTRY.name), None)
     key_stores = [RenewalMonitor(spec.properties) for spec in specs if spec.scheme == "https"]
     listeners, services = [], []

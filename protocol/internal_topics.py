@@ -11,6 +11,8 @@ from typing import Final, NamedTuple
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
 
 REMOTE_LOG_METADATA_TOPIC: Final = "__remote_log_metadata"
+REPLAYS_TOPIC: Final = "_barnabas_replays"
+REGISTRY_GROUP_ID: Final = "schema-registry"
 SCHEMAS_TOPIC: Final = "_schemas"
 SCHEMAS_PRODUCER_ID: Final = 1 << 62
 """Registries share this id, and use its sequence for conditional writes. Clusters count producer ids up from 0."""

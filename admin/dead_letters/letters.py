@@ -33,10 +33,11 @@ from client.topics import NewTopic, create_replicated_topic
 from config.dead_letters import HEADER_PREFIX, TOPIC_NAME, VALUE_MISSING
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition, uuid_to_string
+from protocol.internal_topics import REPLAYS_TOPIC
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.records.record import Record
 
-PROGRESS_TOPIC: Final = "_barnabas_replays"
+PROGRESS_TOPIC: Final = REPLAYS_TOPIC
 """The topic that all groups share."""
 _GROUP_CHARACTERS_MAX: Final = 200
 READ_TIMEOUT_S: Final = 30.0

@@ -21,12 +21,14 @@ from broker.lag.sampled_group import SampledGroup
 from broker.lag.watched_groups import WatchedGroupStore
 from protocol.extensions.group_backlog import Backlog, BacklogKind, WatchedGroup, WatchedShards
 from protocol.extensions.group_lag import Age, GroupLag, TimeLag
-from protocol.ids import TopicPartition, Uuid
+from protocol.extensions.refusals import RefusalKey, RefusalKind
+from protocol.ids import TopicPartition
 
 if TYPE_CHECKING:
     from broker.coordinator.groups.group_coordinator import GroupCoordinator
     from broker.coordinator.groups.group_shard import GroupShard
     from broker.environment.environment import Clock
+    from broker.environment.refusals import RefusalTable
     from broker.metadata.image import MetadataImage
     from broker.replication.replica_manager import ReplicaManager
     from config.dynamic import ConfigLayers
@@ -48,6 +50,7 @@ class LagMonitor:
         layers: Callable[[], ConfigLayers],
         clock: Clock,
         watched: WatchedGroupStore,
+        refusals: RefusalTable,
     ) -> None:
         self._groups = groups
         self._replicas = replicas
@@ -56,6 +59,7 @@ class LagMonitor:
         self._layers = layers
         self._clock = clock
         self._watched = watched
+        self._refusals = refusals
         self._histories: dict[Key, EndOffsetHistory] = {}
         self._sampled: dict[str, SampledGroup] = {}
         self._samples = 0
@@ -172,6 +176,9 @@ class LagMonitor:
             own = Thresholds(interval_s, group.policy.limit_s)
             yield from group.sample(self._histories, self._find_stored(group), own, now_s)
             doubtful += [(key[0], each) for key, each in group.positions.items() if each.needs_search(now_s, own)]
+            for (partition, _), position in group.positions.items():
+                if count := position.take_expired():
+                    self._refusals.add(RefusalKey(RefusalKind.EXPIRED, name=partition.topic, group=group.id), count)
 
     def _judge(self, shards: dict[int, GroupShard], groups: list[SampledGroup]) -> Iterator[None]:
         thresholds = self._thresholds()
@@ -204,11 +211,6 @@ class LagMonitor:
             await slicer.pause()
 
     # Reporting.
-
-    def is_watched(self, group_id: str, topic_id: Uuid) -> bool:
-        """Whether a group of this coordinator is expected to read the topic, unlike a batch job or a test."""
-        group = self._sampled.get(group_id)
-        return group is not None and any(each.is_watched for key, each in group.positions.items() if key[1] == topic_id)
 
     def report_backlogs(self) -> Iterator[Backlog]:
         """Yields the verdicts of the last sample."""

@@ -56,6 +56,9 @@ class Position(msgspec.Struct, eq=False, gc=False):
     """Whether the last search has found a record."""
     searched_s: float = -math.inf
     failed_searches: int = 0
+    expired: int = 0
+    """The unread offsets that the last sample has found deleted."""
+    expired_to: int = 0
 
     @property
     def next_offset(self) -> int:
@@ -111,10 +114,20 @@ class Position(msgspec.Struct, eq=False, gc=False):
         self.has_moved = True
         self.last_stall_s = self.stalled_s
         self.stalled_s = self.idle_s = 0.0
-        self.skipped_to = 0
+        self.skipped_to = self.expired = 0
         self.is_readable = False
         self.failed_searches = 0
         self.wait_after_move = self.history.measure_wait(self.next_offset, now_s)
+
+    def take_expired(self) -> int:
+        """Is called after `sample`. Returns how many offsets were deleted unread, each only once.
+
+        A deletion counts one sample later, because Kafka Streams deletes what it has committed a moment ago."""
+        confirmed, self.expired = self.expired, 0
+        if self.is_watched and self.is_readable and self.has_commit:
+            self.expired = max(0, self.history.start - max(self.committed, self.skipped_to, self.expired_to))
+            self.expired_to = self.history.start
+        return confirmed
 
     def needs_search(self, now_s: float, thresholds: Thresholds) -> bool:
         """Whether to look for a readable record. That costs a read, so it is done only where it matters."""

@@ -53,6 +53,7 @@ logger = logging.getLogger(__name__)
 
 SYNC_TIMEOUT_S: Final = 30.0
 RETRY_S: Final = 1.0
+CRASHES_MAX: Final = 100
 
 
 class SyncedTopics(msgspec.Struct, frozen=True):
@@ -81,6 +82,8 @@ class RunState(msgspec.Struct, frozen=True, omit_defaults=True):
     damaged: tuple[TopicPartition, ...] = ()
     """The logs in which an earlier start found a loss. Its recovery may have removed the traces."""
     pending: PendingRegistration | None = None
+    crashes_ms: tuple[int, ...] = ()
+    """The times of the unclean starts since the last clean stop. They are no part of the proof."""
 
 
 _NO_PROOF: Final = RunState(-1, None, SyncedTopics())
@@ -108,6 +111,8 @@ class RunStateFile:
         """`is_synced` says whether a topic is synced before each acknowledgement. For a name that does not exist, it
         returns the default."""
         self._files = environment.files
+        self._clock = environment.clock
+        self.crashes_ms: tuple[int, ...] = ()
         self._executor = environment.executor.lane("run-state")
         self._node_id = node_id
         self._incarnation = incarnation
@@ -131,6 +136,9 @@ class RunStateFile:
         stop, so this first stores an equivalent proof, in case the start is killed."""
         if clean_epoch < 0:
             await self._executor.run(self._read_previous)
+            if self._previous:  # A new or restored node has no such file.
+                earlier = max((each.crashes_ms for each in self._previous.values()), key=len)
+                self.crashes_ms = (*earlier, self._clock.wall_ms())[-CRASHES_MAX:]
             return
 
         def after_clean_stop(directory: LogDirectory) -> RunState:
@@ -268,7 +276,8 @@ class RunStateFile:
         try:
             for directory in self._directories.online:
                 path = directory.file(RUN_STATE)
-                data = msgspec.json.encode(state_of(directory), order="deterministic")
+                state = msgspec.structs.replace(state_of(directory), crashes_ms=self.crashes_ms)
+                data = msgspec.json.encode(state, order="deterministic")
                 if is_durable:
                     self._files.write_atomically(path, data)
                 else:

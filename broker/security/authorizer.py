@@ -11,8 +11,9 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections import Counter
-from collections.abc import Iterable, Mapping, Set
+from collections.abc import Callable, Iterable, Mapping, Set
 from enum import IntEnum
+from heapq import nsmallest
 from typing import Final
 
 from broker.environment.time_slicing import portions, slices
@@ -56,6 +57,8 @@ class Authorizer:
         self._unwritten = 0
         self.generation = 0
         """Increases with every ACL change, which invalidates earlier decisions."""
+        self.on_denied: Callable[[Origin, Operation, ResourceType, str], None] = lambda *denial: None
+        """Gets the denials of resources that a request names."""
 
     def authorize(
         self,
@@ -88,6 +91,8 @@ class Authorizer:
             self.allowed += 1
         else:
             self.denied += 1
+            if log:
+                self.on_denied(origin, operation, resource, name)
         if (log or is_allowed) and audit_logger.isEnabledFor(logging.DEBUG if is_allowed else logging.INFO):
             text = _audit_message(
                 origin, operation, resource, name, references, self._rule(verdict), is_allowed=is_allowed
@@ -136,8 +141,11 @@ class Authorizer:
             if refused is not None:
                 self.allowed += len(counts) - len(refused)
                 self.denied += len(refused)
-                if log and refused and audit_logger.isEnabledFor(logging.INFO):
-                    self._log_denials(origin, operation, resource, {name: counts[name] for name in refused})
+                if log and refused:
+                    for name in nsmallest(FEW, refused):
+                        self.on_denied(origin, operation, resource, name)
+                    if audit_logger.isEnabledFor(logging.INFO):
+                        self._log_denials(origin, operation, resource, {name: counts[name] for name in refused})
                 return frozenset(refused)
         return frozenset(
             [
@@ -162,6 +170,13 @@ class Authorizer:
             for operation in OPERATIONS[resource]
             if self._is_allowed(self._verdict(origin, operation, resource, name))
         )
+
+    def explain(
+        self, principal: str, client_host: str, operation: Operation, resource: ResourceType, name: str
+    ) -> tuple[bool, Acl | None]:
+        """Returns whether the ACLs allow it, and the one that decides. Nothing is logged or counted."""
+        verdict = self._acls.verdict(principal, java_address(client_host), operation, resource, name)
+        return self._is_allowed(verdict), verdict.acl
 
     @property
     def acl_count(self) -> int:

@@ -9,18 +9,20 @@ KIP-152, KIP-368).
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from typing import Final, NamedTuple, Protocol
 
 from broker.security.mechanisms import (
     BearerServer,
     CredentialsRejectedError,
     Identity,
+    PlainServer,
     SaslServer,
     ScramServer,
     UsedCredential,
 )
 from protocol.errors import ErrorCode
+from protocol.sasl.scram import MECHANISMS
 
 RENEWAL_PAUSE_S: Final = 1.0
 """The minimum interval between re-authentications."""
@@ -102,6 +104,13 @@ class Login:
         """The reason for an earlier error response, which some clients (aiokafka) ignore; None if there was none."""
         refused = self._server.refused if isinstance(self._server, BearerServer) else None
         return None if refused is None else str(refused)
+
+    def find_existing_user(self, scram_users: Container[tuple[int, str]]) -> str | None:
+        """Returns the user of a failed login, even if its password is for the other SCRAM mechanism."""
+        server = self._server
+        if isinstance(server, ScramServer) and (name := server.claimed_user):
+            return name if any((each.type, name) in scram_users for each in MECHANISMS.values()) else None
+        return server.refused_user if isinstance(server, PlainServer) else None
 
     def handshake(self, mechanism: str, version: int) -> ErrorCode:
         """Selects the client's mechanism."""

@@ -66,6 +66,9 @@ _OTHER_ID: Final = "Authentication failed: Client requested an authorization id 
 
 
 class PlainServer:
+    refused_user: str | None = None
+    """The existing user whose password was wrong."""
+
     def __init__(self, passwords: Mapping[str, str]) -> None:
         self._passwords = passwords
         self.identity: Identity | None = None
@@ -83,6 +86,7 @@ class PlainServer:
         readings = expected or "", as_java_reads(expected or "")
         is_valid = any(hmac.compare_digest(shown, _digest(each)) for each in readings)
         if expected is None or not is_valid:
+            self.refused_user = None if expected is None else message.name
             raise CredentialsRejectedError(f"user {message.name}: unknown, or a wrong password", _WRONG)
         if message.authorization_id not in ("", message.name):
             raise CredentialsRejectedError(f"user {message.name} asks to be {message.authorization_id}", _OTHER_ID)
@@ -154,6 +158,11 @@ class ScramServer:
         self._is_over = False
         self.credential: UsedCredential | None = None
         self.identity: Identity | None = None
+
+    @property
+    def claimed_user(self) -> str | None:
+        """The name that the client has sent, unless it is a token's. It may not exist."""
+        return None if self._first is None or self._first[0].is_token else self._first[0].name
 
     def evaluate(self, response: bytes) -> bytes:
         if self._is_over:

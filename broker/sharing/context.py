@@ -12,6 +12,7 @@ if TYPE_CHECKING:
     from broker.cluster.channel import ForwardingChannel
     from broker.coordinator.share_state.values import Persister
     from broker.environment.environment import Clock, Executor, Random
+    from broker.environment.refusals import RefusalTable
     from broker.metadata.image import MetadataImage
     from broker.metadata.registrations import Endpoint
     from broker.network.peer import Peer
@@ -32,4 +33,5 @@ class SharingContext:
     endpoint_of: Callable[[int], Endpoint | None]
     connect: Callable[[Endpoint], Peer]
     """These three create dead letter topics and reach their leaders."""
+    refusals: RefusalTable
     counters: ShareCounters = field(default_factory=ShareCounters)

@@ -17,6 +17,7 @@ from itertools import groupby
 from typing import Final, NamedTuple, Protocol, TypeAlias
 
 from broker.coordinator.share_state.values import StateBatch
+from broker.sharing.failed_jobs import FailedJobs
 from broker.sharing.runs import ACKNOWLEDGED, ACQUIRED, ARCHIVED, ARCHIVING, AVAILABLE, RecordState, Run, Runs
 from broker.sharing.settings import ShareSettings
 from broker.sharing.views import LockTimeout, ShareCounters
@@ -52,11 +53,19 @@ class StateChange(NamedTuple):
 
 
 class InFlightRecords:
-    __slots__ = ("_counters", "runs")
+    __slots__ = ("_counters", "_has_accepted", "_on_failed", "runs")
 
-    def __init__(self, start_offset: int, stored: Iterable[StateBatch], counters: ShareCounters) -> None:
+    def __init__(
+        self,
+        start_offset: int,
+        stored: Iterable[StateBatch],
+        counters: ShareCounters,
+        on_failed: Callable[[FailedJobs], None] = lambda jobs: None,
+    ) -> None:
         """`stored` is sorted. Records between its batches were delivered by an earlier leader, and never came back."""
         self._counters = counters
+        self._on_failed = on_failed
+        self._has_accepted = False
         self.runs = runs = Runs(start_offset)
         for batch in stored:
             state = RecordState(batch.delivery_state)
@@ -89,7 +98,6 @@ class InFlightRecords:
                 if kind == RENEW:
                     run.lock_end_s = now_s + settings.lock_duration_ms / 1000
                 else:
-                    run.is_rejected = kind == REJECT
                     changed.append(self._begin(run, self._state_after(run, kind, settings)))
         return StateChange(changed, can_roll_back=True)
 
@@ -154,6 +162,7 @@ class InFlightRecords:
 
     def _state_after(self, run: Run, kind: int, settings: ShareSettings) -> RecordState:
         if kind == ACCEPT:
+            self._has_accepted = True
             return ACKNOWLEDGED
         if kind == GAP:
             return ARCHIVED
@@ -161,6 +170,9 @@ class InFlightRecords:
             if run.delivery_count < settings.delivery_count_limit:
                 return AVAILABLE
             self._counters.over_delivery_limit += run.size
+        run.is_rejected = kind == REJECT
+        self._on_failed(FailedJobs(run.size, kind == RELEASE and not settings.dead_letter_topic, self._has_accepted))
+        self._has_accepted = False
         return ARCHIVING if settings.dead_letter_topic else ARCHIVED
 
     def _validate(self, member_id: str, ranges: Iterable[_Range], settings: ShareSettings) -> Iterator[_Range]:

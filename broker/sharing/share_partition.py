@@ -38,6 +38,7 @@ from broker.sharing import acquisition
 from broker.sharing.acquisition import AcquireParams
 from broker.sharing.batch_search import BatchQuery, FoundBatches, find_batches, find_remote_batches, readable_end
 from broker.sharing.context import SharingContext
+from broker.sharing.failed_jobs import remember_failed_jobs
 from broker.sharing.in_flight import AcknowledgementBatch, InFlightRecords, StateChange, largest_timeout
 from broker.sharing.runs import ACQUIRED, ARCHIVING, Run, Runs
 from broker.sharing.settings import ShareSettings
@@ -211,7 +212,9 @@ class SharePartition:
             self._begin(offset, stored)
 
     def _begin(self, start_offset: int, stored: StateResult) -> None:
-        self._records = records = InFlightRecords(start_offset, stored.batches, self._context.counters)
+        topic = self.replica.topic_partition.topic
+        on_failed = partial(remember_failed_jobs, self._context.refusals, self.key.group_id, topic)
+        self._records = records = InFlightRecords(start_offset, stored.batches, self._context.counters, on_failed)
         archiving = [run for run in records.runs.items if run.state is ARCHIVING]
         for run in archiving:
             # The cause is not stored. Kafka guesses it the same way.

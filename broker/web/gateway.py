@@ -13,7 +13,7 @@ import asyncio
 import errno
 import logging
 import socket
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from ipaddress import ip_address
 from itertools import chain
@@ -36,6 +36,7 @@ from config.listeners import Endpoint, HostPort
 from config.node_config import NodeConfig
 from config.services import APIS, CONSOLE, REST
 from credentials.outgoing import PLAINTEXT
+from protocol.acls import Operation
 from protocol.ids import uuid_to_string
 
 if TYPE_CHECKING:
@@ -73,6 +74,7 @@ class GatewayLauncher:
         """By service name."""
         self.problems: list[str] = []
         """The configured services that are not served, each with the reason."""
+        self.on_registry_denial: Callable[[str, Operation, str], None] = lambda user, operation, topic: None
 
     async def bind(self) -> None:
         """Binds the ports of the node's services. Raises StartupError or ConfigError."""
@@ -222,7 +224,7 @@ class GatewayLauncher:
             self._refuse_for_a_while(f"the gateway cannot be started: {error}")
             return
         self._child.on_broken = self._on_exit
-        self._child.on_message = _log_for_child
+        self._child.on_message = self._log_for_child
         self._child.send(self._launch_message)
 
     def _on_exit(self) -> None:
@@ -239,10 +241,11 @@ class GatewayLauncher:
             self._backoff.reset()
             self._watch()
 
-
-def _log_for_child(message: tuple[str, int, str]) -> None:
-    name, level, text = message
-    logging.getLogger(name).log(level, "%s", text)
+    def _log_for_child(self, message: tuple[str, int, str, tuple[str, Operation, str] | None]) -> None:
+        name, level, text, denial = message
+        logging.getLogger(name).log(level, "%s", text)
+        if denial is not None:
+            self.on_registry_denial(*denial)
 
 
 def _refuse(bound: socket.socket) -> None:

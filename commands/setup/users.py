@@ -18,7 +18,7 @@ from commands.setup.members import SETTINGS
 from commands.setup.node_settings import ADMIN_USER, REGISTRY_USER, build_login, build_trust
 from commands.setup.plan import wait_until_clear
 from protocol.acls import Operation, PatternType, Permission, ResourceType
-from protocol.internal_topics import SCHEMAS_TOPIC
+from protocol.internal_topics import REGISTRY_GROUP_ID, SCHEMAS_TOPIC
 from protocol.sasl.scram import SCRAM_SHA_512
 
 GENERATED_ITERATIONS: Final = 4127
@@ -28,7 +28,7 @@ _SERIALS: Final = range(1, 800)
 """Other iteration counts, such as 5000 or 8192, were set by hand."""
 BUILT_IN_USERS: Final = (ADMIN_USER, REGISTRY_USER)
 SCHEMAS: Final = Pattern(ResourceType.TOPIC, SCHEMAS_TOPIC, PatternType.LITERAL)
-REGISTRY_GROUP: Final = Pattern(ResourceType.GROUP, "schema-registry", PatternType.LITERAL)
+REGISTRY_GROUP: Final = Pattern(ResourceType.GROUP, REGISTRY_GROUP_ID, PatternType.LITERAL)
 
 
 def generate_password() -> str:

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from client.errors import ClientError
 from gateway.http.api import ApiError
 from gateway.registry.state.configs import level_named
-from protocol.internal_topics import SCHEMAS_TOPIC
+from protocol.internal_topics import REGISTRY_GROUP_ID, SCHEMAS_TOPIC
 from protocol.topic_names import topic_name_problem
 
 TOPIC_CONFIG: Final = "kafkastore.topic.config."
@@ -35,7 +35,7 @@ class Options(NamedTuple):
     topic: str = SCHEMAS_TOPIC
     replication_factor: int = 3
     skips_validation: bool = False
-    group: str = "schema-registry"
+    group: str = REGISTRY_GROUP_ID
     is_eligible: bool = True
     session_timeout_ms: int = 10_000
     heartbeat_interval_ms: int = 1000

@@ -9,7 +9,8 @@ Sensitive values are omitted. A broker describes only itself, so clients must as
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 
@@ -35,6 +36,7 @@ from protocol.extensions.forecast_status import FORECAST_STATUS_KEY
 from protocol.extensions.gateway_status import GATEWAY_ERROR_KEY
 from protocol.extensions.log_recovery import RECOVERY_STATUS_KEY, RecoveryStatus
 from protocol.extensions.node_health import HEALTH_STATUS_KEY
+from protocol.extensions.refusals import REFUSALS_KEY
 from protocol.extensions.safeguards import SAFEGUARDS_KEY
 from protocol.extensions.saturation_status import SATURATION_STATUS_KEY
 from protocol.extensions.scrub_status import SCRUB_START_KEY, SCRUB_STATUS_KEY
@@ -215,25 +217,38 @@ def _status(resource: Resource, context: AnyContext) -> list[Config]:
                 context.require(Operation.ALTER, AclResourceType.CLUSTER)
                 context.node.scrubber.start(int(rate[1]))
             entries = {**entries, key: msgspec.json.encode(context.node.scrubber.status()).decode()}
-    if FORECAST_STATUS_KEY in (resource.configuration_keys or ()) and isinstance(context.node, NodeServices):
-        entries = {**entries, FORECAST_STATUS_KEY: msgspec.json.encode(context.node.forecast()).decode()}
-    if HEALTH_STATUS_KEY in (resource.configuration_keys or ()) and isinstance(context.node, NodeServices):
-        entries = {**entries, HEALTH_STATUS_KEY: msgspec.json.encode(context.node.health()).decode()}
-    if SATURATION_STATUS_KEY in (resource.configuration_keys or ()) and isinstance(context.node, NodeServices):
-        saturation = context.node.saturation(context.authorize(Operation.ALTER, AclResourceType.CLUSTER, log=False))
-        entries = {**entries, SATURATION_STATUS_KEY: msgspec.json.encode(saturation).decode()}
-    if SETTINGS_STATUS_KEY in (resource.configuration_keys or ()):
-        context.require(Operation.ALTER, AclResourceType.CLUSTER)
-        layers = context.node.dynamic_config.layers
-        settings = report_settings(layers.static.original, layers.broker)
-        entries = {**entries, SETTINGS_STATUS_KEY: msgspec.json.encode(settings).decode()}
-    if CONTROLLERS_KEY in (resource.configuration_keys or ()):
-        entries = {**entries, CONTROLLERS_KEY: str(sorted(context.node.metadata.image.cluster.controllers))}
+        elif key in _NODE_STATUS:
+            entries = {**entries, key: msgspec.json.encode(_NODE_STATUS[key](context)).decode()}
+        elif key in _BROKER_STATUS and isinstance(context.node, NodeServices):
+            entries = {**entries, key: msgspec.json.encode(_BROKER_STATUS[key](context.node, context)).decode()}
     return [
         _status_entry(name, value)
         for name, value in entries.items()
         if not resource.configuration_keys or name in resource.configuration_keys
     ]
+
+
+def _is_administrator(context: AnyContext) -> bool:
+    return context.authorize(Operation.ALTER, AclResourceType.CLUSTER, log=False)
+
+
+def _report_settings(context: AnyContext) -> object:
+    context.require(Operation.ALTER, AclResourceType.CLUSTER)
+    layers = context.node.dynamic_config.layers
+    return report_settings(layers.static.original, layers.broker)
+
+
+# These entries are in JSON, and are returned only to a request that names them.
+_NODE_STATUS: Final[dict[str, Callable[[AnyContext], object]]] = {
+    SETTINGS_STATUS_KEY: _report_settings,
+    CONTROLLERS_KEY: lambda context: sorted(context.node.metadata.image.cluster.controllers),
+}
+_BROKER_STATUS: Final[dict[str, Callable[[NodeServices, AnyContext], object]]] = {
+    FORECAST_STATUS_KEY: lambda node, context: node.forecast(),
+    HEALTH_STATUS_KEY: lambda node, context: node.health(),
+    SATURATION_STATUS_KEY: lambda node, context: node.saturation(_is_administrator(context)),
+    REFUSALS_KEY: lambda node, context: node.report_refusals() if _is_administrator(context) else None,
+}
 
 
 def _apply_status(resource: Resource, context: AnyContext) -> list[Config]:

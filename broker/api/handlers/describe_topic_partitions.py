@@ -38,7 +38,7 @@ def handle(request: DescribeTopicPartitionsRequest, context: RequestContext) -> 
     response = DescribeTopicPartitionsResponse(topics=[])
     refused: list[Topic] = []
     for name in sorted(name for name in names if name >= first_topic):
-        if not context.authorize(Operation.DESCRIBE, ResourceType.TOPIC, name):
+        if not context.authorize(Operation.DESCRIBE, ResourceType.TOPIC, name, log=not wants_all):
             if not wants_all:
                 refused.append(Topic(error_code=ErrorCode.TOPIC_AUTHORIZATION_FAILED, name=name))
             continue

@@ -72,13 +72,14 @@ RETRY_MS: Final = 500
 class TransactionCounters:
     """The counters of the transaction coordinator, for the metrics page."""
 
-    __slots__ = ("aborted", "committed", "completions_retried", "timed_out")
+    __slots__ = ("aborted", "committed", "completions_retried", "on_timeout", "timed_out")
 
     def __init__(self) -> None:
         self.aborted = 0
         self.committed = 0
         self.completions_retried = 0
         self.timed_out = 0
+        self.on_timeout: Callable[[str], None] = lambda transactional_id: None
 
     def count_completed(self, is_commit: bool) -> None:
         if is_commit:
@@ -487,6 +488,8 @@ class TransactionShard:
         ids = [each.transactional_id for each in aborts]
         logger.info("%s: %d transactions have timed out: %.200s", self.topic_partition, len(ids), ", ".join(ids))
         self._counters.timed_out += len(ids)
+        for each in ids:
+            self._counters.on_timeout(each)
 
         def on_done(error: ErrorCode, now_ms: int) -> None:
             for transactional_id in ids:

@@ -32,6 +32,7 @@ from broker.web.metrics.tiering_samples import tiering_samples
 from common.version import KAFKA_VERSION, __version__
 from config.authorizer import CLASS, STANDARD
 from protocol.extensions.apply_status import ApplyState
+from protocol.extensions.refusals import RefusalKind
 from protocol.extensions.safeguards import Reason
 from storage.directory import LogDirectories
 
@@ -163,6 +164,9 @@ class NodeSamples:
         offline = node.directories.offline
         for reason in Reason:
             samples.add("barnabas_safeguards_active", node.broker.replicas.safeguards.count(reason), reason.value)
+        problems = [each.key.kind for each in node.broker.refusal_monitor.find_unsolved() if each.is_problem]
+        for kind in RefusalKind:
+            samples.add("barnabas_refusal_problems", problems.count(kind), kind.value)
         scrub = node.broker.scrubber.status()
         samples.add("barnabas_log_holes", scrub.holes)
         samples.add("barnabas_log_repairs_total", scrub.repairs)

@@ -521,6 +521,10 @@ kafka_server_remotelogmanager_remote_fetch_throttle_time_avg | gauge | | RemoteL
 barnabas_cluster_file_state | gauge | state | Barnabas
     1 for the current state: pending, applied, withheld (in part) or failed. Only with barnabas.apply.file.
 
+# Refusals
+barnabas_refusal_problems | gauge | kind | Barnabas
+    Things that the broker keeps refusing or dropping, and its repeated crashes; `barnabas doctor` names the users and topics.
+
 # Safeguards
 barnabas_safeguards_active | gauge | reason | Barnabas
     Partitions, folders or settings for which the broker keeps data that it is in doubt about; `barnabas doctor` explains each.

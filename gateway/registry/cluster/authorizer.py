@@ -8,6 +8,7 @@ Permissions apply to all subjects, because a user with Write could produce to th
 
 from __future__ import annotations
 
+import logging
 import time
 from typing import Final
 from weakref import WeakKeyDictionary
@@ -23,6 +24,8 @@ from gateway.registry.state.errors import FORBIDDEN
 from protocol.acls import Operation
 from protocol.errors import ErrorCode
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
+
+logger = logging.getLogger(__name__)
 
 GOOD_S: Final = 5.0
 """How long a granted permission is cached. Denials are never cached."""
@@ -50,6 +53,8 @@ class Authorizer:
             self._known[user.clients] = time.monotonic() + GOOD_S, operations
         if not operations & enough:
             action, permission = ("change", "write") if changes else ("read", "read")
+            denial = user.name, Operation.WRITE if changes else Operation.READ, self._topic
+            logger.info("the registry denies %r to %s schemas", user.name, action, extra={"denial": denial})
             raise ApiError(
                 FORBIDDEN,
                 f"{user.name} may not {action} schemas: that requires permission to {permission} topic {self._topic}",

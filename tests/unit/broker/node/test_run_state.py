@@ -73,6 +73,27 @@ async def test_several_killed_starts_in_a_row_are_no_loss(cluster, is_clean):
     assert not await topics_with_loss(cluster)
 
 
+@pytest.mark.parametrize("ends_by_restart", [True, False])
+@on_cluster(1, {"barnabas.lag.stuck.ms": "30000"})
+async def test_the_third_crash_is_a_problem_until_a_clean_stop_or_a_quiet_time(cluster, ends_by_restart):
+    def find_problems():
+        return [each.key.kind for each in cluster.nodes[1].node.broker.refusal_monitor.report() if each.is_problem]
+
+    async def restart(is_clean):
+        await end_run(cluster, is_clean)
+        await cluster.boot()
+        await cluster.until_healthy()
+
+    for _ in range(3):
+        assert find_problems() == []
+        await restart(is_clean=False)
+    assert find_problems() == ["node-crashes"]
+    await (restart(is_clean=True) if ends_by_restart else asyncio.sleep(121))
+    assert find_problems() == []
+    await restart(is_clean=False)
+    assert find_problems() == []
+
+
 @pytest.mark.parametrize("is_registered", [True, False])
 @on_cluster(1)
 async def test_a_killed_start_hides_no_power_failure(cluster, is_registered):

@@ -4,13 +4,16 @@ from __future__ import annotations
 
 import random
 from collections.abc import Sequence
+from functools import partial
 from typing import Any
 
 import pytest
 
 from broker.coordinator.share_state.values import StateBatch
+from broker.environment.refusals import RefusalTable
 from broker.sharing import acquisition
 from broker.sharing.acquisition import AcquireParams, LogBatch
+from broker.sharing.failed_jobs import remember_failed_jobs
 from broker.sharing.in_flight import ACCEPT, GAP, REJECT, RELEASE, RENEW, InFlightRecords, StateChange, are_well_formed
 from broker.sharing.runs import ACKNOWLEDGED, ACQUIRED, ARCHIVED, ARCHIVING, AVAILABLE, RecordState, Run
 from broker.sharing.settings import ShareSettings
@@ -32,7 +35,9 @@ class Queue:
         self.aborted: list[LogBatch] = []
         self.settings = ShareSettings(**settings)
         self.counters = ShareCounters()
-        self.records = InFlightRecords(0, stored, self.counters)
+        self.refusals = RefusalTable(lambda: self.now_s, lambda: 900)
+        on_failed = partial(remember_failed_jobs, self.refusals, "workers", "jobs")
+        self.records = InFlightRecords(0, stored, self.counters, on_failed)
         self.runs = self.records.runs
         self.now_s = 0.0
 
@@ -345,3 +350,25 @@ def _offsets(first: int, last: int) -> range:
 )
 def test_reset_durations_are_parsed(text: str, ms: int) -> None:
     assert offset_reset_duration_ms(f"by_duration:{text}") == ms
+
+
+@pytest.mark.parametrize(
+    ("results", "dead_letter_topic", "problems"),
+    [
+        ([REJECT], "dlq.jobs", ["jobs-failing"]),
+        ([RELEASE], "dlq.jobs", ["jobs-failing"]),
+        ([REJECT], "", ["jobs-failing"]),
+        ([ACCEPT, RELEASE], "", ["jobs-dropped"]),
+        ([ACCEPT, REJECT, RELEASE], "dlq.jobs", []),
+        ([ACCEPT, REJECT], "", []),
+    ],
+)
+def test_failed_jobs_are_a_problem_if_they_are_dropped_or_none_succeeds(
+    results: list[int], dead_letter_topic: str, problems: list[str]
+) -> None:
+    queue = Queue(dead_letter_topic=dead_letter_topic, delivery_count_limit=1)
+    for offset in range(60):
+        queue.fetch("a", 1, strict=True)
+        queue.acknowledge("a", offset, offset, results[offset % len(results)])
+        queue.wait(1)
+    assert [each.key.kind for each in queue.refusals if each.is_problem] == problems

@@ -1,0 +1,149 @@
+"""The bounded table of what a node has refused or dropped, and the rule for what keeps happening. Pure.
+
+Events with short pauses form a burst. Something keeps happening while one burst lasts, as with a client that retries,
+or while bursts return, as with a crash loop or a scheduled job. It is over once the next event is overdue.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterator
+from typing import Final, NamedTuple
+
+import msgspec
+
+from protocol.extensions.refusals import NAME_CHARACTERS_MAX, Refusal, RefusalKey, RefusalKind
+
+ROWS_PER_KIND: Final = 64
+ROWS_PER_OWNER: Final = 16
+"""One user or group must not displace all others."""
+REPETITIONS: Final = 5
+ATTEMPT_S: Final = 2.0
+"""One attempt of a client can consist of several requests."""
+BURST_MIN_S: Final = 20.0
+BURST_PAUSE_S: Final = 30.0
+OVERDUE_PAUSES: Final = 3
+PERIOD_S: Final = 900.0
+"""The unit of the longer times. A lower `barnabas.lag.stuck.ms` replaces it."""
+
+
+class _Rule(NamedTuple):
+    kept_periods: int = 5
+    """A row is forgotten after so long without an event. The default covers an hourly job."""
+    count_min: int = 1
+    must_repeat: bool = True
+
+
+_RULES: Final = dict.fromkeys(RefusalKind, _Rule()) | {
+    RefusalKind.CRASH: _Rule(kept_periods=2, count_min=3, must_repeat=False),
+    RefusalKind.EXPIRED: _Rule(kept_periods=1, must_repeat=False),
+    RefusalKind.JOBS_FAILING: _Rule(count_min=10),
+    RefusalKind.TRANSACTION_TIMEOUT: _Rule(kept_periods=1),  # Each deployment or outage may cause one.
+}
+
+
+class _Row:
+    def __init__(self, rule: _Rule, now_s: float) -> None:
+        self._rule = rule
+        self.count = self.size_bytes = 0
+        self.address = ""
+        self.first_s = self.last_s = now_s
+        self._burst_s = self._attempt_s = now_s
+        self._attempts = 1
+        self._pauses_s: deque[float] = deque(maxlen=REPETITIONS - 1)
+
+    def add(self, count: int, now_s: float) -> None:
+        if now_s - self.last_s > BURST_PAUSE_S:
+            self._pauses_s.append(now_s - self.last_s)
+            self._burst_s = now_s
+            self._attempts = 0
+        if now_s - self._attempt_s >= ATTEMPT_S:
+            self._attempt_s = now_s
+            self._attempts += 1
+        self.count += count
+        self.last_s = now_s
+
+    def is_outdated(self, now_s: float, period_s: float) -> bool:
+        return now_s - self.last_s > self._rule.kept_periods * period_s
+
+    def is_problem(self, now_s: float) -> bool:
+        return self.count >= self._rule.count_min and (not self._rule.must_repeat or self._repeats(now_s))
+
+    def _repeats(self, now_s: float) -> bool:
+        silence_s = now_s - self.last_s
+        if len(self._pauses_s) == self._pauses_s.maxlen:
+            usual_pause_s = sorted(self._pauses_s)[1]
+            return silence_s <= OVERDUE_PAUSES * usual_pause_s
+        has_lasted = self._attempts >= REPETITIONS and self.last_s - self._burst_s >= BURST_MIN_S
+        return has_lasted and silence_s <= BURST_PAUSE_S
+
+
+class RefusalTable:
+    def __init__(self, monotonic: Callable[[], float], stuck_s: Callable[[], float]) -> None:
+        self._monotonic = monotonic
+        self._stuck_s = stuck_s
+        self._rows: dict[RefusalKind, dict[RefusalKey, _Row]] = {kind: {} for kind in RefusalKind}
+
+    @property
+    def period_s(self) -> float:
+        return min(max(self._stuck_s(), BURST_PAUSE_S), PERIOD_S)
+
+    def add(self, key: RefusalKey, count: int = 1, *, address: str = "", size_bytes: int = 0) -> None:
+        key = _shorten(key)
+        now_s = self._monotonic()
+        row = self._rows[key.kind].get(key)
+        if row is None and not self._make_room(key, now_s):
+            return
+        if row is None or row.is_outdated(now_s, self.period_s):
+            row = self._rows[key.kind][key] = _Row(_RULES[key.kind], now_s)
+        row.add(count, now_s)
+        row.address = address
+        row.size_bytes = max(row.size_bytes, size_bytes)
+
+    def _make_room(self, key: RefusalKey, now_s: float) -> bool:
+        """Active rows stay. Otherwise a client that cycles through many names would never be seen to repeat one."""
+        rows = self._rows[key.kind]
+        rivals = [each for each in rows if each.principal == key.principal and each.group == key.group]
+        if len(rivals) < ROWS_PER_OWNER:
+            if len(rows) < ROWS_PER_KIND:
+                return True
+            rivals = list(rows)
+        oldest = min(rivals, key=lambda each: (not each.is_optional, rows[each].last_s))
+        is_idle = now_s - rows[oldest].last_s > BURST_PAUSE_S
+        if oldest.is_optional or (is_idle and not key.is_optional):
+            del rows[oldest]
+            return True
+        return False
+
+    def forget(self, key: RefusalKey) -> None:
+        self._rows[key.kind].pop(_shorten(key), None)
+
+    def clear(self) -> None:
+        for rows in self._rows.values():
+            rows.clear()
+
+    def __iter__(self) -> Iterator[Refusal]:
+        now_s = self._monotonic()
+        for rows in self._rows.values():
+            for key, row in list(rows.items()):
+                if row.is_outdated(now_s, self.period_s):
+                    del rows[key]
+                    continue
+                yield Refusal(
+                    key,
+                    row.count,
+                    first_age_s=int(now_s - row.first_s),
+                    last_age_s=int(now_s - row.last_s),
+                    is_problem=row.is_problem(now_s) and not key.is_optional,
+                    address=row.address,
+                    size_bytes=row.size_bytes,
+                )
+
+
+def _shorten(key: RefusalKey) -> RefusalKey:
+    return msgspec.structs.replace(key, principal=_cut(key.principal), name=_cut(key.name), group=_cut(key.group))
+
+
+def _cut(name: str) -> str:
+    """Also replaces bytes that are not UTF-8, because JSON cannot hold them."""
+    return name[:NAME_CHARACTERS_MAX].encode(errors="replace").decode()

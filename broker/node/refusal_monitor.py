@@ -1,0 +1,144 @@
+"""Puts logins, denials, timeouts and crashes into the table of refusals, and reports the rows whose cause remains.
+
+Successful requests never reach the table. Instead, each report compares its rows with the current ACLs, limits and
+sessions.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Final
+
+import msgspec
+
+from broker.environment.safeguards import STRING_BYTES_MAX
+from broker.security import denials
+from protocol.acls import Operation, PatternType, ResourceType
+from protocol.extensions.refusals import DenyAcl, Refusal, RefusalKey, RefusalKind
+
+if TYPE_CHECKING:
+    from broker.api.handlers.context import NodeServices
+    from broker.network.server.connection import Connection
+    from broker.network.server.listeners import Server
+    from broker.security.origin import Origin
+
+CRASH_PERIODS: Final = 4
+"""Older crashes do not count."""
+_REGISTRY_ADDRESS: Final = "127.0.0.1"
+_USES: Final = (Operation.READ, Operation.WRITE)
+
+
+class RefusalMonitor:
+    def __init__(self, node: NodeServices, server: Server) -> None:
+        self._node = node
+        self._table = node.refusals
+        self._server = server
+
+    def attach(self) -> None:
+        self._node.report_refusals = self.report
+        self._node.transactions.counters.on_timeout = self._add_timeout
+        self._server.on_login_failed = self._add_login
+        if self._node.authorizer is not None:
+            self._node.authorizer.on_denied = self._add_denial
+
+    # Recording.
+
+    def _add_login(self, connection: Connection) -> None:
+        """An unknown name is not stored, because it may be a password in the wrong field."""
+        login = connection.authentication
+        if login is not None and (user := login.find_existing_user(self._node.metadata.image.scram.credentials)):
+            self._table.add(RefusalKey(RefusalKind.LOGIN, f"User:{user}"), address=connection.client_host)
+
+    def _add_denial(self, origin: Origin, operation: Operation, resource: ResourceType, name: str) -> None:
+        if not denials.is_relevant(origin.api_key, operation, resource, name):
+            return
+        key = RefusalKey(
+            RefusalKind.DENIAL,
+            origin.principal,
+            name,
+            resource=resource,
+            operation=operation,
+            is_optional=denials.is_optional(origin.api_key, operation),
+        )
+        if self._is_needed(key, origin.client_host):
+            self._table.add(key, address=origin.client_host)
+
+    def add_registry_denial(self, user: str, operation: Operation, topic: str) -> None:
+        key = RefusalKey(RefusalKind.DENIAL, f"User:{user}", topic, operation=operation)
+        self._table.add(key, address=_REGISTRY_ADDRESS)
+
+    def _add_timeout(self, transactional_id: str) -> None:
+        kind = RefusalKind.TRANSACTION_TIMEOUT
+        self._table.add(RefusalKey(kind, name=transactional_id, resource=ResourceType.TRANSACTIONAL_ID))
+
+    def add_crashes(self, times_ms: Iterable[int]) -> None:
+        now_ms = self._node.clock.wall_ms()
+        for each in times_ms:
+            if abs(now_ms - each) / 1000 <= CRASH_PERIODS * self._table.period_s:
+                self._table.add(RefusalKey(RefusalKind.CRASH))
+
+    # Reporting.
+
+    def find_unsolved(self) -> list[Refusal]:
+        rows = list(self._table)
+        has_logins = any(each.key.kind is RefusalKind.LOGIN for each in rows)
+        session_ages_s = self._find_session_ages_s() if has_logins else {}
+        return [each for each in rows if not self._is_solved(each, session_ages_s)]
+
+    def report(self) -> list[Refusal]:
+        """Returns as many rows as fit into one string of Kafka's protocol, with the problems first."""
+        rows = []
+        size = len("[]")
+        for each in sorted(self.find_unsolved(), key=lambda each: not each.is_problem):
+            row = msgspec.structs.replace(each, deny_acls=self._find_deny_acls(each))
+            size += len(msgspec.json.encode(row)) + len(",")
+            if size > STRING_BYTES_MAX:
+                break
+            rows.append(row)
+        return rows
+
+    def _find_session_ages_s(self) -> dict[tuple[str, str], float]:
+        """Returns the age of the newest connection's login, by principal and address."""
+        now_s = self._node.clock.monotonic()
+        connections = self._server.connections
+        return {
+            (each.principal, each.client_host): now_s - each.session.began_s for each in connections if each.session
+        }
+
+    def _is_solved(self, row: Refusal, session_ages_s: dict[tuple[str, str], float]) -> bool:
+        key = row.key
+        match key.kind:
+            case RefusalKind.LOGIN:
+                age_s = session_ages_s.get((key.principal, row.address))
+                return age_s is not None and age_s < row.last_age_s
+            case RefusalKind.DENIAL:
+                return self._allows(key, row.address, key.operation) or not self._is_needed(key, row.address)
+            case RefusalKind.TOO_LARGE:
+                overrides = self._node.metadata.image.configs.of_topic(key.name)
+                [limit] = self._node.dynamic_config.layers.describe_topic(overrides, ["max.message.bytes"])
+                return row.size_bytes <= int(limit.value or 0)
+            case _:
+                return False
+
+    def _is_needed(self, key: RefusalKey, address: str) -> bool:
+        if key.operation is Operation.CREATE:  # Frameworks try to create their topics at each start.
+            return key.name not in self._node.metadata.image.topics.by_name
+        if key.operation is Operation.DESCRIBE_CONFIGS:  # Monitoring tools ask for those of all topics.
+            return any(self._allows(key, address, each) for each in _USES)
+        return True
+
+    def _allows(self, key: RefusalKey, address: str, operation: Operation) -> bool:
+        authorizer = self._node.authorizer
+        return authorizer is None or authorizer.explain(key.principal, address, operation, key.resource, key.name)[0]
+
+    def _find_deny_acls(self, row: Refusal) -> tuple[DenyAcl, ...]:
+        key = row.key
+        if key.kind is not RefusalKind.DENIAL or (authorizer := self._node.authorizer) is None:
+            return ()
+        found = []
+        for operation in (key.operation, Operation.DESCRIBE, *_USES):
+            is_allowed, acl = authorizer.explain(key.principal, row.address, operation, key.resource, key.name)
+            if acl is not None and not is_allowed:
+                pattern_type = PatternType(acl.pattern_type)
+                found.append(DenyAcl(acl.principal, Operation(acl.operation), acl.resource_name, pattern_type))
+        return tuple(dict.fromkeys(found))

@@ -1,0 +1,66 @@
+"""Decides which denials can keep an application from working. Pure.
+
+Clients and tools are routinely denied what they do not need: the cluster's description, other users' groups, the
+entries of a list. So only the requests of producing and consuming count.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from protocol import apis
+from protocol.acls import Operation, ResourceType
+from protocol.internal_topics import INTERNAL_TOPICS, REGISTRY_GROUP_ID, REPLAYS_TOPIC
+from protocol.topic_names import topic_name_problem
+
+_OF_MEMBERS: Final = (
+    apis.CONSUMER_GROUP_HEARTBEAT,
+    apis.SHARE_GROUP_HEARTBEAT,
+    apis.STREAMS_GROUP_HEARTBEAT,
+    apis.SHARE_FETCH,
+    apis.OFFSET_COMMIT,
+    apis.TXN_OFFSET_COMMIT,
+)
+_REQUESTS: Final = {
+    ResourceType.TOPIC: {
+        *_OF_MEMBERS,
+        apis.METADATA,
+        apis.DESCRIBE_TOPIC_PARTITIONS,
+        apis.PRODUCE,
+        apis.FETCH,
+        apis.ADD_PARTITIONS_TO_TXN,
+        apis.CREATE_TOPICS,
+        apis.DESCRIBE_CONFIGS,
+    },
+    ResourceType.GROUP: {
+        *_OF_MEMBERS,
+        apis.FIND_COORDINATOR,
+        apis.JOIN_GROUP,
+        apis.HEARTBEAT,
+        apis.ADD_OFFSETS_TO_TXN,
+    },
+    ResourceType.TRANSACTIONAL_ID: {
+        apis.FIND_COORDINATOR,
+        apis.INIT_PRODUCER_ID,
+        apis.ADD_PARTITIONS_TO_TXN,
+        apis.PRODUCE,
+    },
+}
+_RESERVED: Final = {
+    (ResourceType.GROUP, REGISTRY_GROUP_ID),
+    *((ResourceType.TOPIC, each) for each in (*INTERNAL_TOPICS, REPLAYS_TOPIC)),
+}
+"""Nobody must be advised to grant these. The registry reports its own denials."""
+
+
+def is_relevant(api_key: int, operation: Operation, resource: ResourceType, name: str) -> bool:
+    if api_key not in _REQUESTS.get(resource, ()) or (resource, name) in _RESERVED or not name:
+        return False
+    if api_key == apis.CREATE_TOPICS and operation is not Operation.CREATE:
+        return False  # The response only lacks the new topic's settings.
+    return resource is not ResourceType.TOPIC or topic_name_problem(name) is None
+
+
+def is_optional(api_key: int, operation: Operation) -> bool:
+    """Some frameworks need a topic's settings or its automatic creation, but most clients only try."""
+    return operation is Operation.DESCRIBE_CONFIGS or (api_key == apis.METADATA and operation is Operation.CREATE)

@@ -1,0 +1,23 @@
+"""Remembers the jobs that a queue gives up. Rejections and dead letters are normal while other jobs succeed."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from broker.environment.refusals import RefusalTable
+from protocol.extensions.refusals import RefusalKey, RefusalKind
+
+
+class FailedJobs(NamedTuple):
+    size: int
+    are_dropped: bool
+    """Whether they have reached the delivery limit, and there is no dead letter topic."""
+    follow_success: bool
+    """Whether a job of the partition was accepted since the last failure."""
+
+
+def remember_failed_jobs(table: RefusalTable, group: str, topic: str, jobs: FailedJobs) -> None:
+    failing = RefusalKey(RefusalKind.JOBS_FAILING, name=topic, group=group)
+    if jobs.follow_success:
+        table.forget(failing)
+    table.add(RefusalKey(RefusalKind.JOBS_DROPPED, name=topic, group=group) if jobs.are_dropped else failing, jobs.size)

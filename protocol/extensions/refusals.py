@@ -1,0 +1,62 @@
+"""What a broker has recently refused or dropped, as an entry of DescribeConfigs that must be named."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Final
+
+import msgspec
+
+from protocol.acls import Operation, PatternType, ResourceType
+
+REFUSALS_KEY: Final = "barnabas.refusals.status"
+"""A list of `Refusal` in JSON. It is null unless the caller has Alter on the cluster."""
+NAME_CHARACTERS_MAX: Final = 255
+"""Longer names are cut."""
+
+
+class RefusalKind(StrEnum):
+    """The values are the kinds of `doctor`."""
+
+    CRASH = "node-crashes"
+    LOGIN = "login-refused"
+    DENIAL = "access-denied"
+    TOO_LARGE = "records-too-large"
+    JOBS_DROPPED = "jobs-dropped"
+    JOBS_FAILING = "jobs-failing"
+    TRANSACTION_TIMEOUT = "transactions-time-out"
+    EXPIRED = "records-expired"
+
+
+class RefusalKey(msgspec.Struct, frozen=True, omit_defaults=True):
+    kind: RefusalKind
+    principal: str = ""
+    name: str = ""
+    """That of the topic, or of another `resource`."""
+    group: str = ""
+    """The group that has lost records or jobs of the topic."""
+    resource: ResourceType = ResourceType.TOPIC
+    operation: Operation = Operation.ANY
+    is_optional: bool = False
+    """Whether many applications work without it, so that it never is a problem."""
+
+
+class DenyAcl(msgspec.Struct, frozen=True):
+    principal: str
+    operation: Operation
+    name: str
+    pattern_type: PatternType
+
+
+class Refusal(msgspec.Struct, frozen=True, omit_defaults=True):
+    key: RefusalKey
+    count: int
+    first_age_s: int
+    last_age_s: int
+    is_problem: bool = False
+    address: str = ""
+    """That of the last client."""
+    size_bytes: int = 0
+    """That of the largest batch."""
+    deny_acls: tuple[DenyAcl, ...] = ()
+    """Those that would override a new permission for the resource."""
