@@ -21,9 +21,9 @@ def ask_status(client: Client, broker: int, key: str, kind: type[T]) -> list[T]:
     return read_status(response, broker, key, kind)
 
 
-def build_status_request(broker: int, key: str) -> DescribeConfigsRequest:
+def build_status_request(broker: int, *keys: str) -> DescribeConfigsRequest:
     resource = DescribeConfigsRequest.DescribeConfigsResource(
-        resource_type=BROKER, resource_name="" if broker == ANYONE else str(broker), configuration_keys=[key]
+        resource_type=BROKER, resource_name="" if broker == ANYONE else str(broker), configuration_keys=list(keys)
     )
     return DescribeConfigsRequest(resources=[resource])
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
@@ -43,14 +43,13 @@ from admin.diagnosis.snapshot import (
 from admin.diagnosis.topic_durability import collect_topic_durability
 from admin.diagnosis.unstable_groups import collect_unstable_groups
 from client.addresses import Address
-from client.broker_status import ask_status, describe_apply_status
+from client.broker_status import build_status_request, describe_apply_status, read_status
 from client.client import Client
 from client.cluster import describe_brokers, describe_quorum, observers_of
 from client.configs import BROKER, DEFAULT, TOPIC, Resource, describe_configs
 from client.errors import ClientError, RefusedError, UnreachableError, UnsupportedApiError, check, name_of
 from client.groups import SHARE
 from client.log_dirs import describe_log_dirs
-from client.node_health import ask_health
 from client.offsets import MAX_TIMESTAMP, offsets_from, unusable_logs
 from client.partial_reader import PartialReader
 from client.settings import Settings
@@ -65,6 +64,8 @@ from protocol.extensions.controllers_status import CONTROLLERS_KEY
 from protocol.extensions.forecast_status import FORECAST_STATUS_KEY, CertificateExpiry, ForecastStatus
 from protocol.extensions.gateway_status import GATEWAY_ERROR_KEY
 from protocol.extensions.log_recovery import RECOVERY_STATUS_KEY, RecoveryStatus
+from protocol.extensions.node_health import HEALTH_STATUS_KEY, HealthStatus
+from protocol.extensions.refusals import REFUSALS_KEY, Refusal
 from protocol.extensions.safeguards import SAFEGUARDS_KEY, Safeguard
 from protocol.extensions.saturation_status import SATURATION_STATUS_KEY, SaturationStatus
 from protocol.extensions.scrub_status import SCRUB_STATUS_KEY, ScrubStatus
@@ -72,6 +73,7 @@ from protocol.extensions.tiering_status import STORE_ERROR_KEY
 from protocol.extensions.voter_conditions import is_certificate_expired, is_certificate_expiring, is_metadata_disk_full
 from protocol.ids import TopicPartition
 from protocol.internal_topics import COORDINATOR_TOPICS, INTERNAL_TOPICS, REMOTE_LOG_METADATA_TOPIC
+from protocol.messages.describe_configs import DescribeConfigsResponse
 from protocol.messages.describe_quorum import DescribeQuorumResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 
@@ -102,6 +104,14 @@ CONFIGS: Final = frozenset(
         *CHECKED_KEYS,
     }
 )
+_STATUS_FIELDS: Final[dict[str, tuple[str, Any]]] = {
+    SCRUB_STATUS_KEY: ("scrub", ScrubStatus),
+    FORECAST_STATUS_KEY: ("forecast", ForecastStatus),
+    SATURATION_STATUS_KEY: ("saturation", SaturationStatus),
+    HEALTH_STATUS_KEY: ("health", HealthStatus),
+    REFUSALS_KEY: ("refusals", list[Refusal] | None),
+}
+"""The field of `Broker` that each status key fills, and its type."""
 MIN_ISR: Final = "min.insync.replicas"
 TOPICS_LOOKED_UP_MAX: Final = 500
 
@@ -233,7 +243,6 @@ class SnapshotCollector:
             broker.default_keys = [
                 each.name for each in entries if each.name in broker.configs and each.config_source == DEFAULT
             ]
-            broker.scrub = next(iter(ask_status(client, broker.id, SCRUB_STATUS_KEY, ScrubStatus)), None)
             listed = next((each.value for each in entries if each.name == SAFEGUARDS_KEY), None)
             recovery = next((each.value for each in entries if each.name == RECOVERY_STATUS_KEY), None)
             try:
@@ -241,13 +250,17 @@ class SnapshotCollector:
                 broker.recovery = msgspec.json.decode(recovery or "{}", type=RecoveryStatus)
             except msgspec.DecodeError as error:
                 self.snapshot.unknown[f"safeguards of broker {broker.id}"] = str(error)
-            for forecast in ask_status(client, broker.id, FORECAST_STATUS_KEY, ForecastStatus):
-                broker.forecast = forecast
-            for saturation in ask_status(client, broker.id, SATURATION_STATUS_KEY, SaturationStatus):
-                broker.saturation = saturation
-            broker.health = ask_health(client, broker.id) or broker.health
-            for controllers in ask_status(client, broker.id, CONTROLLERS_KEY, list[int]):
-                self.snapshot.controllers = controllers
+            self._ask_status(client, broker)
+
+    def _ask_status(self, client: Client, broker: Broker) -> None:
+        """A broker leaves out the keys that it does not know."""
+        request = build_status_request(broker.id, *_STATUS_FIELDS, CONTROLLERS_KEY)
+        response = client.ask(request, DescribeConfigsResponse, broker.id)
+        for key, (field, kind) in _STATUS_FIELDS.items():
+            for status in read_status(response, broker.id, key, kind):
+                setattr(broker, field, status)
+        for controllers in read_status(response, broker.id, CONTROLLERS_KEY, list[int]):
+            self.snapshot.controllers = controllers
 
     def _ask_cluster_file(self, client: Client) -> None:
         for broker in reachable(self.snapshot):

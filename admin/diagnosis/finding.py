@@ -13,6 +13,7 @@ NAMED_MAX: Final = 3
 NOT_CHECKED: Final = "not-looked-at"
 GROUP_PREFIX: Final = "group:"
 TOPIC_PREFIX: Final = "topic:"
+USER_PREFIX: Final = "user:"
 
 FindingKey = tuple[str, str, str | None]
 
@@ -41,6 +42,8 @@ class Finding(NamedTuple):
     """The topic that is less durable than the cluster's default."""
     tracked_as: str = ""
     """Another kind of the same problem. If a stuck consumer dies, nothing has ended."""
+    user: str | None = None
+    """The user whose requests are refused."""
 
     @property
     def key(self) -> FindingKey:
@@ -52,12 +55,14 @@ class Finding(NamedTuple):
 
 
 def is_ignored(finding: Finding, patterns: Iterable[str]) -> bool:
-    """A pattern is a kind, group:NAME or topic:NAME, and may have the wildcards of a shell."""
+    """A pattern is a kind, group:NAME, topic:NAME or user:NAME, and may have the wildcards of a shell."""
     for pattern in patterns:
         if pattern.startswith(GROUP_PREFIX):
             name, wanted = finding.group, pattern.removeprefix(GROUP_PREFIX)
         elif pattern.startswith(TOPIC_PREFIX):
             name, wanted = finding.topic, pattern.removeprefix(TOPIC_PREFIX)
+        elif pattern.startswith(USER_PREFIX):
+            name, wanted = finding.user, pattern.removeprefix(USER_PREFIX)
         else:
             name, wanted = finding.kind, pattern
         if name is not None and (name == wanted or fnmatchcase(name, wanted)):

@@ -17,6 +17,7 @@ from protocol.extensions.group_backlog import Backlog
 from protocol.extensions.group_lag import GroupLag
 from protocol.extensions.log_recovery import RecoveryStatus
 from protocol.extensions.node_health import HealthStatus
+from protocol.extensions.refusals import Refusal
 from protocol.extensions.safeguards import Safeguard
 from protocol.extensions.saturation_status import SaturationStatus
 from protocol.extensions.scrub_status import ScrubStatus
@@ -139,6 +140,8 @@ class Broker(Struct):
     forecast: ForecastStatus = ForecastStatus()
     saturation: SaturationStatus = SaturationStatus()
     health: HealthStatus = HealthStatus()
+    refusals: list[Refusal] | None = []
+    """None if the user may not see them."""
     cluster_file: ApplyStatus | None = None
 
 

@@ -12,8 +12,9 @@ from admin.diagnosis.findings import disk_forecast, findings, lag
 from admin.diagnosis.findings.node_settings import RETENTION_HELD
 from admin.diagnosis.snapshot import Snapshot
 from admin.watch.effects import Situation, assess
+from protocol.extensions.refusals import RefusalKind
 
-URGENT_NOTES: Final = frozenset({disk_forecast.FILLING, RETENTION_HELD})
+URGENT_NOTES: Final = frozenset({disk_forecast.FILLING, RETENTION_HELD, RefusalKind.CRASH})
 """These kinds are problems for the watcher. Plain `doctor` has them as notes, because scripts rely on its exit code."""
 
 

@@ -24,7 +24,7 @@ from . import clock
 from .arguments import check_arguments, header_pairs, setting_texts, to_bytes
 from .errors import BrokerError
 from .members import Member
-from .messages import ClearFaults, ConfigureGroup, CreateTopic, Decode, Encode, Fault, Produce, Record, Topics
+from .messages import ClearFaults, ConfigureGroup, CreateTopic, Decode, Encode, Fault, Produce, Record, Refusals, Topics
 from .queries import PAUSE_S, Queries, retry
 from .timeouts import scale_timeout
 
@@ -261,6 +261,9 @@ class Helpers(ABC):
         return next((each.process.log_text(offset) for each in self._all_members if each.id == node), "")
 
     # Internals.
+
+    def _describe_refusals(self) -> list[str]:
+        return [text for member in self._running for text in member.process.ask(Refusals(), list[str])]
 
     @property
     def _queries(self) -> Queries:

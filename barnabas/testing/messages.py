@@ -166,6 +166,11 @@ class ConfigureGroup:
 
 
 @dataclass
+class Refusals:
+    """Asks for descriptions of what the node has refused or dropped since the last reset."""
+
+
+@dataclass
 class Groups(LeaderRequest):
     """Asks for the groups that the node coordinates."""
 
@@ -222,6 +227,7 @@ Request = (
     | Shares
     | ConfigureGroup
     | Groups
+    | Refusals
     | ActiveController
     | Fault
     | ClearFaults

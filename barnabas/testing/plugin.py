@@ -100,7 +100,7 @@ def kafka_cluster(
 
 
 def _show_with_failures(request: pytest.FixtureRequest, name: str, broker: Broker | Cluster) -> None:
-    """Adds the broker's contents and its new warnings to the report if the test fails."""
+    """Adds the broker's contents, its refusals and its new warnings to the report if the test fails."""
     manager = request.config.pluginmanager
     failures = manager.get_plugin(_Failures.NAME)
     if failures is None:
@@ -131,7 +131,7 @@ class _Failures:
 
 def _describe_broker(broker: Broker | Cluster, log_sizes: Mapping[int, int]) -> str:
     try:
-        text = broker.summary() or "no topics, no groups"
+        text = "\n".join([broker.summary() or "no topics, no groups", *broker._describe_refusals()])
     except Exception as error:  # This must not hide the test's own failure.
         text = f"it does not answer: {error}"
     return "\n".join([text, *(broker.log_text(node, size).rstrip() for node, size in log_sizes.items())]).rstrip()

@@ -371,6 +371,29 @@ tests:
               summary: "A consumer group may lose records"
               description: "Retention will soon delete records that group g has not read."
 
+  - name: refusals that last, and a crash loop
+    interval: 1m
+    input_series:
+      - {series: 'barnabas_refusal_problems{job="barnabas", instance="n1", kind="login-refused"}', values: "0 1 1 0 1x5 0"}
+      - {series: 'barnabas_refusal_problems{job="barnabas", instance="n1", kind="node-crashes"}', values: "0x3 1 stale 1 stale 1 1 0"}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: RefusedOrDropped}
+      - eval_time: 8m
+        alertname: RefusedOrDropped
+        exp_alerts:
+          - exp_labels: {severity: warning, job: barnabas, kind: login-refused}
+            exp_annotations:
+              summary: "An application is refused, or loses records"
+              description: "The problem is login-refused; `barnabas doctor` names the application and the remedy."
+      - eval_time: 8m
+        alertname: NodeKeepsCrashing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: barnabas, instance: n1, kind: node-crashes}
+            exp_annotations:
+              summary: "n1 keeps crashing"
+              description: "It has started three times within an hour without a clean stop."
+      - {eval_time: 10m, alertname: NodeKeepsCrashing}
+
   - name: a rolling restart of two minutes per node fires nothing
     interval: 30s
     input_series:

@@ -1,13 +1,9 @@
 """Revoked access, dead letters and the HTTP services on a generated node."""
 
 import json
-import re
-import ssl
 from base64 import b64encode
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
-from http.client import HTTPConnection, HTTPSConnection
-from urllib.parse import urlencode
+from contextlib import suppress
 
 import pytest
 
@@ -26,6 +22,7 @@ from protocol.messages.describe_delegation_token import DescribeDelegationTokenR
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.sasl.scram import SCRAM_SHA_512
 from tests.features.setup.nodes import folder_nodes
+from tests.features.setup.web import log_in_at_console, request
 from tests.support.ports import free_ports
 from tests.support.waiting import poll, wait_until
 
@@ -86,29 +83,10 @@ def is_served(client):
     return True
 
 
-def request(port, path, headers, form=None, ca=None):
-    if ca is None:
-        connection = HTTPConnection("127.0.0.1", port)
-    else:
-        connection = HTTPSConnection("127.0.0.1", port, context=ssl.create_default_context(cadata=ca))
-    with closing(connection):
-        connection.request("POST" if form else "GET", path, form and urlencode(form), headers)
-        response = connection.getresponse()
-        response.text = response.read().decode()
-        return response
-
-
 def log_in_over_http(node, user, password):
     """Returns a function that gets the statuses of the registry, the REST proxy and the console."""
     console = node.port + 4
-    page = request(console, "/login", {})
-    form = {"token": re.search(r'name="token" value="(\S+)"', page.text)[1], "user": user, "password": password}
-    headers = {
-        "cookie": page.headers["set-cookie"].partition(";")[0],
-        "origin": f"http://127.0.0.1:{console}",
-        "content-type": "application/x-www-form-urlencoded",
-    }
-    session = {"cookie": request(console, "/login", headers, form).headers["set-cookie"].partition(";")[0]}
+    session = log_in_at_console(console, user, password)
     basic = {"authorization": "Basic " + b64encode(f"{user}:{password}".encode()).decode()}
     return lambda: [
         request(node.port + 3, "/subjects", basic, ca=read_ca(node)).status,

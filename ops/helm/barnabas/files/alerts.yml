@@ -193,6 +193,21 @@ groups:
         annotations:
           summary: "A consumer group may lose records"
           description: "Retention will soon delete records that group {{ $labels.consumergroup }} has not read."
+      - alert: RefusedOrDropped
+        expr: max without (instance, pod) (barnabas_refusal_problems{kind!="node-crashes"}) > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "An application is refused, or loses records"
+          description: "The problem is {{ $labels.kind }}; `barnabas doctor` names the application and the remedy."
+      - alert: NodeKeepsCrashing
+        # The series has a gap at each crash.
+        expr: last_over_time(barnabas_refusal_problems{kind="node-crashes"}[5m]) > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} keeps crashing"
+          description: "It has started three times within an hour without a clean stop."
       - alert: MetricsDropped
         expr: max without (instance, pod) (barnabas_metrics_dropped_samples) > 0
         for: 5m

@@ -1,0 +1,187 @@
+"""Reports what the brokers keep refusing or dropping. Apache Kafka and release 0.4 report nothing of it."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
+from typing import Final
+
+from admin.acl_syntax import operation_word
+from admin.diagnosis.finding import Finding, Severity, some
+from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.findings.generated import is_generated
+from admin.diagnosis.grants import CommandFormatter, is_of_registry, name_resource, suggest_grants
+from admin.diagnosis.snapshot import Broker, Snapshot
+from admin.revocation import ADMIN_USER, REGISTRY_USER
+from common.quantities import duration_text, pluralize
+from protocol.acls import Operation
+from protocol.extensions.refusals import Refusal, RefusalKey, RefusalKind
+
+RECENT_DENIAL: Final = "denied-recently"
+"""It is no problem, but helps someone whose application has just failed to start."""
+RECENT_S: Final = 600
+MEBIBYTE: Final = 2**20
+
+
+def find(snapshot: Snapshot) -> Iterator[Finding]:
+    rows = []
+    for broker in snapshot.brokers:
+        for each in broker.refusals or ():
+            if each.key.kind is RefusalKind.CRASH and each.is_problem:
+                yield _describe_crashes(broker, each)
+            elif each.is_problem or (each.key.kind is RefusalKind.DENIAL and each.last_age_s < RECENT_S):
+                rows.append(each)
+    yield from describe_refusals(rows, partial(suggest_command, snapshot), has_client_folders=is_generated(snapshot))
+    if any(each.refusals is None for each in snapshot.brokers):
+        yield Finding(
+            "refusals-hidden",
+            Severity.NOTE,
+            "refused requests, dropped records and crashes are not checked, because only administrators may see them",
+            "ask as a user who may alter the cluster (--command-config)",
+        )
+
+
+def _describe_crashes(broker: Broker, row: Refusal) -> Finding:
+    return Finding(
+        row.key.kind.value,
+        Severity.NOTE,
+        f"broker {broker.id} on {broker.host} keeps crashing: it has started {row.count} times within an hour without "
+        f"a clean stop, last {duration_text(row.last_age_s)} ago",
+        "read its log before each start, and see on that machine whether memory runs out: "
+        "sudo journalctl -k -g 'out of memory'",
+        str(broker.id),
+    )
+
+
+def describe_refusals(
+    rows: Iterable[Refusal], command: CommandFormatter, *, has_client_folders: bool = False
+) -> Iterator[Finding]:
+    """Yields one finding for each kind and user, group or transactional id. Crashes are left out."""
+    related: dict[tuple[RefusalKind, str], list[Refusal]] = {}
+    for each in rows:
+        key = each.key
+        if key.kind is not RefusalKind.CRASH:
+            related.setdefault((key.kind, key.principal or key.group or key.name), []).append(each)
+    for (kind, owner), alike in sorted(related.items()):
+        key = alike[0].key
+        if kind is RefusalKind.LOGIN:
+            text, remedy = _describe_logins(alike, command, has_client_folders)
+        else:
+            text, remedy = _DESCRIPTIONS[kind](alike, command)
+        is_only_recent = kind is RefusalKind.DENIAL and not any(each.is_problem for each in alike)
+        yield Finding(
+            RECENT_DENIAL if is_only_recent else kind.value,
+            Severity.NOTE,
+            f"{text}, last {duration_text(min(each.last_age_s for each in alike))} ago",
+            remedy,
+            owner,
+            group=key.group or None,
+            user=_name_user(alike) or None,
+        )
+
+
+def _name_user(rows: Sequence[Refusal]) -> str:
+    return rows[0].key.principal.removeprefix("User:")
+
+
+def _name_topics(rows: Sequence[Refusal]) -> str:
+    return some(sorted({each.key.name for each in rows}))
+
+
+def _count(rows: Sequence[Refusal], noun: str = "time") -> str:
+    return pluralize(sum(each.count for each in rows), noun)
+
+
+def _describe_logins(rows: Sequence[Refusal], command: CommandFormatter, has_client_folders: bool) -> tuple[str, str]:
+    user = _name_user(rows)
+    text = f"the user {user} has failed to log in {_count(rows)} from {some(sorted({each.address for each in rows}))}"
+    remedy = "give that application the user's current password and SASL mechanism, and restart it"
+    if user in (ADMIN_USER, REGISTRY_USER):
+        return text, remedy  # The nodes' own files have these passwords too.
+    renew = command("user", "password", names=[user])
+    if has_client_folders:
+        renew = f"sudo barnabas client {shlex.quote(user)} --new-password"
+    return text, f"{remedy}.\nIf the password is lost, make a new one for all applications of this user: {renew}"
+
+
+def _describe_denials(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
+    actions = some(sorted({_name_action(each.key) for each in rows}))
+    is_deliberate = any(each.deny_acls for each in rows)
+    return (
+        f"the user {_name_user(rows)} may not {actions}{' (an ACL denies it)' * is_deliberate}, "
+        f"and has tried {_count(rows)}",
+        suggest_grants(rows, command),
+    )
+
+
+def _name_action(key: RefusalKey) -> str:
+    verbs = {Operation.DESCRIBE: "use", Operation.DESCRIBE_CONFIGS: "read the settings of"}
+    verb = verbs.get(key.operation) or operation_word(key.operation)
+    return f"{verb} schemas in the registry" if is_of_registry(key) else " ".join((verb, *name_resource(key)))
+
+
+def _describe_oversized(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
+    sizes = {each.key.name: each.size_bytes for each in sorted(rows, key=lambda each: each.size_bytes)}
+    # Later batches may be larger, and producers fill them up to about 1 MB.
+    commands = [
+        command("config", "set", "topic", names=[topic, f"max.message.bytes={(2 * size // MEBIBYTE + 1) * MEBIBYTE}"])
+        for topic, size in sizes.items()
+    ]
+    return (
+        f"the user {_name_user(rows)} writes records that are too large for {_name_topics(rows)}: batches of up to "
+        f"{max(sizes.values())} bytes were refused {_count(rows)}",
+        f"send smaller ones, or raise the limit: {' && '.join(commands)}",
+    )
+
+
+def _describe_dropped_jobs(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
+    group = rows[0].key.group
+    topic = f"dlq.{rows[0].key.name}"
+    create = command("topic", "create", "-c", "errors.deadletterqueue.group.enable=true", names=[topic])
+    settings = [f"errors.deadletterqueue.topic.name={topic}", "errors.deadletterqueue.copy.record.enable=true"]
+    return (
+        f"the queue {group} has dropped {_count(rows, 'job')} of {_name_topics(rows)} that failed in every delivery",
+        "see in its workers' logs why, and keep such jobs as dead letters: "
+        f"{create}; {command('config', 'set', 'group', names=[group, *settings])}",
+    )
+
+
+def _describe_failing_jobs(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
+    group = rows[0].key.group
+    return (
+        f"the queue {group} has given up {_count(rows, 'job')} of {_name_topics(rows)} in a row",
+        "see in its workers' logs why. Once they are repaired, retry its dead letters, if it keeps any: "
+        + command("group", "replay", names=[group]),
+    )
+
+
+def _describe_timeouts(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
+    name = rows[0].key.name
+    return (
+        f"the producer with the transactional id {name} has lost {_count(rows, 'transaction')} to its timeout",
+        "see in its log why it does not commit, or raise its transaction.timeout.ms: "
+        + command("explain", "transaction", names=[name]),
+    )
+
+
+def _describe_expired(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
+    key = rows[0].key
+    return (
+        f"the group {key.group} has lost up to {_count(rows, 'record')} of {_name_topics(rows)}, "
+        "which were deleted before it had read them",
+        f"start or repair its consumers: {command('explain', 'group', names=[key.group])}\n"
+        "Until they have caught up, keep all records if the disk has room: "
+        + command("config", "set", "topic", names=[key.name, "retention.ms=-1", "retention.bytes=-1"]),
+    )
+
+
+_DESCRIPTIONS: Final = {
+    RefusalKind.DENIAL: _describe_denials,
+    RefusalKind.TOO_LARGE: _describe_oversized,
+    RefusalKind.JOBS_DROPPED: _describe_dropped_jobs,
+    RefusalKind.JOBS_FAILING: _describe_failing_jobs,
+    RefusalKind.TRANSACTION_TIMEOUT: _describe_timeouts,
+    RefusalKind.EXPIRED: _describe_expired,
+}
+"""Each returns a text and a remedy."""

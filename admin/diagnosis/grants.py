@@ -1,0 +1,82 @@
+"""Builds the commands that end a user's denials. Pure.
+
+A client is denied only the first step of its work, which is often Describe. So the commands grant a whole role.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final, NamedTuple, Protocol
+
+from admin.acl_syntax import kind_word, name_word, operation_word
+from client.acls import Pattern
+from protocol.acls import WILDCARD, Operation, PatternType, ResourceType
+from protocol.extensions.refusals import NAME_CHARACTERS_MAX, Refusal, RefusalKey
+from protocol.internal_topics import SCHEMAS_TOPIC
+
+
+class CommandFormatter(Protocol):
+    def __call__(self, *words: str, names: Sequence[str] = ()) -> str: ...
+
+
+class _Role(NamedTuple):
+    words: str
+    needs: tuple[Operation, ...]
+
+
+_PRODUCER: Final = _Role("produce,describe-configs", (Operation.WRITE,))
+_CONSUMER: Final = _Role("consume,describe-configs", (Operation.READ,))
+_OWNER: Final = _Role("produce,consume,describe-configs", (Operation.READ, Operation.WRITE))
+_BY_RESOURCE: Final = {
+    ResourceType.GROUP: _Role("consume", (Operation.READ,)),
+    ResourceType.TRANSACTIONAL_ID: _Role("produce", (Operation.WRITE,)),
+}
+
+
+def name_resource(key: RefusalKey) -> tuple[str, str]:
+    return kind_word(Pattern(key.resource, key.name, PatternType.LITERAL)), key.name
+
+
+def is_of_registry(key: RefusalKey) -> bool:
+    return key.resource is ResourceType.TOPIC and key.name == SCHEMAS_TOPIC
+
+
+def suggest_grants(denials: Sequence[Refusal], command: CommandFormatter) -> str:
+    """Takes the denials of one user. Metadata does not show whether it wants to write or to read."""
+    literal = [each for each in denials if _is_literal(each.key.name) and _is_literal(each.key.principal)]
+    if not literal:
+        return "give the application a name that is short and printable, and does not end with *"
+    writing, reading = (_build_commands(literal, role, command) for role in (_PRODUCER, _CONSUMER))
+    if writing == reading:
+        return f"correct the application, or allow it: {writing}"
+    return f"correct the application, or allow it.\nIf it writes: {writing}\nIf it reads: {reading}"
+
+
+def _is_literal(name: str) -> bool:
+    """The client chooses the name, and must not get a wildcard into the administrator's command."""
+    return len(name) < NAME_CHARACTERS_MAX and name.isprintable() and not name.endswith(WILDCARD)
+
+
+def _choose_role(key: RefusalKey, assumed: _Role) -> _Role:
+    only_denied = _Role(operation_word(key.operation), ())
+    if key.is_optional or is_of_registry(key) or key.operation is Operation.TWO_PHASE_COMMIT:
+        return only_denied
+    of_topic = {Operation.WRITE: _PRODUCER, Operation.READ: _CONSUMER, Operation.CREATE: _OWNER}
+    return _BY_RESOURCE.get(key.resource) or of_topic.get(key.operation, assumed)
+
+
+def _build_commands(denials: Sequence[Refusal], assumed: _Role, command: CommandFormatter) -> str:
+    commands = []
+    resources: dict[str, set[tuple[str, str]]] = {}
+    for each in denials:
+        role = _choose_role(each.key, assumed)
+        resources.setdefault(role.words, set()).add(name_resource(each.key))
+        for acl in each.deny_acls:
+            if acl.operation in (Operation.ALL, Operation.DESCRIBE, each.key.operation, *role.needs):
+                pattern = Pattern(each.key.resource, acl.name, acl.pattern_type)
+                words = [acl.principal, operation_word(acl.operation), kind_word(pattern), name_word(pattern)]
+                commands.append(command("acl", "remove", "--only-deny", names=words))
+    for operations, named in sorted(resources.items()):
+        words = [word for resource in sorted(named) for word in resource]
+        commands.append(command("acl", "allow", names=[denials[0].key.principal, operations, *words]))
+    return " && ".join(dict.fromkeys(commands))

@@ -1,0 +1,14 @@
+"""Describes what a test node has refused or dropped, for the report of a failed test."""
+
+from __future__ import annotations
+
+from admin.diagnosis.findings.refusals import describe_refusals
+from client.advice import command
+from common.escaping import escape
+from protocol.extensions.refusals import Refusal
+
+
+def format_refusals(rows: list[Refusal]) -> list[str]:
+    """In a test, one refusal is enough to matter."""
+    found = describe_refusals(rows, command)
+    return ["\n  ".join(map(escape, [each.text, *each.remedy.split("\n")])) for each in found]

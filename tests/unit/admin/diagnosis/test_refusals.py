@@ -1,0 +1,45 @@
+import pytest
+
+from admin.diagnosis.finding import is_ignored
+from admin.diagnosis.findings import refusals
+from admin.diagnosis.snapshot import Broker, Snapshot
+from admin.watch.checks import is_urgent
+from protocol.acls import Operation, ResourceType
+from protocol.extensions.refusals import Refusal, RefusalKey, RefusalKind
+
+
+def find(*tables):
+    brokers = [Broker(id=number, host="host", port=9092, refusals=rows) for number, rows in enumerate(tables)]
+    return list(refusals.find(Snapshot(taken_ms=0, brokers=brokers)))
+
+
+def deny_group(name, age_s=0, is_problem=True):
+    key = RefusalKey(RefusalKind.DENIAL, "User:shop", name, resource=ResourceType.GROUP, operation=Operation.DESCRIBE)
+    return Refusal(key, 5, age_s, age_s, is_problem)
+
+
+@pytest.mark.parametrize("is_problem", [True, False])
+@pytest.mark.parametrize("kind", RefusalKind)
+def test_the_watcher_gets_only_problems(kind, is_problem):
+    found = find([Refusal(RefusalKey(kind, "User:shop", "orders"), 5, 60, 1, is_problem)])
+    assert [each.kind for each in found if is_urgent(each)] == [kind] * is_problem
+
+
+def test_a_user_has_one_finding_for_all_brokers_which_can_be_ignored():
+    [finding] = find([deny_group("a")], [deny_group("a"), deny_group("b; c", is_problem=False)], [])
+    assert "barnabas acl allow User:shop consume group a group 'b; c' " in finding.remedy
+    assert is_ignored(finding, ["user:sh*"]) and not is_ignored(finding, ["user:other"])
+
+
+@pytest.mark.parametrize("name", ["*", "billing*", "a\nb", "a" * 255])
+def test_a_client_cannot_choose_a_wildcard_for_the_command(name):
+    [finding] = find([deny_group(name)])
+    assert "acl allow" not in finding.remedy
+
+
+def test_an_old_single_denial_and_a_broker_without_a_table_give_no_note():
+    assert find([deny_group("a", refusals.RECENT_S, is_problem=False)], []) == []
+
+
+def test_a_hidden_table_is_mentioned_without_an_alarm():
+    assert [(each.kind, is_urgent(each)) for each in find(None, None)] == [("refusals-hidden", False)]
