@@ -32,7 +32,7 @@ class FolderHost:
         done = subprocess.run(
             ["bash", "-ec", f'barnabas() {{ {shlex.join(PROGRAM)} "$@"; }}\nexec 2>&1\n{script}'],
             cwd=self.home,
-            env={**os.environ, "BARNABAS_DIR": str(node)},
+            env={**os.environ, "BARNABAS_DIR": str(node), "XDG_CONFIG_HOME": str(self.home / ".config")},
             input="",
             capture_output=True,
             text=True,

@@ -12,6 +12,9 @@ from tests.support.waiting import poll
 
 DEADLINE_S = 240
 NAMES = ("host1.example", "host2.example", "host3.example")
+ASKS = re.compile(
+    r"--restore|replace-key$|cluster (upgrade|reassign|rebalance|decommission|remove-controller|unregister)", re.M
+)
 
 
 class Operator:
@@ -38,7 +41,7 @@ class Operator:
             for old, new in replacements:
                 assert old in block
                 block = block.replace(old, new)
-            block = re.sub(r"--restore|replace-key$|cluster upgrade", r"\g<0> --yes", block, flags=re.M)
+            block = ASKS.sub(r"\g<0> --yes", block)
             name = re.match(r"# on (\S+)\n", block)[1]
             for part in filter(str.strip, re.split(r"^(scp .*):$", block, flags=re.M)):
                 if part.startswith("scp "):
