@@ -103,6 +103,9 @@ SHUTDOWN_TIMEOUT_OF_OTHERS_MS = 1_000  # of a node that has no leadership to han
 COMMITTED_SYNC_PAUSE_S = 0.5
 NO_SPACE_RETRY_S = 0.5
 SENT_OFFSETS_KEPT = 32
+QUEUED_EFFECTS_MAX = 1000
+"""A disk may hang or be full for days. With this many effects behind it, a member that does not lead refuses requests
+and stops its timers. For the others, that is the same as a paused process."""
 
 
 class Clock(Protocol):
@@ -502,6 +505,8 @@ class RaftDriver:
         assert request.SPEC.key == api_key, (api_key, request)
         if self._fault is not None or self._is_closed or self._quorum is None or self._quorum.is_closed:
             raise ApiError(ErrorCode.BROKER_NOT_AVAILABLE, "this node is starting or stopping")
+        if self._is_paused:
+            raise ApiError(ErrorCode.BROKER_NOT_AVAILABLE, "this node cannot write its metadata log")
         self._last_request_id += 1
         response: asyncio.Future[Message] = asyncio.get_running_loop().create_future()
         if (own_address := self._discovery.respond_to_probe(request)) is not None:
@@ -538,11 +543,16 @@ class RaftDriver:
         self._perform_all()
         self._arm_timer()
 
+    @property
+    def _is_paused(self) -> bool:
+        """A leader needs its timer to give up the leadership."""
+        return len(self._effects) >= QUEUED_EFFECTS_MAX and not self.is_leader
+
     def _arm_timer(self) -> None:
         """Schedules a TimePassed event for the state machine's deadline. A timer that fires early only costs one more
         step."""
         deadline_ms = self._started.deadline_ms
-        if self._is_closed or deadline_ms >= self._timer_at_ms:
+        if self._is_closed or deadline_ms >= self._timer_at_ms or self._is_paused:
             return
         if self._timer is not None:
             self._timer.cancel()
@@ -613,6 +623,7 @@ class RaftDriver:
             self._fail(fault)
         else:
             self._perform_all()
+            self._arm_timer()
 
     def _perform(self, effect: Effect) -> None:
         match effect:

@@ -30,13 +30,15 @@ from raft.listeners import CommittedBatch
 from raft.log import NoSpaceError
 from raft.records import BatchTooLargeError, DataBatch
 from raft.snapshots import LoadedSnapshot
-from raft.voters import ReplicaKey
+from raft.voters import ReplicaKey, VoterSet
 from tests.support.raft_memory import Disk, MemoryLog, MemoryQuorumState
 from tests.support.raft_simulation import (
     CLUSTER_ID,
+    bootstrap_snapshot,
     directory_id,
     endpoints,
     formatted_disk,
+    voter_node,
 )
 from tests.support.virtual_time import current_clock
 from tests.support.waiting import NEVER_MS, until
@@ -516,6 +518,29 @@ async def test_vote_for_another_makes_it_lose_leadership() -> None:
             node.driver.schedule_append(1, DataBatch([feature("late")]))
         assert b'"leaderEpoch":9,"votedId":2' in (node.disk.quorum_state or b"")
         await until(lambda: (None, 9) in listener.told)
+
+
+async def test_effects_do_not_pile_up_behind_a_hung_disk(monkeypatch):
+    monkeypatch.setattr(raft.driver, "QUEUED_EFFECTS_MAX", 20)
+    disk = Disk()
+    bootstrap_snapshot(disk, VoterSet([voter_node(each) for each in (1, 2, 3)]))
+    node = Node(disk)
+    await node.driver.start()
+    node.executor.gate.clear()
+    candidate, voter = (ReplicaKey(each, directory_id(each)) for each in (2, 1))
+    request = rpc.vote_request(CLUSTER_ID, 9, candidate, voter, OffsetAndEpoch(99, 8), False)
+    vote = node.driver.handle_request(52, 2, request)
+    await asyncio.sleep(600)
+    assert not vote.done() and 20 <= len(node.driver._effects) < 30 and node.driver._timer is None
+    with pytest.raises(ApiError, match="cannot write its metadata log"):
+        node.driver.handle_request(52, 2, request)
+
+    node.executor.gate.set()
+    await vote
+    await until(lambda: not node.driver._effects)
+    assert node.driver._timer is not None
+    assert isinstance(await node.driver.handle_request(52, 2, request), VoteResponse) and not node.faults
+    await node.driver.close()
 
 
 async def test_request_for_another_cluster() -> None:
