@@ -64,6 +64,9 @@ def with_timeouts(properties: Mapping[str, str], defaults: Settings) -> Settings
             changes[field] = _milliseconds(key, properties[key]) / 1000
     if "api_timeout_s" in changes:
         changes["contact_timeout_s"] = changes["api_timeout_s"]
+    if "setup_timeout_s" in changes:
+        # Java's timeout covers only the TCP handshake, and grows after each failure. Ours covers the login too.
+        changes["setup_timeout_s"] = max(float(changes["setup_timeout_s"]), defaults.setup_timeout_s)
     if "client.id" in properties:
         changes["client_id"] = properties["client.id"]
     return defaults._replace(**changes)  # type: ignore[arg-type]

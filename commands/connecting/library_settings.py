@@ -41,7 +41,8 @@ _COMMON: Final = {
     "retry.backoff.max.ms": _Number(0, LONG_MAX, 1, 300_000),
     "retry.backoff.ms": _Number(0, LONG_MAX, 1, 300_000),
     "send.buffer.bytes": _Number(-1, INT_MAX, 0, 100_000_000, "socket.send.buffer.bytes"),
-    "socket.connection.setup.timeout.ms": _Number(ANY, LONG_MAX, 1000, INT_MAX),
+    # In librdkafka it covers the login too, and does not grow after a failure.
+    "socket.connection.setup.timeout.ms": _Number(ANY, LONG_MAX, 10_000, INT_MAX),
 }
 _NUMBERS: Final = {
     "producer": {

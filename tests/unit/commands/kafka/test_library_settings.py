@@ -6,6 +6,8 @@ import pytest
 from confluent_kafka import Consumer, Producer
 
 from client.errors import ClientError
+from client.settings import settings_of
+from commands.connecting.library_settings import library_settings
 from commands.connecting.librdkafka import translate_properties
 
 INT_MAX = 2**31 - 1
@@ -85,3 +87,10 @@ def test_settings_that_java_refuses_or_treats_differently_are_refused(kind: str,
 
 def pairs(text: str) -> dict[str, str]:
     return dict(each.split("=", 1) for each in text.split())
+
+
+@pytest.mark.parametrize(("java_ms", "own_ms"), [(2000, 10_000), (40_000, 40_000)])
+def test_javas_short_connect_timeout_does_not_limit_a_login(java_ms, own_ms):
+    key = "socket.connection.setup.timeout.ms"
+    assert library_settings("producer", {key: str(java_ms)})[key] == own_ms
+    assert settings_of({key: str(java_ms)}).setup_timeout_s == own_ms / 1000
