@@ -14,7 +14,7 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from functools import partial
 from threading import get_ident
-from typing import Any, Final, NamedTuple, TypeVar, cast
+from typing import Any, Final, TypeVar, cast
 
 from protocol.extensions.node_health import DiskHealth
 from protocol.wire import Buffer
@@ -28,11 +28,6 @@ MEDIAN_WINDOW_S: Final = 60.0
 LONGEST_WINDOW_S: Final = 10.0
 
 
-class _Sync(NamedTuple):
-    ended_s: float
-    duration_s: float
-
-
 class DiskTimer:
     """Threads share it without a lock: each changes or copies a container in one step."""
 
@@ -41,8 +36,9 @@ class DiskTimer:
         self._monotonic = monotonic
         self._started_s: dict[int, float] = {}
         """When the running call of each thread began."""
-        self._syncs: deque[_Sync] = deque(maxlen=SYNCS_KEPT)
-        self._longest = _Sync(-math.inf, 0.0)
+        self._syncs: deque[tuple[float, float]] = deque(maxlen=SYNCS_KEPT)
+        """When each sync ended, and its duration. A NamedTuple would cost every synced write another call."""
+        self._longest = -math.inf, 0.0
 
     def time_write(self, write: Callable[[], T]) -> T:
         """A write may contain syncs. Each of them restarts its time."""
@@ -61,22 +57,23 @@ class DiskTimer:
         started_s = self._monotonic()
         self.time_write(sync)
         now_s = self._monotonic()
-        finished = _Sync(now_s, now_s - started_s)
-        self._syncs.append(finished)
-        if finished.duration_s >= self._longest_s(now_s):
-            self._longest = finished
+        duration_s = now_s - started_s
+        self._syncs.append((now_s, duration_s))
+        if duration_s >= self._longest_s(now_s):
+            self._longest = now_s, duration_s
 
     def _longest_s(self, now_s: float) -> float:
-        longest = self._longest
-        return longest.duration_s if now_s - longest.ended_s < LONGEST_WINDOW_S else 0.0
+        ended_s, duration_s = self._longest
+        return duration_s if now_s - ended_s < LONGEST_WINDOW_S else 0.0
 
     def describe(self, responsive_s: float) -> DiskHealth:
         """Ages are at most `responsive_s`, because a call may only seem to hang while the process does not run."""
         started, syncs = self._started_s.copy(), self._syncs.copy()
         now_s = self._monotonic()
         pending_s = min(now_s - min(started.values(), default=now_s), responsive_s)
-        stalled_s = min(pending_s, now_s - syncs[-1].ended_s) if syncs else pending_s
-        recent = sorted(each.duration_s for each in syncs if now_s - each.ended_s < MEDIAN_WINDOW_S)
+        last_ended_s, _ = syncs[-1] if syncs else (-math.inf, 0.0)
+        stalled_s = min(pending_s, now_s - last_ended_s)
+        recent = sorted(duration_s for ended_s, duration_s in syncs if now_s - ended_s < MEDIAN_WINDOW_S)
         median_s = recent[(len(recent) - 1) // 2] if len(recent) >= SYNCS_MIN else 0.0
         return DiskHealth(
             self._path,

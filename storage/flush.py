@@ -190,16 +190,13 @@ class UnsyncedChanges:
         self, directory: str, log_dir: str, segments: Sequence[Segment], recovery_point: int, offset: int
     ) -> FlushJob:
         """Makes the job that syncs everything below `offset`, given that all below `recovery_point` is synced."""
-        active, epochs = segments[-1], self._leader_epochs
-        first = floor_of(segments, recovery_point)
-        unsynced = [segment for segment in segments[first:] if segment.base_offset < offset]
-        rolled = [each for each in self.rolled_segments if _is_among(each, segments) and not _is_among(each, unsynced)]
+        epochs = self._leader_epochs
         job = FlushJob(
             self._files,
             directory,
             log_dir,
             offset,
-            [(segment, segment is not active) for segment in (*rolled, *unsynced)],
+            self._find_unsynced(segments, recovery_point, offset),
             leader_epochs=encode_leader_epochs(epochs.snapshot()) if epochs.dirty else None,
             snapshots=self._snapshots.take_unsynced(),
             sync_removals=self.names_removed,
@@ -213,6 +210,18 @@ class UnsyncedChanges:
         self._job = job
         return job
 
+    def _find_unsynced(
+        self, segments: Sequence[Segment], recovery_point: int, offset: int
+    ) -> list[tuple[Segment, bool]]:
+        """Returns each segment with whether it is sealed."""
+        active = segments[-1]
+        if active.base_offset <= recovery_point < offset and not self.rolled_segments:
+            return [(active, False)]  # The fast path of synced writes.
+        first = floor_of(segments, recovery_point)
+        unsynced = [segment for segment in segments[first:] if segment.base_offset < offset]
+        rolled = [each for each in self.rolled_segments if _is_among(each, segments) and not _is_among(each, unsynced)]
+        return [(segment, segment is not active) for segment in (*rolled, *unsynced)]
+
     def end_flush(self, job: FlushJob, segments: Sequence[Segment]) -> int | None:
         """Takes back a job that has run without an error. Returns the offset below which everything is on disk now;
         None if the job was discarded meanwhile."""
@@ -225,8 +234,11 @@ class UnsyncedChanges:
                 self._open_segments.use(segment)
         self.is_parent_synced = self._is_topic_id_synced = True
         # Segments that were rolled since still await their seal, and until then recovery has to look at them.
-        awaiting = (each for each in self.rolled_segments if each.awaits_seal and _is_among(each, segments))
-        return min((job.offset, *(each.base_offset for each in awaiting)))
+        offset = job.offset
+        for each in self.rolled_segments:
+            if each.awaits_seal and _is_among(each, segments):
+                offset = min(offset, each.base_offset)
+        return offset
 
     def leave_out(self, segments: Iterable[Segment]) -> None:
         """Forgets these deleted segments, and keeps the job in progress from writing their indexes."""
