@@ -17,6 +17,7 @@ from protocol.errors import DecodeError
 GROWTH_BYTES_MIN = 64 * 1024
 SPARING_BYTES = 4096
 FORESEEN = 4
+FORESEEN_BYTES_MAX = 4 << 20
 
 _API_KEY_BYTES = 2
 _SIZE = struct.Struct(">i")
@@ -40,7 +41,17 @@ def _other_protocol(size: int) -> str | None:
 
 
 class Receiver:
-    __slots__ = ("_filled", "_frame", "_max_bytes", "_rest", "_scratch", "_size", "failure", "has_partial")
+    __slots__ = (
+        "_filled",
+        "_frame",
+        "_max_bytes",
+        "_previous_size",
+        "_rest",
+        "_scratch",
+        "_size",
+        "failure",
+        "has_partial",
+    )
 
     def __init__(self, scratch: memoryview, max_bytes: int) -> None:
         self._scratch = scratch
@@ -50,6 +61,8 @@ class Receiver:
         self._frame: bytearray | None = None
         self._filled = 0
         self._size = 0
+        self._previous_size = 0
+        """The size of the last frame that took several reads."""
         self.failure: DecodeError | None = None
         self.has_partial = False
         """Whether a frame or its size prefix is incomplete."""
@@ -86,14 +99,24 @@ class Receiver:
         frame = self._frame
         if frame is not None:
             if self._filled == len(frame):
-                growth = max(len(frame), GROWTH_BYTES_MIN)
-                frame.extend(bytes(min(growth, self._size - len(frame))))
+                frame = self._frame = self._grow(frame)
             return memoryview(frame)[self._filled :]
         rest = self._rest
         if rest:
             self._scratch[: len(rest)] = rest
             return self._scratch[len(rest) : SPARING_BYTES] if sparing else self._scratch[len(rest) :]
         return self._scratch[:SPARING_BYTES] if sparing else self._scratch
+
+    def _grow(self, frame: bytearray) -> bytearray:
+        if self._size <= min(FORESEEN * self._previous_size, FORESEEN_BYTES_MAX):
+            # A fast producer sends one such frame after another. Growing each in steps would copy it, and make
+            # malloc return its pages to the kernel and fault them in again.
+            whole = bytearray(self._size)
+            whole[: len(frame)] = frame
+            return whole
+        growth = max(len(frame), GROWTH_BYTES_MIN)
+        frame.extend(bytes(min(growth, self._size - len(frame))))
+        return frame
 
     def only_frame(self, count: int) -> memoryview | None:
         """Returns a view of the frame if exactly one arrived, which is the common case. The next read on any connection
@@ -116,7 +139,7 @@ class Receiver:
         self._filled += count
         if self._filled < self._size:
             return []
-        self._frame = None
+        self._frame, self._previous_size = None, self._size
         self.has_partial = False
         return [frame]
 
@@ -148,6 +171,6 @@ class Receiver:
         enough = max(SPARING_BYTES, len(first))
         # Once a quarter of the frame has arrived, allocate all of it to avoid copies from growing.
         frame = bytearray(size if size <= FORESEEN * enough else enough)
-        frame[: self._filled] = first
+        memoryview(frame)[: self._filled] = first  # A bytearray would copy the view once more.
         self._frame = frame
         self.has_partial = True

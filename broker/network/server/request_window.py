@@ -32,6 +32,6 @@ class RequestWindow:
     def remove(self, size: int, waited_s: float) -> None:
         if waited_s > QUICK_RESPONSE_S:
             self._limit_bytes = max(self._limit_bytes - size, WINDOW_BYTES_MIN)
-        elif self.is_full:
+        elif self._unanswered_bytes >= self._limit_bytes // 2:  # One half is synced while the other arrives.
             self._limit_bytes = min(self._limit_bytes + size, WINDOW_BYTES_MAX)
         self.add(-size)

@@ -1,4 +1,4 @@
-"""The log message for a connection whose first bytes are not a request."""
+"""The log message for bytes that are not a request, and the buffers of large frames."""
 
 from __future__ import annotations
 
@@ -21,3 +21,22 @@ def test_bytes_that_are_not_a_request_are_identified(sent: bytes, reason: str) -
     receiver.buffer()[: len(sent)] = sent
     assert receiver.received(len(sent)) == []
     assert str(receiver.failure) == reason
+
+
+@pytest.mark.parametrize(("size", "is_whole"), [(1_100_000, True), (50_000_000, False)])
+def test_a_frame_like_the_previous_one_does_not_grow_in_steps(size, is_whole):
+    receiver = Receiver(memoryview(bytearray(1024)), 100 << 20)
+
+    def send(data):
+        frames = []
+        while data:
+            count = min(len(receiver.buffer()), len(data))
+            receiver.buffer()[:count] = data[:count]
+            data = data[count:]
+            frames += receiver.received(count)
+        return frames
+
+    first = bytes(range(250)) * 4000
+    assert send(2 * (len(first).to_bytes(4) + first)) == [first, first]
+    send(size.to_bytes(4) + bytes(10_000))
+    assert receiver.allocated_bytes == size if is_whole else receiver.allocated_bytes < 100_000
