@@ -10,7 +10,7 @@ metadata image. Counterpart: `DynamicBrokerConfig`, `ServerTopicConfigSynonyms`,
 from __future__ import annotations
 
 import itertools
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from enum import IntEnum
 from functools import cached_property
 from typing import NamedTuple
@@ -300,9 +300,14 @@ class ConfigLayers:
 
     def describe_broker(self, names: Iterable[str] | None = None) -> list[ConfigEntry]:
         """Returns this broker's effective configuration, including listener keys and unknown keys that were set."""
+        set_keys = self._set_broker_keys
+        return [self._describe_broker_key(key) for key in _select_keys({**BROKER_KEYS, **set_keys}, names, set_keys)]
+
+    @cached_property
+    def _set_broker_keys(self) -> dict[str, ConfigKey]:
+        """Watchers ask for a few keys at every check."""
         texts = merge_layers(self.static.original, self.cluster_default, self.broker)
-        keys = {**BROKER_KEYS, **{name: _broker_key(name) for name in texts}}
-        return [self._describe_broker_key(key) for key in _select_keys(keys, names, texts)]
+        return {name: _broker_key(name) for name in texts}
 
     def describe_cluster_default(self, names: Iterable[str] | None = None) -> list[ConfigEntry]:
         """Returns only the cluster-wide dynamic defaults."""
@@ -438,11 +443,11 @@ def _parsed_or(key: ConfigKey, text: str, default: ConfigValue) -> ConfigValue:
 
 
 def _select_keys(
-    keys: Mapping[str, ConfigKey], names: Iterable[str] | None, texts: Mapping[str, str]
+    keys: Mapping[str, ConfigKey], names: Iterable[str] | None, set_names: Container[str]
 ) -> list[ConfigKey]:
     """Returns the requested keys, or else all keys sorted by name. Internal keys are included only if they are set."""
-    wanted = keys.keys() if names is None else set(names)
-    return [keys[name] for name in sorted(keys) if name in wanted and (not keys[name].internal or name in texts)]
+    wanted = keys.keys() if names is None else keys.keys() & set(names)
+    return [keys[name] for name in sorted(wanted) if not keys[name].internal or name in set_names]
 
 
 def _display_value(name: str, text: str) -> str | None:
