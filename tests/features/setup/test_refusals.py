@@ -92,7 +92,7 @@ def test_the_command_for_a_consumer_is_enough(node):
     with closing(Consumer(settings)) as consumer:
         consumer.subscribe(["invoices"])
         assert consumer.poll(DEADLINE_S).error()
-        wait_until(lambda: len(read_table(node, RefusalKind.DENIAL)) == 2, deadline_s=15)
+        wait_until(lambda: len(read_table(node, RefusalKind.DENIAL)) == 2)
     follow_advice(node, "group billing", "If it reads")
     with closing(Consumer(settings)) as consumer:
         consumer.subscribe(["invoices"])
