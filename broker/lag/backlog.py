@@ -105,7 +105,7 @@ def _measure_blocked_s(position: Position, now_s: float) -> float | None:
 
 
 def _name_stall(position: Position, policy: GroupPolicy) -> BacklogKind:
-    if position.next_offset == position.history.end and position.history.unstable is not None:
+    if position.is_blocked:
         return BacklogKind.BLOCKED
     if policy.is_queue:
         return BacklogKind.QUEUE_STOPPED

@@ -287,8 +287,7 @@ class LagMonitor:
     ) -> TimeLag:
         """`own` has the group's limit instead of the cluster's."""
         now_s = self._clock.monotonic()
-        history = position.history
-        waited = None if history.end is None else history.measure_wait(position.next_offset, now_s)
+        waited = position.measure_wait(now_s)
         moved = Age(now_s - position.moved_s, not position.has_moved)
         # Consumers that assign their partitions themselves are no members.
         is_active = position.has_members or (position.has_moved and moved.seconds < thresholds.stuck_s)

@@ -70,6 +70,11 @@ class Position(msgspec.Struct, eq=False, gc=False):
         return self.next_offset < (self.history.end or 0)
 
     @property
+    def is_blocked(self) -> bool:
+        """Whether the group has read all up to an open transaction."""
+        return self.next_offset == self.history.end and self.history.unstable is not None
+
+    @property
     def is_expected_to_read(self) -> bool:
         return self.has_members or self.is_watched
 
@@ -153,6 +158,15 @@ class Position(msgspec.Struct, eq=False, gc=False):
         if result:
             self.skipped_to, self.is_readable = result
 
+    def measure_wait(self, now_s: float) -> Age | None:
+        """Returns the wait of the oldest unread record, which may be behind an open transaction."""
+        history = self.history
+        if history.unstable is not None and self.is_blocked:
+            # It may be older only if it was already open when the group was first sampled.
+            waited_s = history.unstable.measure_wait(self.next_offset, now_s).seconds
+            return Age(waited_s, not self.has_moved and waited_s >= now_s - self.moved_s)
+        return None if history.end is None else history.measure_wait(self.next_offset, now_s)
+
     def judge(self, waited: Age | None, thresholds: Thresholds) -> Progress:
         if not self.has_members:
             return Progress.NO_MEMBERS
@@ -162,6 +176,8 @@ class Position(msgspec.Struct, eq=False, gc=False):
         if stalled_s >= thresholds.stuck_s:
             return Progress.STUCK if self.is_readable else Progress.UNKNOWN
         tolerated_s = KEEPING_UP_INTERVALS * thresholds.interval_s
+        if waited.seconds > tolerated_s and self.is_blocked:
+            return Progress.FALLING_BEHIND
         if stalled_s > max(tolerated_s, 2 * self.last_stall_s):
             return Progress.FALLING_BEHIND
         # A group that commits rarely keeps up if its last commit came close to the end.

@@ -78,7 +78,7 @@ def await_progress(cluster, group, wanted, unmoved_s=0):
     return lag.total
 
 
-def test_markers_aborted_and_deleted_records_and_open_transactions_are_not_unread(cluster, run, join):
+def test_markers_aborted_and_deleted_records_are_not_unread_and_an_open_transaction_is_not_stuck(cluster, run, join):
     run("topic create ledger -p 2")
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "writer"})
     producer.init_transactions(DEADLINE_S)
@@ -87,10 +87,15 @@ def test_markers_aborted_and_deleted_records_and_open_transactions_are_not_unrea
         write(producer, "ledger", count, 1000)
         end()
     join("ledger", 1)
-    assert await_progress(cluster, "ledger", "keeping up", unmoved_s=1.5).waited.seconds == 0
+    assert await_progress(cluster, "ledger", "falling behind", unmoved_s=1.5).waited.seconds > 0
+    assert "falling behind" in run("group list --table")
+    producer.abort_transaction()
+    wait_until(lambda: await_progress(cluster, "ledger", "keeping up").waited.seconds == 0)
+    producer.begin_transaction()
+    write(producer, "ledger", 1, 1000)
     producer.commit_transaction()
     await_progress(cluster, "ledger", "stuck")
-    run("topic trim ledger --before 304 -y")
+    run("topic trim ledger --before 306 -y")
     await_progress(cluster, "ledger", "keeping up")
 
 

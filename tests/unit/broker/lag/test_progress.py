@@ -98,3 +98,22 @@ def test_the_worst_partition_that_is_read_describes_the_group():
     }
     lag = summarize("shop", partitions)
     assert (lag.slowest, lag.total) == ("a-1", TimeLag(Progress.STUCK, Age(950, True), Age(960)))
+
+
+@pytest.mark.parametrize(
+    ("committed", "open_s", "expected"),
+    [
+        pytest.param(5, 30, (Progress.KEEPING_UP, 30), id="a short transaction"),
+        pytest.param(5, 2000, (Progress.FALLING_BEHIND, 2000), id="a long one"),
+        pytest.param(9, 2000, (Progress.KEEPING_UP, 0), id="the group ignores transactions"),
+    ],
+)
+def test_records_behind_an_open_transaction_wait(committed, open_s, expected):
+    history = EndOffsetHistory()
+    position = Position(history, 0, 0, has_members=True)
+    for now_s in range(0, open_s + 1, 10):
+        history.add(5, now_s)
+        history.add_high_watermark(9, now_s)
+        position.sample(committed, now_s, DEFAULTS)
+    waited = position.measure_wait(open_s)
+    assert (position.judge(waited, DEFAULTS), waited.seconds) == expected
