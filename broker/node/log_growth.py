@@ -12,6 +12,8 @@ if TYPE_CHECKING:
 
 DAY_S: Final = 86_400
 STEPS_PER_DAY: Final = 24
+OVERSHOOT: Final = 0.05
+"""A log may exceed its estimated limit by this share, because retention runs only periodically and traffic varies."""
 
 
 class LogSample(NamedTuple):
@@ -57,7 +59,7 @@ class LogHistory:
         kept = min(per_ms * kept_ms if kept_ms >= 0 else math.inf, kept_bytes if kept_bytes >= 0 else math.inf)
         segment = min(config.segment_bytes, per_ms * config.segment_ms)  # It expires only with its newest record.
         headroom = kept + segment - self._sizes[-1]
-        return headroom if 0 <= headroom < math.inf else None
+        return max(headroom, 0) if -OVERSHOOT * self._sizes[-1] <= headroom < math.inf else None
 
 
 class LogGrowth:
@@ -86,7 +88,7 @@ class LogGrowth:
         self._free = [*self._free[-STEPS_PER_DAY:], free_bytes]
         other_growth = self._free[0] - free_bytes - self._limited_growth
         spare = free_bytes - self._headroom
-        if not self._headroom or spare <= 0:
+        if not (self._headroom or self._limited_growth) or spare <= 0:
             self.earliest_full_in_s = 0.0
         else:
             self.earliest_full_in_s = spare / other_growth * DAY_S if other_growth > 0 else math.inf
