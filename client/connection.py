@@ -18,7 +18,7 @@ from typing import Final, NamedTuple
 
 from client.addresses import Address
 from common.tcp import open_connection
-from credentials.errors import AuthenticationError, HandshakeError
+from credentials.errors import AuthenticationError, CertificateError, HandshakeError
 from credentials.outgoing import OPEN, Outgoing, SaslClient
 from protocol.errors import DecodeError
 from protocol.exchange import (
@@ -156,6 +156,8 @@ class Connection:
             self.peer_certificate = self._socket.getpeercert(binary_form=True)
         except TimeoutError:
             raise TimeoutError("it does not end the TLS handshake in time") from None
+        except ssl.SSLCertVerificationError as error:
+            raise CertificateError(describe_handshake_error(error, is_server=False)) from None
         except ssl.SSLError as error:
             raise HandshakeError(describe_handshake_error(error, is_server=False)) from None
 

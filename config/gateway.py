@@ -60,6 +60,16 @@ def service_bindings(config: NodeConfig) -> Iterator[ServiceBinding]:
             yield ServiceBinding(name, key, host, [port] if port >= 0 else usual.get(name, CONSOLE_PORTS), properties)
 
 
+def is_customized(config: NodeConfig, binding: ServiceBinding) -> bool:
+    """Whether a client that reaches and trusts the node's listeners may still be unable to use the service."""
+    properties = binding.properties
+    return (
+        properties.get("ssl.keystore.location") != config.original.get("ssl.keystore.location")
+        or any(key.startswith("ssl.client.auth") for key in properties)
+        or binding.host not in {each.host or "0.0.0.0" for each in config.listeners}
+    )
+
+
 def _has_key_store(properties: Mapping[str, str]) -> bool:
     return any(key.startswith("ssl.keystore.") for key in properties)
 

@@ -45,3 +45,10 @@ REST: Final = ServiceSpec("rest", "REST proxy", 8082, "KAFKA_REST_", "KAFKAREST_
 APIS: Final = {api.name: api for api in (REGISTRY, REST)}
 DRY_RUN_HEADER: Final = "barnabas-dry-run"
 """A node's registry does not create its topic for a request with this header."""
+HEALTH_PATH: Final = "/barnabas/health"
+"""The registry's health check. It writes nothing, and does not keep a node's gateway running."""
+GATEWAY_STARTED: Final = "started"
+GATEWAY_STOPS: Final = "stops"
+HEALTH_CHECK_PASSED: Final = "passed"
+HEALTH_CHECK_FAILED: Final = "failed"
+"""The events that the gateway's process sends to its node."""

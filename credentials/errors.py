@@ -15,5 +15,9 @@ class HandshakeError(AuthenticationError):
     """The TLS handshake failed, for example because one side does not trust the other's certificate."""
 
 
+class CertificateError(HandshakeError):
+    """This side does not accept the other's certificate."""
+
+
 class LoginError(AuthenticationError):
     """The server rejected the SASL login. TLS was not the cause."""

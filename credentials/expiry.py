@@ -1,4 +1,4 @@
-"""When the certificates of a key store and a trust store expire."""
+"""When the certificates of a key store and a trust store expire, and on which CAs a key depends."""
 
 from __future__ import annotations
 
@@ -44,6 +44,13 @@ def _find_expiries(chain: tuple[str, ...], trusted: tuple[str, ...]) -> tuple[Ex
     if authorities:
         found.append(Expiry(True, min(map(_expires_ms, authorities))))
     return tuple(found)
+
+
+@lru_cache(maxsize=16)
+def find_issuers(chain: tuple[str, ...], trusted: tuple[str, ...]) -> tuple[str, ...]:
+    """Returns the trusted certificates that the chain names or contains. It verifies no signature."""
+    names = {name for each in _parse(chain) for name in (each.subject, each.issuer)}
+    return tuple(text for text in trusted if any(each.subject in names for each in _parse([text])))
 
 
 def _parse(texts: Iterable[str]) -> Iterator[Certificate]:

@@ -13,6 +13,7 @@ import socket
 import sys
 import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from functools import partial
 from select import select
 from typing import Final
@@ -25,7 +26,16 @@ from client.advice import advising_for
 from client.settings import REGISTRY_URL
 from common import audit
 from common.channel import CHANNEL, receive_from_node, send_to_node
-from config.services import APIS, CONSOLE, REGISTRY, REST
+from config.services import (
+    APIS,
+    CONSOLE,
+    GATEWAY_STARTED,
+    GATEWAY_STOPS,
+    HEALTH_CHECK_FAILED,
+    HEALTH_CHECK_PASSED,
+    REGISTRY,
+    REST,
+)
 from credentials.outgoing import OVER_SASL, read_file
 from gateway.apis import RenewalMonitor, api_of, listening_with, settings_without_login
 from gateway.http.server import Listener, serve
@@ -89,12 +99,27 @@ def main() -> int:
             service = LazyService(partial(_console, spec, registry))
             listeners += [Listener(each, service) for each in sockets]
         else:
-            service = LazyService(partial(_api, spec, registry, sockets[0].getsockname()[:2]))
+            on_health_check = _report_health if spec is registry else None
+            service = LazyService(partial(_api, spec, registry, sockets[0].getsockname()[:2]), on_health_check)
             listeners += [listening_with(each, service, spec.scheme, spec.properties) for each in sockets]
         services.append(service)
+
+    def until() -> None:
+        _report(GATEWAY_STARTED)
+        wait_for_end(services, key_stores=key_stores)
+        _report(GATEWAY_STOPS)
+
     with advising_for(specs[0].client["bootstrap.servers"], None):
-        until = partial(wait_for_end, services, key_stores=key_stores)
         serve(listeners, [service.close for service in services], until=until)
+
+
+def _report_health(is_healthy: bool) -> None:
+    _report(HEALTH_CHECK_PASSED if is_healthy else HEALTH_CHECK_FAILED)
+
+
+def _report(event: str) -> None:
+    with suppress(OSError):  # The node has gone.
+        send_to_node(event)
 
 
 def _console(spec: LaunchSpec, registry: LaunchSpec | None) -> Service:
@@ -149,7 +174,10 @@ def wait_for_end(
     clock: Callable[[], float] = time.monotonic,
     key_stores: Sequence[RenewalMonitor] = (),
 ) -> None:
-    """Returns when the node is gone, a key store is renewed, or no service has been needed for `quiet_s`."""
+    """Returns when the node is gone, a key store is renewed, or no service has been needed for `quiet_s`.
+
+    A process that was started only for a health check ends as soon as one has passed.
+    """
     needed_s, request_count = clock(), 0
     while clock() - needed_s < quiet_s:
         if select([CHANNEL], [], [], min(CHECK_INTERVAL_S, quiet_s))[0]:
@@ -159,3 +187,5 @@ def wait_for_end(
         before, request_count = request_count, sum(service.request_count for service in services)
         if request_count != before or any(service.is_busy() for service in services):
             needed_s = clock()
+        elif not request_count and any(service.is_healthy for service in services):
+            return

@@ -17,6 +17,7 @@ import msgspec
 from admin.backup_status import STATUS_KEYS
 from admin.balance.observe import largest_sizes
 from admin.dead_letters.topics import check_topic, topics_of_groups
+from admin.diagnosis.access_checker import AccessChecker
 from admin.diagnosis.findings.addresses import has_wrong_advertised_address
 from admin.diagnosis.findings.node_settings import CHECKED_KEYS
 from admin.diagnosis.findings.tiering import is_store_missing_everywhere
@@ -125,6 +126,7 @@ class SnapshotCollector:
         progress: Callable[[float], None] = lambda done: None,
         *,
         is_bootstrap_generated: bool = False,
+        access: AccessChecker | None = None,
     ) -> None:
         """`pages` are HTTP addresses of nodes. `progress` receives the number of completed STEPS.
 
@@ -137,11 +139,12 @@ class SnapshotCollector:
             api_timeout_s=min(settings.api_timeout_s, RETRY_TIMEOUT_S),
         )
         self._pages = pages
+        self._access = access
         self._progress = progress
         self.snapshot = Snapshot(taken_ms=now_ms(), security_protocol=settings.security.protocol)
         self.node_pages: list[NodePage] = []
 
-    STEPS: Final = 19
+    STEPS: Final = 20
 
     def run(self, *, reads_rebalances: bool = True) -> Snapshot:
         """Reading past rebalances from `__consumer_offsets` costs more than all other parts together."""
@@ -181,6 +184,7 @@ class SnapshotCollector:
                 ("groups", lambda client: collect_unstable_groups(client, snapshot, reads_rebalances)),
                 ("progress of groups", self._ask_lags),
                 ("dead letter topics", self._check_dead_letter_topics),
+                ("access of applications", self._check_access),
             )
             for done, (name, ask) in enumerate(parts):
                 self._progress(done + 1)
@@ -398,6 +402,10 @@ class SnapshotCollector:
                 self.snapshot.dead_letter_problems[group] = problem
             elif refusal := checked[name].refusal:
                 self.snapshot.unknown[f"dead letter topic {name}"] = refusal
+
+    def _check_access(self, client: Client) -> None:
+        if self._access is not None:
+            self._access.collect(client, self.snapshot, self._settings.security)
 
     # Sources other than the Kafka protocol.
 

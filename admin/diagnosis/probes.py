@@ -46,13 +46,13 @@ def probe(address: Address, settings: Settings) -> Probe:
     try:
         found = socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError) as error:
-        result.outcome, result.said = Outcome.UNKNOWN_NAME, _error_text(error)
+        result.outcome, result.said = Outcome.UNKNOWN_NAME, error_text(error)
         return result
     result.ips = list(dict.fromkeys(str(each[4][0]) for each in found))
     try:
         open_connection(address, lambda: STEP_S).close()
     except OSError as error:
-        result.outcome, result.said = _no_connection(error), _error_text(error)
+        result.outcome, result.said = _no_connection(error), error_text(error)
         return result
     attempt = _attempt(address, settings.client_id, settings.security)
     result.outcome, result.said = _outcome(address, settings, attempt)
@@ -94,7 +94,7 @@ def _outcome(address: Address, settings: Settings, attempt: _Attempt) -> tuple[O
     error = attempt.error
     if error is None:
         return (Outcome.CONTROLLER if attempt.is_controller else Outcome.ANSWERS), ""
-    said = _error_text(error)
+    said = error_text(error)
     protocol = settings.security.protocol
     speaks_tls = _speaks_tls(address)
     if speaks_tls and protocol not in OVER_TLS:
@@ -176,5 +176,5 @@ def _handshake(address: Address) -> ssl.SSLSocket:
         raise
 
 
-def _error_text(error: Exception) -> str:
+def error_text(error: Exception) -> str:
     return (error.strerror if isinstance(error, OSError) else None) or str(error) or type(error).__name__

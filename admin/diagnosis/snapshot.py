@@ -70,6 +70,45 @@ class Probe(Struct):
     """How long before its end that certificate is a problem."""
 
 
+class AccessOutcome(Enum):
+    """The result of using a client listener or a registry as an application does."""
+
+    WORKS = "works"
+    PASSWORD_REFUSED = "password-refused"
+    NO_PASSWORD = "no-password"
+    SKIPPED = "skipped"
+    UNREACHABLE = "unreachable"
+    INVALID_CERTIFICATE = "invalid-certificate"
+    NO_RESPONSE = "no-response"
+    """A registry's port accepts connections, but TLS or HTTP fails."""
+    FAILS = "fails"
+
+
+_FAILURES: Final = (
+    AccessOutcome.UNREACHABLE,
+    AccessOutcome.INVALID_CERTIFICATE,
+    AccessOutcome.NO_RESPONSE,
+    AccessOutcome.FAILS,
+)
+
+
+class AccessProbe(Struct):
+    host: str
+    port: int
+    outcome: AccessOutcome
+    error: str = ""
+    is_conclusive: bool = True
+    """False if the address may never have been meant to work from this machine."""
+
+    @property
+    def has_failed(self) -> bool:
+        return self.outcome in _FAILURES
+
+    @property
+    def is_problem(self) -> bool:
+        return self.has_failed and self.is_conclusive
+
+
 class Listeners(Struct):
     """The listeners of a broker."""
 
@@ -124,6 +163,9 @@ class Broker(Struct):
     probe: Probe | None = None
     listeners: Listeners | None = None
     """Only for the broker at the bootstrap address, and only if some advertised address is wrong."""
+    client_listener: AccessProbe | None = None
+    registry: AccessProbe | None = None
+    """These two are checked only on a generated cluster."""
     supported: dict[str, int] = {}
     """The highest level of each feature that it supports."""
     configs: dict[str, str] = {}

@@ -475,6 +475,7 @@ class Node:
             self.cluster_file,
         )
         self.broker.services.forecast = self.forecast
+        self.broker.services.client_listener = self.security.describe_client_listener
         self._make_health_monitor()
         self._start_saturation_monitor()
         self.broker.follow_configuration()

@@ -32,11 +32,13 @@ from config.single_node import is_single_node
 from credentials import outgoing
 from credentials.errors import CredentialsError
 from credentials.outgoing import OVER_SASL, PLAINTEXT, Outgoing
+from protocol.extensions.client_access import ClientListener
 from protocol.extensions.forecast_status import CertificateExpiry, choose_warning_ms
 from protocol.extensions.tags import Tag
 from protocol.extensions.voter_conditions import Conditions
 
 if TYPE_CHECKING:
+    from broker.node.client_listener import ListenerReport
     from broker.security.sasl_config import SaslListenerConfig
     from broker.security.tls_state import TlsState
     from credentials.sasl_login import Login
@@ -183,6 +185,18 @@ class NodeSecurity:
                 secured.incoming.tls_state if secured.incoming else secured.controller_state
             )
         ]
+
+    def inspect_client_listener(self) -> ListenerReport | None:
+        """Returns None unless `barnabas init` or `join` has set the node up."""
+        if not self._config.barnabas_cluster_id:
+            return None
+        from broker.node.client_listener import inspect_client_listener  # only needed with TLS
+
+        return inspect_client_listener(self._config, self.incoming)
+
+    def describe_client_listener(self) -> ClientListener | None:
+        report = self.inspect_client_listener()
+        return None if report is None else report.listener
 
     def _state_as_server(self, properties: dict[str, str]) -> TlsState | None:
         """Returns None if the stores are only those of a client, such as a trust store without a key."""

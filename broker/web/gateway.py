@@ -28,15 +28,17 @@ from config.gateway import (
     ServiceBinding,
     advertised_host,
     client_properties,
+    is_customized,
     listener_for,
     protocols_of,
     service_bindings,
 )
 from config.listeners import Endpoint, HostPort
 from config.node_config import NodeConfig
-from config.services import APIS, CONSOLE, REST
+from config.services import APIS, CONSOLE, GATEWAY_STARTED, GATEWAY_STOPS, HEALTH_CHECK_FAILED, REGISTRY, REST
 from credentials.outgoing import PLAINTEXT
 from protocol.acls import Operation
+from protocol.extensions.client_access import RegistryStatus
 from protocol.ids import uuid_to_string
 
 if TYPE_CHECKING:
@@ -56,6 +58,8 @@ RESTART_PAUSE_MAX_S: Final = 30.0
 LEAVE_S: Final = 3.0
 """The time for the registry and the REST proxy's consumers to leave their groups."""
 
+_LogRecord = tuple[str, int, str, tuple[str, Operation, str] | None]
+
 
 class GatewayLauncher:
     def __init__(self, config: NodeConfig, environment: Environment) -> None:
@@ -70,6 +74,10 @@ class GatewayLauncher:
         self._launch_message: list[dict[str, Any]] = []
         self._pause: asyncio.TimerHandle | None = None
         self._backoff = Backoff(RESTART_PAUSE_S, RESTART_PAUSE_MAX_S)
+        self._is_running = False
+        self._has_crashed = False
+        self._has_failed_check = False
+        self._checked_s: float | None = None
         self.urls: dict[str, str] = {}
         """By service name."""
         self.problems: list[str] = []
@@ -153,6 +161,20 @@ class GatewayLauncher:
             "key": key,
         }
 
+    def describe_registry(self) -> RegistryStatus | None:
+        for bound, binding in self._bound.items():
+            if binding.name == REGISTRY.name:
+                now_s = self._environment.clock.monotonic()
+                return RegistryStatus(
+                    port=bound.getsockname()[1],
+                    has_tls=binding.scheme == "https",
+                    is_customized=is_customized(self._config, binding),
+                    is_running=self._is_running,
+                    is_failing=self._has_crashed or self._has_failed_check,
+                    checked_ago_s=None if self._checked_s is None else now_s - self._checked_s,
+                )
+        return None
+
     async def forget(self) -> None:
         """Ends the process immediately, discarding its state. The next connection starts a new one."""
         await self._settle()
@@ -195,6 +217,7 @@ class GatewayLauncher:
 
     def _refuse_for_a_while(self, reason: str) -> None:
         """The process would probably fail again at once, so clients are refused instead of being left waiting."""
+        self._has_crashed = True
         pause_s = self._backoff.next_delay()
         logger.warning("%s; it is tried again in %g s", reason, pause_s)
         loop = asyncio.get_running_loop()
@@ -224,10 +247,24 @@ class GatewayLauncher:
             self._refuse_for_a_while(f"the gateway cannot be started: {error}")
             return
         self._child.on_broken = self._on_exit
-        self._child.on_message = self._log_for_child
+        self._child.on_message = self._on_message
+        self._is_running = True
         self._child.send(self._launch_message)
 
+    def _on_message(self, message: str | _LogRecord) -> None:
+        """Takes an event or a log record."""
+        if not isinstance(message, str):
+            self._log_for_child(message)
+        elif message == GATEWAY_STARTED:
+            self._has_crashed = False
+        elif message == GATEWAY_STOPS:
+            self._is_running = False
+        else:
+            self._has_failed_check = message == HEALTH_CHECK_FAILED
+            self._checked_s = self._environment.clock.monotonic()
+
     def _on_exit(self) -> None:
+        self._is_running = False
         assert self._child is not None
         self._child.close()
         self._changing = asyncio.get_running_loop().create_task(self._reap(self._child))
@@ -241,7 +278,7 @@ class GatewayLauncher:
             self._backoff.reset()
             self._watch()
 
-    def _log_for_child(self, message: tuple[str, int, str, tuple[str, Operation, str] | None]) -> None:
+    def _log_for_child(self, message: _LogRecord) -> None:
         name, level, text, denial = message
         logging.getLogger(name).log(level, "%s", text)
         if denial is not None:

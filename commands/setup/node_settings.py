@@ -20,10 +20,11 @@ from config.gateway import REST_HTTPS_KEY
 from config.node_config import NodeConfig
 from config.properties import load_node_config
 from config.single_node import CLUSTER_ID_KEY
+from protocol.extensions.client_access import CLIENTS_LISTENER
 from protocol.internal_topics import COORDINATOR_TOPICS, INTERNAL_TOPICS
 from protocol.sasl.scram import SCRAM_SHA_512
 
-CLIENTS: Final = "CLIENTS"
+CLIENTS: Final = CLIENTS_LISTENER
 NODES: Final = "NODES"
 CONTROLLER: Final = "CONTROLLER"
 VOTER_IDS: Final = (1, 2, 3)

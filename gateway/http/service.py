@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import logging
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from http import HTTPStatus
 from typing import NamedTuple
 
 from starlette.responses import JSONResponse
-from starlette.types import ASGIApp, Receive, Scope, Send
+from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from client.addresses import Address
 from client.errors import ClientError
 from client.settings import Settings
 from common.escaping import escape_lines
+from config.services import HEALTH_PATH
 
 logger = logging.getLogger(__name__)
 
@@ -42,8 +45,11 @@ class Service(NamedTuple):
 class LazyService:
     """A service that is created at its first request, so that an unused one costs nothing."""
 
-    def __init__(self, make: Callable[[], Service]) -> None:
-        """`make` raises ClientError if the settings of the service cannot be used."""
+    def __init__(self, make: Callable[[], Service], on_health_check: Callable[[bool], None] | None = None) -> None:
+        """`make` raises ClientError if the settings of the service cannot be used. `on_health_check` gets the
+        result of each health check, which then does not count as a request."""
+        self._on_health_check = on_health_check
+        self.is_healthy: bool | None = None
         self._make = make
         self._service: Service | None = None
         self._under_way = 0
@@ -52,12 +58,23 @@ class LazyService:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if self._service is None:
             self._service = self._made()
+        if self._on_health_check is not None and scope["path"] == HEALTH_PATH:
+            await self._service.app(scope, receive, partial(self._send_health, send))
+            return
         self._under_way += 1
         try:
             await self._service.app(scope, receive, send)
         finally:
             self._under_way -= 1
             self.request_count += 1
+
+    async def _send_health(self, send: Send, message: Message) -> None:
+        assert self._on_health_check is not None
+        status = message.get("status", 0)
+        if status in (HTTPStatus.OK, HTTPStatus.UNAUTHORIZED) or status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+            self.is_healthy = status < HTTPStatus.INTERNAL_SERVER_ERROR
+            self._on_health_check(self.is_healthy)
+        await send(message)
 
     def _made(self) -> Service:
         try:

@@ -40,6 +40,8 @@ REQUEST_S: Final = 5.0
 """The timeout of one request to a broker."""
 PAUSE_S: Final = 0.02
 FORWARD_PAUSE_S: Final = 0.2
+HEALTH_PATIENCE: Final = 0.75
+"""The part of a request's timeout for which a health check waits for an election or a new connection."""
 _NO_LEADER_THERE: Final = (errors.FORWARDING_FAILED, errors.NO_LEADER)
 
 
@@ -84,6 +86,29 @@ class Registry:
                 return not exists
 
         return not self._is_started and await asyncio.to_thread(is_missing)
+
+    async def check_health(self) -> None:
+        """Raises ApiError or ClientError if requests would fail. It does not start the registry."""
+        if not self._is_started:
+            await asyncio.to_thread(self._check_topic)
+            return
+        await self.loaded()
+        until_s = time.monotonic() + self._timeout_s * HEALTH_PATIENCE
+        while (problem := self._find_problem()) is not None:
+            if time.monotonic() >= until_s:
+                raise ApiError(errors.STORE_FAILED, problem)
+            await asyncio.sleep(FORWARD_PAUSE_S)
+
+    def _check_topic(self) -> None:
+        with closing(self._topic(REQUEST_S)) as topic:
+            topic.check_usable()
+
+    def _find_problem(self) -> str | None:
+        if (problem := self._store.problem) is not None:
+            return f"The registry cannot read {self._options.topic}: {problem}"
+        if self._options.is_eligible and self._election.leader() is None:
+            return f"The registries have no leader: {self._election.problem}"
+        return None
 
     async def answer_as_empty(self, row: Route, request: Request) -> Any:
         body = await request.body() if row.mode is ExecutionMode.PARSING else b""

@@ -6,7 +6,7 @@ from functools import partial
 from typing import Any, Final
 
 from client.errors import ClientError, RefusedError
-from config.services import DRY_RUN_HEADER
+from config.services import DRY_RUN_HEADER, HEALTH_PATH
 from gateway.http.api import Api, ApiError, Request, Routes
 from gateway.http.authentication import HeaderAuthenticator
 from gateway.http.logins import Logins
@@ -15,6 +15,7 @@ from gateway.registry.calls.call import take_context
 from gateway.registry.calls.media import check_media, content_type
 from gateway.registry.calls.table import TABLE, ExecutionMode, Route
 from gateway.registry.cluster.authorizer import Authorizer
+from gateway.registry.health import HealthCheck
 from gateway.registry.options import KEYS, options_of
 from gateway.registry.registry import Registry
 from gateway.registry.state import errors
@@ -44,6 +45,7 @@ class _RegistryApp:
         self._authorizer = Authorizer(self._options.topic)
         rows = (*TABLE, Route("GET", "/v1/metadata/id", ExecutionMode.LASTING, lambda call: self._cluster_ids()))
         self._routes = Routes((row.method, row.pattern, partial(self._authorize_and_run, row)) for row in rows)
+        self._routes.add("GET", HEALTH_PATH, HealthCheck(self._registry, self._authenticator).answer)
         if not config.is_on_node:
             self._registry.start()
 

@@ -30,6 +30,7 @@ from protocol.acls import ResourceType as AclResourceType
 from protocol.errors import ApiError, ErrorCode
 from protocol.extensions.apply_status import APPLY_STATUS_KEY
 from protocol.extensions.backup_status import SHARED_DISK_KEY
+from protocol.extensions.client_access import CLIENT_ACCESS_KEY, ClientAccess
 from protocol.extensions.controllers_status import CONTROLLERS_KEY
 from protocol.extensions.dead_letter_rules import DEAD_LETTER_RULES_KEY
 from protocol.extensions.forecast_status import FORECAST_STATUS_KEY
@@ -245,6 +246,7 @@ _NODE_STATUS: Final[dict[str, Callable[[AnyContext], object]]] = {
 }
 _BROKER_STATUS: Final[dict[str, Callable[[NodeServices, AnyContext], object]]] = {
     FORECAST_STATUS_KEY: lambda node, context: node.forecast(),
+    CLIENT_ACCESS_KEY: lambda node, context: ClientAccess(node.client_listener(), node.registry_status()),
     HEALTH_STATUS_KEY: lambda node, context: node.health(),
     SATURATION_STATUS_KEY: lambda node, context: node.saturation(_is_administrator(context)),
     REFUSALS_KEY: lambda node, context: node.report_refusals() if _is_administrator(context) else None,

@@ -19,6 +19,7 @@ from client.offsets import LATEST, offsets_from
 from client.topics import NewTopic, create_replicated_topic
 from gateway.registry.options import Options
 from gateway.registry.state.records import TopicRecord
+from protocol.acls import Operation
 from protocol.errors import ErrorCode
 from protocol.ids import TopicPartition, Uuid
 from protocol.internal_topics import SCHEMAS_PRODUCER_ID, SCHEMAS_TOPIC
@@ -69,6 +70,18 @@ class SchemasTopic:
         """Returns the id of the cluster, and whether the topic exists."""
         described = self._client.retry(self._describe)
         return self._client.view().cluster_id, described.error_code != ErrorCode.UNKNOWN_TOPIC_OR_PARTITION
+
+    def check_usable(self) -> None:
+        """Checks the login, the ACLs and the topic, without changing anything. A missing topic is usable."""
+        described = self._client.retry(lambda: self._describe(with_operations=True))
+        if described.error_code == ErrorCode.UNKNOWN_TOPIC_OR_PARTITION:
+            return
+        self.end()
+        operations = described.topic_authorized_operations
+        if operations >= 0 and not operations & 1 << Operation.READ:
+            check(ErrorCode.TOPIC_AUTHORIZATION_FAILED, operation="read", topic=self._options.topic)
+        if not self._options.skips_validation:
+            self._check(len(described.partitions), may_change=False)
 
     def open(self) -> tuple[str | None, Uuid]:
         """Creates the topic if it is missing, and checks it. Returns the ids of the cluster and of the topic."""
@@ -161,9 +174,12 @@ class SchemasTopic:
             self._place = leader, described.topic_id
         return self._place
 
-    def _describe(self) -> MetadataResponse.MetadataResponseTopic:
+    def _describe(self, *, with_operations: bool = False) -> MetadataResponse.MetadataResponseTopic:
         wanted = [MetadataRequest.MetadataRequestTopic(name=self._options.topic)]
-        response = self._client.ask(MetadataRequest(topics=wanted, allow_auto_topic_creation=False), MetadataResponse)
+        request = MetadataRequest(
+            topics=wanted, allow_auto_topic_creation=False, include_topic_authorized_operations=with_operations
+        )
+        response = self._client.ask(request, MetadataResponse)
         self._client.learn(response)
         return response.topics[0]
 
@@ -173,7 +189,7 @@ class SchemasTopic:
         if replicas := create_replicated_topic(self._client, NewTopic(name, 1, wanted, configs=configs)):
             logger.info("created the topic %s with replication factor %d", name, replicas)
 
-    def _check(self, partitions: int) -> None:
+    def _check(self, partitions: int, *, may_change: bool = True) -> None:
         name = self._options.topic
         if partitions > 1:
             raise UnsuitableTopicError(f"The topic {name} has {partitions} partitions, and a registry needs exactly 1")
@@ -190,7 +206,8 @@ class SchemasTopic:
             raise UnsuitableTopicError(
                 f"The topic {name} has {_POLICY}={policy}, so the cluster would delete schemas: set it to compact"
             )
-        if name != SCHEMAS_TOPIC and not any(each.name == _FLUSH and each.value == "1" for each in entries):
+        is_synced = name == SCHEMAS_TOPIC or any(each.name == _FLUSH and each.value == "1" for each in entries)
+        if may_change and not is_synced:
             self._require_syncs(resource)
 
     def _require_syncs(self, resource: Resource) -> None:

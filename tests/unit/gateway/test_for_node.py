@@ -13,6 +13,7 @@ import trustme
 from starlette.responses import PlainTextResponse
 
 from client.errors import ClientError
+from config.services import HEALTH_PATH
 from gateway import for_node
 from gateway.apis import RenewalMonitor
 from gateway.http.service import LazyService, Service
@@ -28,6 +29,25 @@ def ends(monkeypatch: pytest.MonkeyPatch) -> Iterator[Any]:
     monkeypatch.setattr(for_node, "CHECK_INTERVAL_S", 0)
     yield SimpleNamespace(theirs=theirs, ours=ours)
     os.close(theirs)
+
+
+@pytest.mark.parametrize(
+    ("status", "is_used", "end"), [(200, False, 0), (401, False, 0), (500, False, 100), (200, True, 100)]
+)
+def test_health_checks_do_not_keep_the_gateway_running(ends, status, is_used, end):
+    results = []
+    service = LazyService(lambda: Service(PlainTextResponse("", status)), results.append)
+    if is_used:
+        ask(service, "/")
+
+    def clock():
+        ask(service, HEALTH_PATH)
+        assert len(results) < end + 10
+        return len(results)
+
+    for_node.wait_for_end([service], 100, clock)
+    assert len(results) > end and set(results) == {status != 500}
+    os.close(ends.ours)
 
 
 def test_the_gateway_exits_with_the_node(ends: Any) -> None:

@@ -1,0 +1,121 @@
+"""Reports the nodes whose client listener or schema registry applications cannot use."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from admin.diagnosis.finding import Finding, Severity, some
+from admin.diagnosis.findings.node_health import find_closed_ports
+from admin.diagnosis.snapshot import AccessOutcome, AccessProbe, Broker, Snapshot
+from admin.revocation import ADMIN_USER, REGISTRY_USER
+from client.addresses import Address
+from protocol.extensions.client_access import CLIENTS_LISTENER
+
+UNCHECKED: Final = "access-not-checked"
+"""Unlike `not-looked-at`, this is no problem for the watcher: its causes can be intended, and last forever."""
+_READ_LOG: Final = "read the node's log on {host} (`sudo journalctl -u barnabas`, or node.log in the folder of --dir)"
+_WITHOUT_LOGIN: Final = {
+    AccessOutcome.PASSWORD_REFUSED: f"the password of {ADMIN_USER} is refused",
+    AccessOutcome.NO_PASSWORD: f"this command does not have the password of {ADMIN_USER}",
+}
+
+
+def find(snapshot: Snapshot) -> Iterator[Finding]:
+    for broker in snapshot.brokers:
+        if broker.client_listener is not None:
+            yield from _of_listener(broker.client_listener, broker, snapshot)
+        if broker.registry is not None and broker.registry.has_failed:
+            yield _of_registry(broker.registry, broker)
+    outcomes = {each.id: each.client_listener.outcome for each in snapshot.brokers if each.client_listener}
+    for outcome, reason in _WITHOUT_LOGIN.items():
+        if nodes := [node for node, each in outcomes.items() if each is outcome]:
+            yield Finding(
+                UNCHECKED,
+                Severity.NOTE,
+                f"logins at node {some(nodes)} are not checked, only the port and the certificate: {reason}",
+                f"put basic.auth.user.info={ADMIN_USER}:PASSWORD, with the present password, into admin.properties or "
+                "the file of --command-config",
+            )
+
+
+def _of_listener(probe: AccessProbe, broker: Broker, snapshot: Snapshot) -> Iterator[Finding]:
+    name = f"{Address(probe.host, probe.port)}, the client listener of node {broker.id}"
+    subject = f"{broker.id}:{CLIENTS_LISTENER}"
+    if probe.outcome is AccessOutcome.SKIPPED:
+        text = f"the client listener of node {broker.id} is not checked: {probe.error}"
+        yield Finding(UNCHECKED, Severity.NOTE, text, "try it with an application's settings", subject)
+    elif probe.outcome is AccessOutcome.UNREACHABLE:
+        yield from _of_closed_port(probe, broker, snapshot, name, subject)
+    elif probe.has_failed and not probe.is_conclusive:
+        yield _describe_unchecked(probe, name)
+    elif probe.outcome is AccessOutcome.INVALID_CERTIFICATE:
+        yield Finding(
+            "listener-certificate-invalid",
+            Severity.CRITICAL,
+            f"applications cannot use {name}: {probe.error}",
+            f"on {broker.host}, the file of listener.name.clients.ssl.keystore.location needs a valid certificate for "
+            f"{probe.host} with its whole chain, and that of listener.name.clients.ssl.truststore.location its CA. "
+            "Then run there: sudo barnabas service restart",
+            subject,
+        )
+    elif probe.has_failed:
+        yield Finding(
+            "listener-login-fails",
+            Severity.CRITICAL,
+            f"a login fails at {name}: {probe.error}",
+            f"{_READ_LOG.format(host=broker.host)}, and check its limits of connections and any proxy in front of it",
+            subject,
+        )
+
+
+def _of_closed_port(
+    probe: AccessProbe, broker: Broker, snapshot: Snapshot, name: str, subject: str
+) -> Iterator[Finding]:
+    """The evidence of the other nodes comes first, because only this machine may lack a route."""
+    wanted = broker.id, CLIENTS_LISTENER
+    by_peers = [each for peer in snapshot.brokers for each in peer.health.report.listeners]
+    is_reached = any((each.node, each.name) == wanted and each.failing_ms is None for each in by_peers)
+    closed = {(each.listener.node, each.listener.name): each.listener for each in find_closed_ports(snapshot)}
+    reported = closed.get(wanted)
+    if reported is not None and reported.should_be_reachable:
+        return
+    if probe.is_conclusive and not is_reached:
+        yield Finding(
+            "listener-unreachable",
+            Severity.CRITICAL,
+            f"this machine cannot connect to {name}, so applications probably cannot either: {probe.error}",
+            _advise_on_port(probe),
+            subject,
+        )
+    elif reported is None:
+        yield _describe_unchecked(probe, name)
+
+
+def _of_registry(probe: AccessProbe, broker: Broker) -> Finding:
+    name = f"{Address(probe.host, probe.port)}, the schema registry of node {broker.id}"
+    if not probe.is_conclusive:
+        return _describe_unchecked(probe, name)
+    remedy = (
+        f"{_READ_LOG.format(host=broker.host)}. Repeating the first machine's `init` restores the registry's ACLs. If "
+        f"its user {REGISTRY_USER} was deleted or has another password: sudo barnabas replace-key"
+    )
+    if probe.outcome is AccessOutcome.UNREACHABLE:
+        remedy = _advise_on_port(probe)
+    elif (listener := broker.client_listener) is not None and listener.has_failed and listener.host != broker.host:
+        remedy = (
+            f"the registry connects to {listener.host} too, so let /etc/hosts on each node map that name to the node's "
+            "private address. If you need no registry, set gateway.registry.port=-1 in server.properties, and restart"
+        )
+    text = f"applications cannot use {name}: {probe.error}"
+    return Finding("registry-failing", Severity.WARNING, text, remedy, str(broker.id))
+
+
+def _describe_unchecked(probe: AccessProbe, name: str) -> Finding:
+    text = f"{name}, is not checked from this machine: {probe.error}"
+    remedy = f"nothing, if only applications can use that address. Otherwise {_advise_on_port(probe)}"
+    return Finding(UNCHECKED, Severity.NOTE, text, remedy, name)
+
+
+def _advise_on_port(probe: AccessProbe) -> str:
+    return f"open port {probe.port} in the firewall of {probe.host}, and see whether that name leads to the node"

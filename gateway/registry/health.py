@@ -1,0 +1,39 @@
+"""The registry's health check. It creates no topic and joins no group, so an idle cluster stays idle."""
+
+from __future__ import annotations
+
+import asyncio
+
+from client.errors import ClientError
+from gateway.http.api import ApiError, Request
+from gateway.http.authentication import HeaderAuthenticator
+from gateway.registry.registry import Registry
+from gateway.registry.state import errors
+
+
+class HealthCheck:
+    def __init__(self, registry: Registry, authenticator: HeaderAuthenticator | None) -> None:
+        self._registry = registry
+        self._authenticator = authenticator
+        self._running: asyncio.Task[None] | None = None
+
+    async def answer(self, request: Request) -> object:
+        """A refused login gets its 401 only from a healthy registry, so that an outdated password hides no failure."""
+        try:
+            if self._authenticator is not None:
+                await self._authenticator.of(request)
+        except ApiError:
+            try:
+                await self._check()
+            except (ApiError, ClientError):
+                text = "The registry cannot use the cluster. It names the cause only after a login"
+                raise ApiError(errors.STORE_FAILED, text) from None
+            raise
+        await self._check()
+        return {}
+
+    async def _check(self) -> None:
+        """Concurrent requests share one check."""
+        if self._running is None or self._running.done():
+            self._running = asyncio.create_task(self._registry.check_health())
+        await asyncio.shield(self._running)
