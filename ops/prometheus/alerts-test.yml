@@ -394,6 +394,103 @@ tests:
               description: "It has started three times within an hour without a clean stop."
       - {eval_time: 10m, alertname: NodeKeepsCrashing}
 
+  - name: nodes that half work
+    interval: 1m
+    input_series:
+      - {series: 'barnabas_log_directory_pending_io_seconds{job="barnabas", instance="n1", logDirectory="/data"}', values: "5x20 90x20"}
+      - {series: 'barnabas_log_directory_sync_seconds{job="barnabas", instance="n1", logDirectory="/data"}', values: "0.2x20 5x20"}
+      - {series: 'barnabas_peer_unreachable_seconds{job="barnabas", instance="n1", peer="2", listener="CLIENTS"}', values: "3x20 60x20"}
+      - {series: 'barnabas_broker_impaired{job="barnabas", instance="n1"}', values: "0x20 1x20"}
+      - {series: 'barnabas_listener_certificate_invalid{job="barnabas", instance="n1"}', values: "0x20 1x20"}
+      - {series: 'barnabas_registry_failing{job="barnabas", instance="n1"}', values: "0x20 1x20"}
+      - {series: 'barnabas_saturated{job="barnabas", instance="n1", resource="memory"}', values: "0x20 1x20"}
+      - {series: 'barnabas_backup_on_data_disk{job="barnabas", instance="n1"}', values: "0x20 1x20"}
+      - {series: 'barnabas_retention_held{job="barnabas", instance="n1"}', values: "0x20 1x20"}
+      - {series: 'barnabas_setting_info{job="barnabas", instance="n1", key="log.retention.ms", value="1"}', values: "1x40"}
+      - {series: 'barnabas_setting_info{job="barnabas", instance="n2", key="log.retention.ms", value="1"}', values: "1x20 stale"}
+      - {series: 'barnabas_setting_info{job="barnabas", instance="n2", key="log.retention.ms", value="2"}', values: "_x21 1x19"}
+    alert_rule_test:
+      - {eval_time: 19m, alertname: DiskHangs}
+      - eval_time: 38m
+        alertname: DiskHangs
+        exp_alerts:
+          - exp_labels: {severity: critical, job: barnabas, instance: n1, logDirectory: /data}
+            exp_annotations:
+              summary: "A disk of n1 hangs"
+              description: "A write or sync in /data does not end; see `dmesg` there."
+      - {eval_time: 19m, alertname: DiskSlow}
+      - eval_time: 38m
+        alertname: DiskSlow
+        exp_alerts:
+          - exp_labels: {severity: warning, job: barnabas, instance: n1, logDirectory: /data}
+            exp_annotations:
+              summary: "A disk of n1 is slow"
+              description: "Most syncs in /data take a second or more, and synced writes wait for them."
+      - {eval_time: 19m, alertname: ListenerUnreachable}
+      - eval_time: 38m
+        alertname: ListenerUnreachable
+        exp_alerts:
+          - exp_labels: {severity: critical, job: barnabas, peer: "2", listener: CLIENTS}
+            exp_annotations:
+              summary: "A port of node 2 is closed"
+              description: "Other nodes cannot connect to its listener CLIENTS; `barnabas doctor` names the port."
+      - {eval_time: 19m, alertname: BrokerImpaired}
+      - eval_time: 38m
+        alertname: BrokerImpaired
+        exp_alerts:
+          - exp_labels: {severity: warning, job: barnabas, instance: n1}
+            exp_annotations:
+              summary: "Other replicas lead in place of n1"
+              description: "Its disk hangs, or one of its ports is closed; `barnabas doctor` says which."
+      - {eval_time: 19m, alertname: ListenerCertificateInvalid}
+      - eval_time: 38m
+        alertname: ListenerCertificateInvalid
+        exp_alerts:
+          - exp_labels: {severity: critical, job: barnabas, instance: n1}
+            exp_annotations:
+              summary: "Applications refuse the certificate of n1"
+              description: "It lacks the advertised name or a trusted issuer; `barnabas doctor` says which."
+      - {eval_time: 19m, alertname: SchemaRegistryFailing}
+      - eval_time: 38m
+        alertname: SchemaRegistryFailing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: barnabas, instance: n1}
+            exp_annotations:
+              summary: "The schema registry of n1 fails"
+              description: "`barnabas doctor` or the node's log names the reason."
+      - {eval_time: 19m, alertname: BrokerSaturated}
+      - eval_time: 38m
+        alertname: BrokerSaturated
+        exp_alerts:
+          - exp_labels: {severity: info, job: barnabas, instance: n1, resource: memory}
+            exp_annotations:
+              summary: "n1 is at its limit of memory"
+              description: "`barnabas doctor` names the users that cause most of the load."
+      - {eval_time: 19m, alertname: BackupOnDataDisk}
+      - eval_time: 38m
+        alertname: BackupOnDataDisk
+        exp_alerts:
+          - exp_labels: {severity: info, job: barnabas, instance: n1}
+            exp_annotations:
+              summary: "The backup is on the data disk of n1"
+              description: "If that disk fails, both are lost."
+      - {eval_time: 19m, alertname: RetentionHeld}
+      - eval_time: 38m
+        alertname: RetentionHeld
+        exp_alerts:
+          - exp_labels: {severity: warning, job: barnabas}
+            exp_annotations:
+              summary: "Retention is on hold"
+              description: "Topics keep all records until you choose a retention; `barnabas doctor` prints the command."
+      - {eval_time: 19m, alertname: BrokerSettingsDiffer}
+      - eval_time: 38m
+        alertname: BrokerSettingsDiffer
+        exp_alerts:
+          - exp_labels: {severity: warning, job: barnabas, key: log.retention.ms}
+            exp_annotations:
+              summary: "The brokers differ in log.retention.ms"
+              description: "Some can delete or lose more records than others; `barnabas doctor` lists the values."
+
   - name: a rolling restart of two minutes per node fires nothing
     interval: 30s
     input_series:

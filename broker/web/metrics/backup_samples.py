@@ -14,6 +14,7 @@ def backup_samples(backup: BackupService, samples: Samples) -> None:
     status = backup.status
     samples.add("barnabas_backup_age_seconds", backup.age_s)
     samples.add("barnabas_backup_proven_age_seconds", status.unproven_ms / 1000)
+    samples.add("barnabas_backup_on_data_disk", backup.shared_disk.directory is not None)
     samples.add("barnabas_backup_point", status.point)
     samples.add("barnabas_backup_uploaded_bytes_total", backup.uploaded_bytes)
     for state in type(status.state):

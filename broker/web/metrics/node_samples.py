@@ -24,6 +24,7 @@ from broker.web.metrics.aliases import USUAL, metric_aliases
 from broker.web.metrics.backup_samples import backup_samples
 from broker.web.metrics.coordinator_samples import group_samples, transaction_samples
 from broker.web.metrics.end_offsets import EndOffsets
+from broker.web.metrics.finding_samples import finding_samples
 from broker.web.metrics.page import Samples, Slices, add_histogram, labels_text, text_of
 from broker.web.metrics.partition_samples import FETCHER_CLIENT_ID, cluster_samples, replica_samples, topic_samples
 from broker.web.metrics.recent import ScrapeHistory
@@ -129,6 +130,7 @@ class NodeSamples:
         forecast_samples(node, samples)
         if node.is_broker:
             health_samples(node, samples)
+            finding_samples(node, samples)
         await connection_samples(node, samples, slices, earlier, self._http)
         await request_samples(node, samples, slices, earlier)
         authorizer_samples(node, samples, earlier)

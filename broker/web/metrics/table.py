@@ -542,6 +542,8 @@ barnabas_backup_proven_age_seconds | gauge | | Barnabas
     Seconds since a check last found everything that a restore of the newest point reads; before the first, since the start.
 barnabas_backup_state | gauge | state | Barnabas
     1 for the state of the backup: starting, ok, incomplete, damaged, failing, fenced or unsupported.
+barnabas_backup_on_data_disk | gauge | | Barnabas
+    1 if the backup's folder is on the same disk as the data of this generated node.
 barnabas_backup_point | gauge | | Barnabas
     The number of the latest backup point; 0 if there is none.
 barnabas_backup_uploaded_bytes_total | counter | | Barnabas
@@ -564,6 +566,16 @@ barnabas_certificate_expiry_timestamp_seconds | gauge | listener, certificate | 
     When a TLS listener's own certificate (node), or the first of its CAs (ca), expires.
 barnabas_certificate_warning_timestamp_seconds | gauge | listener, certificate | Barnabas
     When its renewal is overdue: 30 days before that, or for a node's certificate a fifth of its lifetime if that is less.
+barnabas_listener_certificate_invalid | gauge | | Barnabas
+    1 if the certificate that a generated node shows to applications lacks the advertised name or a trusted issuer.
+barnabas_registry_failing | gauge | | Barnabas
+    1 if the process of the node's schema registry, or its last health check, has failed.
+barnabas_saturated | gauge | resource | Barnabas
+    1 if the broker has been short of cpu, memory or request_memory for minutes, or gets too many new_producers.
+barnabas_retention_held | gauge | | Barnabas
+    1 while retention is on hold after a restore or an adoption.
+barnabas_setting_info | gauge | key, value | Barnabas
+    1, with each setting for retention or durability that all brokers should share.
 barnabas_build_info | gauge | version, kafka_version, python_version | Barnabas
     1, with the versions of Barnabas, of the Apache Kafka that it follows, and of Python.
 barnabas_event_loop_lag_seconds | histogram | | Barnabas

@@ -287,12 +287,13 @@ def test_alerts_are_silent_on_a_healthy_node_and_query_existing_metrics(
     assert [rule["name"] for rule in rules if rule["health"] != "ok"] == []
     # This machine's free space and speed do not depend on the node.
     of_the_host = {"KafkaRunningOutOfSpace", "EventLoopLag", "TooLargeConsumerGroupLag"}
-    of_the_host.add("TooLargeShareGroupLag")
+    of_the_host |= {"TooLargeShareGroupLag", "DiskSlow", "BrokerSaturated"}
     firing = {alert["labels"]["alertname"] for alert in prometheus.api("alerts")["alerts"]}
     assert firing <= of_the_host
     for rule in rules:
         names = set(re.findall(r"\b(?:kafka|barnabas|process)_\w+|\bup\b", rule["query"]))
         assert names, rule["query"]
+        names.discard("barnabas_peer_unreachable_seconds")  # It needs peers: see tests/faults/impaired.
         # The forecast is NaN in a node's first day.
         names = {f"count({name})" if name.endswith("_full_in_seconds") else name for name in names}
         assert [name for name in names if not answered(prometheus, name)] == [], rule["query"]

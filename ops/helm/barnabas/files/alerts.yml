@@ -162,6 +162,76 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires within 30 days"
           description: "Connections fail once its {{ $labels.certificate }} certificate has expired; `barnabas doctor` says when."
+      - alert: DiskHangs
+        expr: barnabas_log_directory_pending_io_seconds > 30
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A disk of {{ $labels.instance }} hangs"
+          description: "A write or sync in {{ $labels.logDirectory }} does not end; see `dmesg` there."
+      - alert: DiskSlow
+        expr: barnabas_log_directory_sync_seconds >= 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A disk of {{ $labels.instance }} is slow"
+          description: "Most syncs in {{ $labels.logDirectory }} take a second or more, and synced writes wait for them."
+      - alert: ListenerUnreachable
+        expr: max without (instance, pod) (barnabas_peer_unreachable_seconds) >= 9
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: "A port of node {{ $labels.peer }} is closed"
+          description: "Other nodes cannot connect to its listener {{ $labels.listener }}; `barnabas doctor` names the port."
+      - alert: BrokerImpaired
+        expr: barnabas_broker_impaired > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Other replicas lead in place of {{ $labels.instance }}"
+          description: "Its disk hangs, or one of its ports is closed; `barnabas doctor` says which."
+      - alert: ListenerCertificateInvalid
+        expr: barnabas_listener_certificate_invalid > 0
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: "Applications refuse the certificate of {{ $labels.instance }}"
+          description: "It lacks the advertised name or a trusted issuer; `barnabas doctor` says which."
+      - alert: SchemaRegistryFailing
+        expr: barnabas_registry_failing > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The schema registry of {{ $labels.instance }} fails"
+          description: "`barnabas doctor` or the node's log names the reason."
+      - alert: BrokerSaturated
+        expr: barnabas_saturated > 0
+        for: 15m
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.instance }} is at its limit of {{ $labels.resource }}"
+          description: "`barnabas doctor` names the users that cause most of the load."
+      - alert: BackupOnDataDisk
+        expr: barnabas_backup_on_data_disk > 0
+        for: 15m
+        labels: {severity: info}
+        annotations:
+          summary: "The backup is on the data disk of {{ $labels.instance }}"
+          description: "If that disk fails, both are lost."
+      - alert: RetentionHeld
+        expr: max without (instance, pod) (barnabas_retention_held) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Retention is on hold"
+          description: "Topics keep all records until you choose a retention; `barnabas doctor` prints the command."
+      - alert: BrokerSettingsDiffer
+        expr: count without (value) (max without (instance, pod) (barnabas_setting_info)) > 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The brokers differ in {{ $labels.key }}"
+          description: "Some can delete or lose more records than others; `barnabas doctor` lists the values."
       - alert: DiskFillingUp
         expr: barnabas_log_directory_full_in_seconds < 3 * 86400
         for: 10m
