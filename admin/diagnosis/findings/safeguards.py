@@ -190,7 +190,7 @@ def _end_sharing(case: Case) -> str:
     return "keep only one of the two clusters. Once the other is gone for good, delete this file on each broker"
 
 
-_REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
+REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
     Reason.SETTING_UNUSABLE: (Severity.WARNING, _unset_setting),
     Reason.FOREIGN_FOLDER: (Severity.NOTE, _move_folder),
     Reason.LOG_FOLDER_TAKEN: (Severity.CRITICAL, _free_log_folder),
@@ -214,7 +214,7 @@ _REMEDIES: Final[dict[str, tuple[Severity, Callable[[Case], str]]]] = {
     Reason.REMOTE_SEGMENTS_UNREFERENCED: (Severity.WARNING, _delete_unreferenced),
     Reason.REMOTE_SEGMENTS_SHARED: (Severity.WARNING, _end_sharing),
 }
-assert _REMEDIES.keys() == set(Reason)
+assert REMEDIES.keys() == set(Reason)
 _BLOCKED_IN_0_3: Final = "readers of this replica stop at"
 """Brokers of release 0.3 show a blockage only by this text."""
 _OF_LATER_RELEASE: Final = (Severity.WARNING, lambda case: f"search the log of broker {case.broker} for 'Safeguard'")
@@ -228,7 +228,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
                 each = replace(each, blockage=Blockage())
             by_reason[each.reason, each.blockage is not None].append((broker.id, each))
     for (reason, blocks_clients), active in by_reason.items():
-        severity, remedy = _REMEDIES.get(reason, _OF_LATER_RELEASE)
+        severity, remedy = REMEDIES.get(reason, _OF_LATER_RELEASE)
         if blocks_clients:
             severity = Severity.CRITICAL
         broker_id, first = active[0]
