@@ -14,7 +14,7 @@ PACKAGES := admin barnabas broker client commands common config credentials fsck
 .PHONY: help setup run cluster check format test test-all long unit conformance conformance-table secured-table tools-table crash sim
 .PHONY: kafka-tests bench stalls soak soak-kills soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
 .PHONY: bench-backup tiering-kafka bench-tiering
-.PHONY: ci ci-long ci-docker test-macos lock release publish-containers
+.PHONY: ci ci-long ci-docker test-macos lock package release publish-containers publish-packages
 .PHONY: bench-capacity bench-groups churn directories zookeeper discovery pythons oldest-libraries fuzz mutants
 
 help:
@@ -33,7 +33,8 @@ help:
 	@echo
 	@echo "make docs       regenerate the generated pages, config/attributes.py and the chart's version"
 	@echo "make wheel      build a wheel for this machine; make wheels builds them for Linux on x86-64 and arm64"
-	@echo "make release    check and build the wheels, the sdist, the image and the chart; it publishes nothing"
+	@echo "make package    build one file that installs or upgrades a Linux server; needs micromamba"
+	@echo "make release    check and build the package, the wheels, the sdist, the image and the chart; it publishes nothing"
 	@echo
 	@echo "CONTRIBUTING.md lists the other targets."
 
@@ -224,11 +225,12 @@ wheel: setup
 # Debian's Python includes PROCESSOR-linux-gnu/pythonX.Y/pyconfig.h, and has only this machine's. Both processors can
 # use it, as they do with any other Python: they have the same sizes and byte order. Zig needs -mcrc32 for
 # an instruction that the C code uses only after it has checked the processor.
+PROCESSORS ?= x86_64 aarch64
 wheels: setup
 	@$(INSTALL) ziglang
 	zig=$$($(BIN)/python -c 'import pathlib, ziglang; print(pathlib.Path(ziglang.__file__).with_name("zig"))'); \
 	headers=$$(mktemp -d); trap 'rm -r "$$headers"' EXIT; \
-	for processor in x86_64 aarch64; do \
+	for processor in $(PROCESSORS); do \
 		ln -s /usr/include/$$(uname -m)-linux-gnu "$$headers/$$processor-linux-gnu"; \
 		features=$$(test $$processor = aarch64 || echo -mcrc32); \
 		CC="'$$zig' cc -s $$features -target $$processor-linux-gnu.2.17 -idirafter '$$headers'" \
@@ -238,7 +240,12 @@ wheels: setup
 			|| { echo "no wheel with the C extension for $$processor; PIP_VERBOSE=2 shows the cause"; exit 1; }; \
 	done
 
-# The image's libraries. It keeps the locked versions where it can; LOCK=--upgrade takes the newest.
+# PACKAGE=--quick is for tests: it uses a cached Python, and compresses less.
+package: setup
+	$(BIN)/python -m ops.release.package $(DIST) $(PACKAGE)
+
+# The libraries of the image and the package.
+# It keeps the locked versions where it can; LOCK=--upgrade takes the newest.
 lock: setup
 	@$(INSTALL) uv
 	$(BIN)/python -m ops.release.lock $(LOCK)
@@ -251,6 +258,11 @@ release: setup
 # Pushes what `make release` has built. It needs REGISTRY (HOST/OWNER), REGISTRY_USER and REGISTRY_PASSWORD.
 publish-containers:
 	$(PYTHON) -m ops.release.publish
+
+# Attaches the packages of `make release` to a new release of TAG on GitHub. It needs GH_TOKEN.
+publish-packages:
+	cd dist/release/packages && sha256sum *.run > SHA256SUMS
+	gh release create '$(TAG)' --verify-tag --notes 'See CHANGELOG.md.' dist/release/packages/*
 
 # PYTHON_IMAGE and PROMETHEUS_IMAGE select other images, for machines that cannot reach a registry.
 compose-test: setup

@@ -1,4 +1,4 @@
-# Publishes a tag. CONTRIBUTING.md says what the repository needs for that. Only the last two jobs can write anywhere,
+# Publishes a tag. CONTRIBUTING.md says what the repository needs for that. Only the last three jobs can write anywhere,
 # and they install no dependencies.
 name: Release
 
@@ -19,7 +19,7 @@ jobs:
     permissions:
       contents: read
 
-  # Each processor builds and tries its own image. All other files are published from the build on amd64.
+  # Each processor builds and tries its own image and package. All other files are published from the build on amd64.
   build:
     strategy:
       matrix:
@@ -38,6 +38,7 @@ jobs:
         with:
           python-version: "3.11"
       - uses: azure/setup-helm@v4
+      - uses: mamba-org/setup-micromamba@v2
       - run: make release TAG="$GITHUB_REF_NAME"
       - uses: actions/upload-artifact@v4
         with:
@@ -91,3 +92,23 @@ jobs:
           REGISTRY: ${{ vars.REGISTRY }}
           REGISTRY_USER: ${{ github.actor }}
           REGISTRY_PASSWORD: ${{ github.token }}
+
+  packages:
+    needs: [test, build]
+    runs-on: ubuntu-latest
+    timeout-minutes: 15
+    environment: release
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v4
+        with:
+          pattern: release-*
+          merge-multiple: true
+          path: dist/release
+      - run: make publish-packages TAG="$GITHUB_REF_NAME"
+        env:
+          GH_TOKEN: ${{ github.token }}

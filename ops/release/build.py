@@ -20,6 +20,7 @@ from pathlib import Path
 from hatch_build import build_version, source_version
 from ops.release import CHART, OUTPUT, ROOT, ReleaseError, lock
 from ops.release.commands import run
+from ops.release.package import build_package
 from ops.release.versions import RELEASE, changelog_problem, chart_version, image_tag, outdated_copies
 
 START_TIMEOUT_S = 120
@@ -48,7 +49,11 @@ def check_sources(version: str, tag: str | None) -> None:
 def check_tools() -> None:
     if sys.platform != "linux":
         raise ReleaseError("the wheels are for Linux, and are built and tried there")
-    tools = {"docker info": "the image needs a running Docker", "helm version": "the chart needs Helm"}
+    tools = {
+        "docker info": "the image needs a running Docker",
+        "helm version": "the chart needs Helm",
+        "micromamba --version": "the package needs micromamba",
+    }
     for command, purpose in tools.items():
         try:
             run(*command.split())
@@ -70,10 +75,21 @@ def try_wheels(folder: Path, version: str, scratch: Path) -> None:
     for name, package in (("broker", wheel), ("tests", fixture)):
         run(sys.executable, "-m", "venv", "--without-pip", scratch / name)
         run(sys.executable, "-m", "pip", "--python", scratch / name / "bin" / "python", "install", package)
-    command = scratch / "broker" / "bin" / "barnabas"
-    _check_version(wheel.name, run(command, "version", "--json", cwd=scratch), version)
+    _try_command(wheel.name, scratch / "broker" / "bin" / "barnabas", version, scratch)
+
+
+def _try_command(artifact: str, command: Path, version: str, scratch: Path) -> None:
+    _check_version(artifact, run(command, "version", "--json", cwd=scratch), version)
     (scratch / "test_fixture.py").write_text(FIXTURE_TEST)
     run("env", f"BARNABAS_COMMAND={command}", scratch / "tests" / "bin" / "pytest", "test_fixture.py", cwd=scratch)
+
+
+def try_package(package: Path, version: str, scratch: Path) -> None:
+    """Installs it, runs the test of `try_wheels` with its node, and removes it."""
+    run("sh", package, "--prefix", scratch / "package")
+    command = scratch / "package" / "bin" / "barnabas"
+    _try_command(package.name, command, version, scratch)
+    run("env", "--unset=BARNABAS_DIR", command, "uninstall", "--yes")
 
 
 def build_image(sources: Path, version: str, folder: Path) -> None:
@@ -133,6 +149,9 @@ def build(tag: str | None, scratch: Path) -> str:
     build_python_packages(python)
     print("trying the wheels", flush=True)
     try_wheels(python, version, scratch)
+    print("building and trying the package", flush=True)
+    [wheel] = python.glob(f"barnabas/*_{platform.machine()}.whl")
+    try_package(build_package(wheel, scratch / "release" / "packages"), version, scratch)
     run("tar", "-xzf", python / "barnabas" / f"barnabas-{version}.tar.gz", cwd=scratch)
     sources = scratch / f"barnabas-{version}"
     print("building the chart", flush=True)

@@ -125,7 +125,7 @@ def test_the_published_chart_names_the_image_for_both_processors(sent, tmp_path)
 
 def test_publishing_waits_for_the_long_tests_and_both_images():
     jobs = yaml.safe_load((ROOT / ".github" / "workflows" / "release.yml").read_text())["jobs"]
-    assert jobs["python"]["needs"] == jobs["containers"]["needs"] == ["test", "build"]
+    assert jobs["python"]["needs"] == jobs["containers"]["needs"] == jobs["packages"]["needs"] == ["test", "build"]
     assert jobs["test"]["strategy"]["matrix"]["target"] == ["ci", "ci-long"]
     assert (
         tuple(each["architecture"] for each in jobs["build"]["strategy"]["matrix"]["include"]) == publish.ARCHITECTURES
@@ -154,7 +154,7 @@ def test_workflows_run_only_make_and_write_only_to_publish():
             permissions = job.get("permissions", workflow["permissions"])
             writers |= {scope: f"{path.stem} {name}" for scope, access in permissions.items() if access == "write"}
     assert {re.fullmatch(r"make (\S+)( \w+=\S+)*", command)[1] for command in commands} - targets == {'"$TARGET"'}
-    assert writers == {"id-token": "release python", "packages": "release containers"}
+    assert writers == {"id-token": "release python", "packages": "release containers", "contents": "release packages"}
 
 
 def test_git_ignores_the_passwords_of_the_secure_example():
