@@ -61,7 +61,8 @@ class LocalNode:
         if not self.has_key:
             raise SetupError(
                 f"the node runs, and without {self.installation.key} from `barnabas init`, this command cannot ask its "
-                "cluster. Run `barnabas cluster can-stop` and `sudo systemctl stop barnabas` first; see docs/upgrade.md"
+                "cluster. Run `barnabas cluster can-stop` and `sudo systemctl stop barnabas` first; see "
+                "upgrade.md in the manual"
             )
         node_id = self.setup.node.id
         try:

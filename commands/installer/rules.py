@@ -160,7 +160,7 @@ def check_features(release: str, levels: Mapping[str, int], supported: Mapping[s
         if not lowest <= level <= highest:
             raise SetupError(
                 f"the cluster has {name}={level}, and {describe_release(release)} supports only {lowest} to {highest}, "
-                "so the node would not start. See docs/upgrade.md"
+                "so the node would not start. See upgrade.md in the manual"
             )
 
 

@@ -113,7 +113,8 @@ class Switch:
         say(f"{self._releases.command} {verb} {describe_release(upgrade.target)}.", *self._describe_way_back())
         if node.state is NodeState.ABSENT:
             if upgrade.previous is None:
-                say(f"To set up a node, follow {self._releases.current}/manual/docs/production.md.")
+                manual = self._releases.current / "manual"
+                say(f"To set up a node, run `sudo barnabas init HOST`. The manual is in {manual}.")
         elif node.state is NodeState.STOPPED or (node.state is NodeState.FAILED and upgrade.phase is Phase.DONE):
             command = "barnabas service start" if node.has_key else "systemctl start barnabas"
             say(f"The node is stopped. To start it: sudo {command}")
