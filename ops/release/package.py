@@ -51,6 +51,7 @@ def assemble(wheel: Path, tree: Path, *, is_quick: bool) -> None:
     for target, source in copies.items():
         (tree / target).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(source, tree / target)
+    shutil.copytree(SCRIPTS / "licenses", tree / "licenses", dirs_exist_ok=True)
     (tree / "bin" / "barnabas").chmod(0o755)
     for part in ("barnabas", "sitecustomize.py"):
         compile_sources(tree, SITE_PACKAGES / part)
