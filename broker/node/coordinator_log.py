@@ -8,12 +8,14 @@ CoordinatorPartitionWriter, and the log's side of CoordinatorLoaderImpl.
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
 from broker.coordinator.runtime.partition_writer import HighWatermarkListener
+from broker.coordinator.runtime.results import ResultOrFuture
 from broker.environment.environment import Clock, Executor
-from broker.replication.replica import ACKS_ALL, Replica
+from broker.replication.replica import ACKS_ALL, LATE_FETCH_S, Replica
 from broker.replication.replica_manager import ReplicaManager
 from protocol.errors import ApiError, ErrorCode, StorageError
 from protocol.ids import TopicPartition
@@ -105,6 +107,20 @@ class CoordinatorLog:
             return False
         leader_epoch = replica.state.leader_epoch
         return await self._is_metadata_current() and replica.leads_in(leader_epoch)
+
+    def confirm_leadership(self, topic_partition: TopicPartition) -> ResultOrFuture[bool]:
+        replica = self._replicas.find(*topic_partition)
+        if replica is None or replica.state.is_single:
+            return self.is_certainly_leader(topic_partition)
+
+        async def confirm() -> bool:
+            if await self.is_leader_per_controller(topic_partition):
+                return True
+            # The controllers may be down. Then the followers' fetches decide, but only those from now on.
+            await asyncio.sleep(self._replicas.fetchers.wait_max_s + LATE_FETCH_S)
+            return self.is_certainly_leader(topic_partition)
+
+        return asyncio.ensure_future(confirm())
 
     async def read(
         self, topic_partition: TopicPartition, leader_epoch: int, offset: int, max_bytes: int

@@ -154,6 +154,9 @@ class MemoryLog:
         await asyncio.sleep(0)
         return not self.is_cut_off
 
+    def confirm_leadership(self, topic_partition: TopicPartition) -> bool:
+        return not self.is_cut_off
+
     def batch_size_max(self, topic_partition: TopicPartition) -> int:
         return self.size_max
 

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Protocol, TypeAlias
 
+from broker.coordinator.runtime.results import ResultOrFuture
 from protocol.ids import TopicPartition
 from protocol.schema import Buffer
 from storage.producer_entry import TRANSACTION_VERSION_UNKNOWN, VerificationGuard
@@ -70,6 +71,10 @@ class PartitionWriter(Protocol):
     async def is_leader_per_controller(self, topic_partition: TopicPartition) -> bool:
         """Whether the active controller knows of no other leader. Use this when `is_certainly_leader` is False, for
         example while a follower is not fetching."""
+        ...
+
+    def confirm_leadership(self, topic_partition: TopicPartition) -> ResultOrFuture[bool]:
+        """Whether no other broker had become the leader before this call, not even a moment ago."""
         ...
 
     async def read(

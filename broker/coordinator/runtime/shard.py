@@ -57,6 +57,8 @@ class CoordinatorResult(msgspec.Struct, Generic[T], eq=False):
     on_done: OnDone | None = None
     encoded: EncodedRecords | None = None
     """Replaces `records`, outside transactions."""
+    checks_leadership: bool = False
+    """For a reply without records that does harm if it is stale. No commit shows that this broker still leads."""
 
 
 class TransactionContext(NamedTuple):

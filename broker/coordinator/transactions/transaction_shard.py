@@ -104,6 +104,7 @@ class CheckedCommit(NamedTuple):
 
 
 _BUSY: Final = ErrorCode.CONCURRENT_TRANSACTIONS
+_NOT_FATAL: Final = frozenset({ErrorCode.NONE, _BUSY, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS})
 
 
 class TransactionShard:
@@ -253,7 +254,7 @@ class TransactionShard:
             now_ms,
         )
         if isinstance(decision, ErrorCode):
-            return CoordinatorResult(ProducerReply(decision), saw=(transactional_id,))
+            return _reply_from_memory(transactional_id, ProducerReply(decision), (decision,))
         if decision.state.is_prepared:
             logger.info("the transaction of %.200s is aborted, because its producer has restarted", transactional_id)
             return self._record_decision(decision, ProducerReply(ErrorCode.CONCURRENT_TRANSACTIONS))
@@ -272,7 +273,7 @@ class TransactionShard:
             return CoordinatorResult(_BUSY, saw=())
         decision = add_partitions(self.transactions.get(transactional_id), producer, partitions, client_version, now_ms)
         if isinstance(decision, ErrorCode):
-            return CoordinatorResult(decision, saw=(transactional_id,))
+            return _reply_from_memory(transactional_id, decision, (decision,))
         if now_ms <= (loss_ms := self._partitions.losses.latest_ms):
             # This clock is behind, and the next coordinator would take the transaction for one from before the loss.
             decision = msgspec.structs.replace(decision, last_update_ms=loss_ms + 1)
@@ -285,7 +286,7 @@ class TransactionShard:
             return CoordinatorResult(dict.fromkeys(partitions, _BUSY), saw=())
         verified = verify_partitions(self.transactions.get(transactional_id), producer, partitions)
         errors = dict.fromkeys(partitions, verified) if isinstance(verified, ErrorCode) else verified
-        return CoordinatorResult(errors, saw=(transactional_id,))
+        return _reply_from_memory(transactional_id, errors, errors.values())
 
     def end_transaction(
         self,
@@ -304,9 +305,10 @@ class TransactionShard:
         if decision == ErrorCode.NONE:
             assert transaction is not None
             reply = ProducerReply(ErrorCode.NONE, transaction.producer_id, transaction.epoch)
-            return CoordinatorResult(reply, saw=(transactional_id,))
+            # A replaced coordinator could take the end of a later transaction for a retry.
+            return CoordinatorResult(reply, saw=(transactional_id,), checks_leadership=True)
         if isinstance(decision, ErrorCode):
-            return CoordinatorResult(ProducerReply(decision), saw=(transactional_id,))
+            return _reply_from_memory(transactional_id, ProducerReply(decision), (decision,))
         if is_commit:
             assert transaction is not None
             own_epoch = transaction.epoch if client_version >= EPOCH_BUMP_VERSION else None
@@ -518,6 +520,12 @@ class TransactionShard:
     def _has_expired(self, transactional_id: str, now_ms: int) -> bool:
         transaction = self.transactions.get(transactional_id)
         return transaction is not None and transaction.has_expired(now_ms, self._settings.id_expiration_ms)
+
+
+def _reply_from_memory(transactional_id: str, reply: T, errors: Iterable[ErrorCode]) -> CoordinatorResult[T]:
+    """A coordinator whose disk hangs, or that is cut off, does not hear of its successor. A producer's partitions are
+    added there, while it still sends EndTxn here. Kafka then responds with an error that stops the application."""
+    return CoordinatorResult(reply, saw=(transactional_id,), checks_leadership=not _NOT_FATAL.issuperset(errors))
 
 
 def _completion_key(pending: PendingMarkers) -> TimerKey:

@@ -7,6 +7,9 @@ import pytest
 
 from broker.metadata.image import ResourceType
 from protocol.errors import ErrorCode
+from protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
+from protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
+from protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from tests.support.hung_syncs import HungSyncs
 from tests.support.virtual_topics import TopicCluster
@@ -274,6 +277,55 @@ def test_a_node_that_is_cut_off_sends_its_clients_away(is_controller):
         await asyncio.sleep(5)
         assert await cluster.time_metadata_s(victim) < 0.1
         assert not await cluster.closes_clients(victim, 12)
+
+    cluster.check(test)
+
+
+async def find_transactional_id(cluster, machine):
+    request = FindCoordinatorRequest(key_type=1, coordinator_keys=[f"id{each}" for each in range(20)])
+    for _ in range(2):  # The first request creates the coordinators' topic.
+        found = await cluster.ask(request, 4, FindCoordinatorResponse)
+        await asyncio.sleep(1)
+    return next(each.key for each in found.coordinators if each.node_id == machine.id)
+
+
+async def init_producer(cluster, name, node):
+    """Returns a function that ends a transaction of the new producer at a node, and returns the error."""
+    request = InitProducerIdRequest(transactional_id=name, transaction_timeout_ms=60_000)
+    while (producer := await cluster.ask(request, 4, InitProducerIdResponse, node)).error_code:
+        assert producer.error_code in (ErrorCode.NOT_COORDINATOR, ErrorCode.COORDINATOR_LOAD_IN_PROGRESS)
+        await asyncio.sleep(0.02)
+    end = EndTxnRequest(
+        transactional_id=name, producer_id=producer.producer_id, producer_epoch=producer.producer_epoch, committed=False
+    )
+
+    async def abort(at):
+        return (await cluster.ask(end, 5, EndTxnResponse, at)).error_code
+
+    return abort
+
+
+def test_a_replaced_transaction_coordinator_gives_no_fatal_error():
+    cluster = Cluster({"transaction.state.log.num.partitions": "3", "transaction.state.log.replication.factor": "3"})
+
+    async def test():
+        victim = cluster.standbys[0]
+        victim.node.health.redirect.update = lambda is_cut_off: None  # It would close the test's connections.
+        name = await find_transactional_id(cluster, victim)
+        abort_as_old = await init_producer(cluster, name, victim.id)
+        [shard] = [each for each in range(3) if cluster.partition("__transaction_state", each).leader == victim.id]
+        heal = cluster.strike(victim, "disk")
+        await cluster.until(lambda: cluster.partition("__transaction_state", shard).leader != victim.id, HANDOVER_S)
+        successor = cluster.partition("__transaction_state", shard).leader
+        abort_as_new = await init_producer(cluster, name, successor)
+        assert await abort_as_new(victim.id) == ErrorCode.NOT_COORDINATOR
+        assert await abort_as_new(successor) == ErrorCode.NONE
+        assert await abort_as_old(successor) == ErrorCode.PRODUCER_FENCED
+        for each in cluster.machines:
+            cluster.strike(each, CONTROLLER)
+        assert await abort_as_old(successor) == ErrorCode.PRODUCER_FENCED
+        cluster.network.heal()
+        heal()
 
     cluster.check(test)
 
