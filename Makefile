@@ -213,6 +213,8 @@ docs: setup
 	$(BIN)/python -m docs.generators.config_document
 	$(BIN)/python -m docs.generators.acl_document
 	$(BIN)/python -m docs.generators.metrics_document
+	$(BIN)/python -m docs.generators.commands_document
+	$(BIN)/python -m docs.generators.findings_document
 	cp ops/prometheus/alerts.yml ops/helm/barnabas/files/alerts.yml
 	$(BIN)/python -m tests.kafka.conformance.differences
 	$(BIN)/python -m tests.kafka.upstream_suite.table
