@@ -24,7 +24,7 @@ class AvailabilityCheck(Check):
                 if name not in leaders:
                     return f"no other node leads {name} with enough replicas in sync"
             for name in sorted(names):
-                # The producers never rest, so their topic must commit a new record. Others may be idle.
+                # The producers pause only briefly, so their topic must commit a new record. Others may be idle.
                 ends.setdefault(name, leaders[name].log.log_end_offset + (name.topic == TOPIC))
             behind = [str(name) for name, end in ends.items() if leaders[name].log.high_watermark < end]
             return f"{', '.join(behind)} did not commit" if behind else ""

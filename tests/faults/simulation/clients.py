@@ -7,6 +7,7 @@ retries of a batch until it is acknowledged. The `Register` records all their re
 from __future__ import annotations
 
 import asyncio
+import math
 import random
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -276,7 +277,13 @@ class Producer(Client):
     """One batch at a time for each partition, repeated until it is acknowledged."""
 
     def __init__(
-        self, *arguments: Any, register: Register, partitions: int, think_s: float, uses_clock: bool = False
+        self,
+        *arguments: Any,
+        register: Register,
+        partitions: int,
+        think_s: float,
+        pause_max_s: float = math.inf,
+        uses_clock: bool = False,
     ) -> None:
         """With `uses_clock`, timestamps are the present time, as a queue with a delay needs them."""
         super().__init__(*arguments)
@@ -284,6 +291,7 @@ class Producer(Client):
         self._register = register
         self._partitions = partitions
         self._think_s = think_s
+        self._pause_max_s = pause_max_s
         self._producer_id = self._epoch = -1
 
     async def run(self) -> None:
@@ -315,7 +323,8 @@ class Producer(Client):
 
     async def _think(self, batches: int = 1) -> None:
         is_plenty = len(self._register.acked_values) >= PLENTY
-        await self.pause(self._think_s * batches * (LEISURE if is_plenty else 1))
+        pause_s = self._think_s * batches * (LEISURE if is_plenty else 1)
+        await self.pause(min(pause_s, self._pause_max_s))
 
     async def _deliver(self, partition: int, batch: Batch) -> bool:
         backoff_s = BACKOFF_S

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import random
 from dataclasses import dataclass, field, replace
 from typing import Final
@@ -62,6 +63,8 @@ class Plan:
     is_combined: bool = field(default=False, repr=False)
     """Whether files and objects may be damaged. Such a run has a `Resumer`, and `KeptRecordsCheck` watches it."""
     has_replication_listener: bool = field(default=False, repr=False)
+    pause_max_s: float = field(default=math.inf, repr=False)
+    """Limits a producer's pauses, which grow to 20 times `think_s` if it pipelines and has written plenty."""
     cluster_settings: dict[str, str] = field(default_factory=dict, repr=False)
     """The dynamic defaults of all brokers, which are set before the first topic is created."""
     floor: dict[str, int] = field(default_factory=dict)
@@ -138,6 +141,8 @@ IMPAIRED: Final = range(12_000_000, 13_000_000)
 """One node half works until the others have taken over. Replication has a listener of its own."""
 LASTING_NODE_FAULTS: Final = ("hang_syncs", "close_replication_port", "close_clients_port", "cut_off_from_nodes")
 IMPAIRED_FLOOR: Final = {"acknowledged": 50, "faults": 2}
+IMPAIRED_PAUSE_MAX_S: Final = 3.0
+"""`AvailabilityCheck` waits for a new record in each partition."""
 CLIENTS_PORT: Final = 9092
 REPLICATION_PORT: Final = 9094
 SYNC_FAULTS: Final = (*("fail_sync",) * 5, "kill_leader", "isolate")
@@ -278,6 +283,7 @@ def with_lasting_faults(plan: Plan, rng: random.Random) -> Plan:
         controllers=controllers,
         brokers=brokers,
         has_replication_listener=True,
+        pause_max_s=IMPAIRED_PAUSE_MAX_S,
         left_out=0,
         replication_factor=3,
         min_insync=2,

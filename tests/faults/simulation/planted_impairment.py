@@ -2,9 +2,15 @@
 
 from unittest.mock import patch
 
+from tests.faults.simulation.plan import IMPAIRED_PAUSE_MAX_S
 from tests.faults.simulation.planting import Bug
 
-CHANGES = {"has_replication_listener": True, "think_s": 1.5, "properties": {"replica.lag.time.max.ms": "30000"}}
+CHANGES = {
+    "has_replication_listener": True,
+    "think_s": 1.5,
+    "pause_max_s": IMPAIRED_PAUSE_MAX_S,
+    "properties": {"replica.lag.time.max.ms": "30000"},
+}
 
 
 def _impairment_overlooked():

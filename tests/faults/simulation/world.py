@@ -499,7 +499,7 @@ class World:
         producer, recreator = (PipeliningProducer, PipeliningRecreator) if self.seed % 2 else (Producer, Recreator)
         for number in range(plan.producers):
             options = {"think_s": plan.think_s, "uses_clock": bool(plan.queue_settings), **common}
-            self.producers.append(self.client(f"producer{number}", producer, **options))
+            self.producers.append(self.client(f"producer{number}", producer, pause_max_s=plan.pause_max_s, **options))
         for number in range(plan.consumers):
             self.consumers.append(self.client(f"consumer{number}", Consumer, **common))
         for number in range(plan.committers):
