@@ -55,9 +55,9 @@ class HungSyncs:
 
     def __init__(self, machine, path="/"):
         self._machine = machine
-        self._life = machine.life
         self._path = path
         self._paused = []
+        """Each call with the life of its process, because the node may restart while its disk hangs."""
         self._previous_on_step = machine.disk.on_step
         machine.disk.on_step = self._on_step
         machine.slowness.perform = lambda function, on_done: _Call(function, on_done).proceed()
@@ -66,7 +66,7 @@ class HungSyncs:
         call = threading.current_thread()
         is_sync = operation == "sync_dir" or (operation == "sync" and path.endswith(LOG))
         if is_sync and path.startswith(self._path) and isinstance(call, _Call):
-            self._paused.append(call)
+            self._paused.append((self._machine.life, call))
             call.pause()
         if self._previous_on_step is not None:
             self._previous_on_step(operation, path)
@@ -74,8 +74,8 @@ class HungSyncs:
     def finish_running(self):
         """Completes the syncs that have begun. Calling this periodically makes a slow disk."""
         paused, self._paused = self._paused, []
-        for call in paused:
-            if self._life.is_dead:
+        for life, call in paused:
+            if life.is_dead:
                 call.abandon()
             else:
                 call.proceed()
