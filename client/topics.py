@@ -12,6 +12,7 @@ from client.client import CONTROLLER, Client, ClusterMetadata
 from client.errors import RefusedError, UnreachableError, UnsupportedApiError, check
 from protocol.errors import ErrorCode
 from protocol.ids import Uuid
+from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 from protocol.schema import Message
 from protocol.topic_names import topic_name_problem
@@ -96,13 +97,17 @@ def all_topics(client: Client) -> list[Topic]:
 
 
 def find_hidden_topics(client: Client, names: Collection[str]) -> list[str]:
-    """Returns those of the topics that the user may not describe."""
+    """Returns those of the topics that the user may not describe.
+
+    Any broker checks that for ListOffsets. A denied Metadata request would look like an application that fails."""
     if not names:
         return []
-    wanted = [MetadataRequest.MetadataRequestTopic(name=name) for name in sorted(names)]
-    request = MetadataRequest(topics=wanted, allow_auto_topic_creation=False)
-    topics = client.retry(lambda: client.ask(request, MetadataResponse)).topics
-    return [each.name for each in topics if each.name and each.error_code == ErrorCode.TOPIC_AUTHORIZATION_FAILED]
+    first = [ListOffsetsRequest.ListOffsetsPartition(timestamp=-1)]
+    wanted = [ListOffsetsRequest.ListOffsetsTopic(name=name, partitions=first) for name in sorted(names)]
+    request = ListOffsetsRequest(replica_id=-1, topics=wanted)
+    topics = client.retry(lambda: client.ask(request, ListOffsetsResponse)).topics
+    denied = ErrorCode.TOPIC_AUTHORIZATION_FAILED
+    return [topic.name for topic in topics if any(each.error_code == denied for each in topic.partitions)]
 
 
 def everything(client: Client) -> tuple[ClusterMetadata, list[Topic]]:

@@ -136,13 +136,14 @@ def test_routine_denials_are_not_stored(node):
     admin = AdminClient(read_settings(node))
     assert "hidden" not in admin.list_topics(timeout=DEADLINE_S).topics
     admin.describe_cluster(include_authorized_operations=True).result()
+    assert admin.list_topics("_barnabas_replays", DEADLINE_S).topics["_barnabas_replays"].error
     admin.list_consumer_groups().result()
     denied = admin.create_topics([NewTopic("hidden")])
     for resource in (ConfigResource("topic", "hidden"), ConfigResource("broker", "1")):
         denied |= admin.describe_configs([resource])
     assert all("AUTHORIZATION_FAILED" in str(each.exception()) for each in denied.values())
     with connect_as_shop(node) as client:
-        assert find_hidden_topics(client, ["_barnabas_replays"])
+        assert find_hidden_topics(client, ["hidden", "shop.small", "shop.gone"]) == ["hidden"]
         client.ask(DescribeTopicPartitionsRequest(), DescribeTopicPartitionsResponse)
     assert read_table(node, RefusalKind.DENIAL) == []
 
