@@ -37,13 +37,17 @@ class Application:
         self.login = read_login(node, "shop")
         self.inputs = []
         """The partitions that get a record every second."""
+        self.successes = 0
+        """The records that it has read, written with its own producer, or kept as dead letters."""
+        self.ended_by_itself = []
+        """The findings that had ended before any repair."""
         self._admin = admin
         self._producer = producer
         self._messages = messages
         self._stopping = stopping
 
-    def create_topic(self, config=None, *, partitions=1, has_input=True, suffix=""):
-        name = self.name + suffix
+    def create_topic(self, config=None, *, partitions=1, has_input=True, prefix="", suffix=""):
+        name = prefix + self.name + suffix
         self._admin.create_topics([NewTopic(name, partitions, config=config or {})])[name].result(DEADLINE_S)
         if has_input:
             self.inputs += [(name, number) for number in range(partitions)]
@@ -51,6 +55,9 @@ class Application:
     def write(self, partitions):
         for topic, number in partitions:
             self._producer.produce(topic, b"order", b"key", partition=number)
+
+    def count_delivery(self, error, _):
+        self.successes += error is None
 
     def use_own_user(self):
         self.node.run("client", self.user)
@@ -84,6 +91,7 @@ class Application:
             record = consumer.poll(1)
             if record is not None and record.error() is None:
                 count -= 1
+                self.successes += 1
                 yield record
 
     def consume(self, consumer, until=never, count=math.inf, pause_s=0):
@@ -104,15 +112,15 @@ class Application:
         with self.open_consumer(**options) as consumer:
             self.consume(consumer, until, count)
 
-    def run_worker(self, result=AcknowledgeType.ACCEPT, until=never):
+    def run_worker(self, results=(AcknowledgeType.ACCEPT,), until=never):
         with ShareConsumer(self.login | {"group.id": self.name, "share.acknowledgement.mode": "explicit"}) as worker:
             worker.subscribe([self.name])
             while not until() and self.pause(0):
                 for job in worker.poll(1):
-                    worker.acknowledge(job, result)
+                    worker.acknowledge(job, results[job.offset() % len(results)])
                 worker.commit_sync()
 
-    def open_transactional_producer(self):
-        producer = Producer(self.login | {"transactional.id": self.name, "transaction.timeout.ms": 900_000})
+    def open_transactional_producer(self, timeout_ms=900_000):
+        producer = Producer(self.login | {"transactional.id": self.name, "transaction.timeout.ms": timeout_ms})
         producer.init_transactions(DEADLINE_S)
         return producer

@@ -1,16 +1,22 @@
 """Things that happen to applications. Each function plays one of them until the test ends."""
 
+import os
 import time
+from contextlib import suppress
 from functools import partial
 
-from confluent_kafka import AcknowledgeType, TopicPartition
+from confluent_kafka import AcknowledgeType, KafkaException, Producer, TopicPartition
 
+from client.addresses import Address
 from commands.connecting.connection import open_client
+from commands.setup.users import can_log_in
 from protocol.messages.produce import ProduceRequest, ProduceResponse
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
 from tests.faults.incidents.application import LIMIT_S, after
 from tests.support.waiting import DEADLINE_S
+
+ACCEPT, RELEASE, REJECT = AcknowledgeType.ACCEPT, AcknowledgeType.RELEASE, AcknowledgeType.REJECT
 
 
 def keep_for(seconds):
@@ -64,6 +70,33 @@ def consume_slowly(app, config=None):
         app.consume(consumer, pause_s=4)
 
 
+def keep_producing(app, size=1):
+    producer = Producer(app.login | {"on_delivery": app.count_delivery})
+    password = app.login["sasl.password"]
+    while app.pause(1):
+        with suppress(KafkaException):
+            producer.produce(app.name, os.urandom(size))
+        producer.poll(0)
+        if app.login["sasl.password"] != password:
+            password = app.login["sasl.password"]
+            producer.set_sasl_credentials(app.user, password)
+    producer.purge()
+
+
+def use_old_password(app):
+    app.create_topic(has_input=False)
+    app.use_own_user()
+    app.node.run("client", app.user, "--new-password")
+    keep_producing(app)
+
+
+def lose_write_access(app):
+    app.create_topic(has_input=False)
+    app.use_own_user()
+    app.node.run("acl", "deny", f"User:{app.user}", "write", "topic", app.name)
+    keep_producing(app)
+
+
 def lose_read_access(app):
     app.create_topic()
     app.use_own_user()
@@ -71,6 +104,11 @@ def lose_read_access(app):
         app.consume(consumer, count=3)
         app.node.run("acl", "deny", f"User:{app.user}", "read", "topic", app.name)
         app.consume(consumer)
+
+
+def send_large_records(app):
+    app.create_topic({"max.message.bytes": "500"}, has_input=False)
+    keep_producing(app, 5000)
 
 
 def write_hanging_transaction(app):
@@ -98,19 +136,40 @@ def leave_transaction_open(app):
     app.run_consumer()
 
 
+def let_transactions_time_out(app):
+    app.create_topic(has_input=False)
+    while app.pause(0):
+        producer = app.open_transactional_producer(timeout_ms=2000)
+        producer.begin_transaction()
+        producer.produce(app.name, b"order")
+        producer.flush(DEADLINE_S)
+        app.pause(6)
+
+
 def lose_workers(app):
     app.create_topic()
     app.run_worker(until=app.is_steady)
 
 
-def work(app, result=AcknowledgeType.ACCEPT):
+def work(app, results=(ACCEPT,)):
     app.create_topic()
-    app.run_worker(result)
+    app.run_worker(results)
+
+
+def write_dead_letters(app, results=(REJECT,)):
+    app.create_topic({"errors.deadletterqueue.group.enable": "true"}, has_input=False, prefix="dlq.")
+    app.node.run("config", "set", "group", app.name, f"errors.deadletterqueue.topic.name=dlq.{app.name}")
+    work(app, results)
 
 
 def consume(app, **options):
     app.create_topic()
     app.run_consumer(**options)
+
+
+def mistype_password(app):
+    app.use_own_user()
+    assert not can_log_in(Address("127.0.0.1", app.node.port), app.login["ssl.ca.pem"], app.user, "wrong")
 
 
 def lose_input(app):
@@ -206,17 +265,26 @@ INCIDENTS = {
     "then_dies": (die_once_reported, "group-stopped"),
     "too_slow": (consume_slowly, "group-too-slow"),
     "job_dies": (partial(crash, is_member=False), "group-stopped"),
-    "expired": (partial(crash, config=keep_for(LIMIT_S // 2)), "group-stopped"),
+    "expired": (partial(crash, config=keep_for(LIMIT_S // 2)), "records-expired"),
     "near_end": (partial(consume_slowly, config=keep_for(LIMIT_S)), "group-near-retention"),
-    "read_denied": (lose_read_access, "group-stuck"),
+    "old_password": (use_old_password, "login-refused"),
+    "write_denied": (lose_write_access, "access-denied"),
+    "read_denied": (lose_read_access, "access-denied"),
+    "too_large": (send_large_records, "records-too-large"),
     "txn_hangs": (write_hanging_transaction, "transaction-hangs"),
     "txn_open": (leave_transaction_open, "group-blocked"),
+    "txn_timeouts": (let_transactions_time_out, "transactions-time-out"),
     "no_workers": (lose_workers, "queue-stopped"),
+    "dead_letters": (write_dead_letters, "jobs-failing"),
+    "jobs_dropped": (partial(work, results=[RELEASE]), "jobs-dropped"),
 }
 """Each has the kind that names its cause. In a crash loop, that depends on the moment."""
 NORMAL = {
     "healthy": consume,
     "busy_queue": work,
+    "some_letters": partial(write_dead_letters, results=[ACCEPT, REJECT, REJECT]),
+    "some_rejected": partial(work, results=[ACCEPT, REJECT]),
+    "mistyped": mistype_password,
     "no_input": lose_input,
     "nightly": run_batches,
     "checkpoints": commit_at_checkpoints,

@@ -10,6 +10,7 @@ from confluent_kafka.admin import AdminClient
 from tests.faults.incidents.application import LIMIT_S, Application, after, read_login
 from tests.faults.incidents.situations import INCIDENTS, NORMAL
 from tests.features.setup.nodes import folder_nodes
+from tests.support.remedies import read_commands
 from tests.support.waiting import DEADLINE_S
 from tests.support.watcher import running_receiver
 
@@ -21,8 +22,11 @@ SETTINGS = {
     "barnabas.lag.stuck.ms": LIMIT_S * 1000,
     "log.retention.check.interval.ms": 2000,
     "group.initial.rebalance.delay.ms": 0,
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms": 1000,
     "transaction.partition.verification.enable": "false",
 }
+REPAIRED = ("old_password", "write_denied", "read_denied", "too_large", "jobs_dropped")
+"""At the end, the test runs the commands that the watcher has sent for these."""
 
 
 def set_up(node, receiver):
@@ -35,8 +39,17 @@ def set_up(node, receiver):
     node.run("client", "shop")
 
 
-def is_reported(applications, case):
-    return any(each["kind"] in INCIDENTS[case][1].split("|") for each in applications[case].find_reports())
+def find_causes(applications, case, part="findings"):
+    return [each for each in applications[case].find_reports(part) if each["kind"] in INCIDENTS[case][1].split("|")]
+
+
+def repair(applications, case):
+    app = applications[case]
+    app.successes = 0
+    for finding in find_causes(applications, case)[-1:]:
+        for words in read_commands(finding["remedy"]):
+            app.node.run(*words)
+    app.login = read_login(app.node, app.login["sasl.username"])
 
 
 @pytest.fixture(scope="module")
@@ -50,7 +63,10 @@ def applications(tmp_path_factory, receiver):
     """Returns them after their run."""
     plays = {case: play for case, (play, _) in INCIDENTS.items()} | NORMAL
     stopping = threading.Event()
-    with folder_nodes(tmp_path_factory.mktemp("incidents"), 1) as (node,), ThreadPoolExecutor(len(plays)) as pool:
+    with (
+        folder_nodes(tmp_path_factory.mktemp("incidents"), 1) as (node,),
+        ThreadPoolExecutor(len(plays) + len(REPAIRED)) as pool,
+    ):
         set_up(node, receiver)
         admin, producer = AdminClient(read_login(node, "shop")), Producer(read_login(node, "shop"))
         apps = {case: Application(case, node, admin, producer, receiver.messages, stopping) for case in plays}
@@ -67,8 +83,17 @@ def applications(tmp_path_factory, receiver):
 
         try:
             is_overdue = after(4 * LIMIT_S + DEADLINE_S)
-            feed(lambda: all(is_reported(apps, case) for case in INCIDENTS) or is_overdue())
+            feed(lambda: all(find_causes(apps, case) for case in INCIDENTS) or is_overdue())
             feed(after(LIMIT_S))  # A false alarm may come later than the true ones.
+            for app in apps.values():
+                app.ended_by_itself = app.find_reports("ended")
+            repairs = [pool.submit(repair, apps, case) for case in REPAIRED]
+            is_overdue = after(2 * LIMIT_S + DEADLINE_S)
+            feed(lambda: all(find_causes(apps, case, "ended") for case in REPAIRED) or is_overdue())
+            for each in repairs:
+                each.result()
+            queue = apps["jobs_dropped"]
+            queue.successes = node.read_values(f"dlq.{queue.name}").count("order")
         finally:
             stopping.set()
     return apps
@@ -76,9 +101,15 @@ def applications(tmp_path_factory, receiver):
 
 @pytest.mark.parametrize("case", INCIDENTS)
 def test_an_incident_is_reported_with_its_cause_and_does_not_end(applications, case):
-    assert is_reported(applications, case), applications[case].find_reports()
-    ended = {each["kind"] for each in applications[case].find_reports("ended")}
+    assert find_causes(applications, case), applications[case].find_reports()
+    ended = {each["kind"] for each in applications[case].ended_by_itself}
     assert ended.isdisjoint(["group-stuck", *INCIDENTS[case][1].split("|")])
+
+
+@pytest.mark.parametrize("case", REPAIRED)
+def test_the_command_in_the_message_ends_the_problem(applications, case):
+    assert find_causes(applications, case, "ended")
+    assert applications[case].successes
 
 
 @pytest.mark.parametrize("case", NORMAL)
