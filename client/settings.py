@@ -65,7 +65,7 @@ def with_timeouts(properties: Mapping[str, str], defaults: Settings) -> Settings
     if "api_timeout_s" in changes:
         changes["contact_timeout_s"] = changes["api_timeout_s"]
     if "setup_timeout_s" in changes:
-        # Java's timeout covers only the TCP handshake, and grows after each failure. Ours covers the login too.
+        # In Java this is only the first attempt's timeout, which grows after each failure. Here it is the longest.
         changes["setup_timeout_s"] = max(float(changes["setup_timeout_s"]), defaults.setup_timeout_s)
     if "client.id" in properties:
         changes["client_id"] = properties["client.id"]

@@ -41,7 +41,7 @@ _COMMON: Final = {
     "retry.backoff.max.ms": _Number(0, LONG_MAX, 1, 300_000),
     "retry.backoff.ms": _Number(0, LONG_MAX, 1, 300_000),
     "send.buffer.bytes": _Number(-1, INT_MAX, 0, 100_000_000, "socket.send.buffer.bytes"),
-    # In librdkafka it covers the login too, and does not grow after a failure.
+    # Java doubles it after each failure. librdkafka does not, so a slow login would never succeed.
     "socket.connection.setup.timeout.ms": _Number(ANY, LONG_MAX, 10_000, INT_MAX),
 }
 _NUMBERS: Final = {

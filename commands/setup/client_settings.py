@@ -20,13 +20,17 @@ from protocol.sasl.scram import SCRAM_SHA_512
 _REFRESH_MS: Final = 5000
 _CONNECT_TIMEOUT_MS: Final = 5000
 _JAVA_CONNECT_TIMEOUT_MS: Final = 2000
-"""Unlike librdkafka's, it covers only the TCP handshake, and doubles after each failure."""
+"""Unlike librdkafka's, it doubles after each failure, so a slow login still succeeds."""
 _REQUEST_TIMEOUT_MS: Final = 10_000
 
 _JAVA: Final = {
     "metadata.max.age.ms": str(_REFRESH_MS),
     "socket.connection.setup.timeout.ms": str(_JAVA_CONNECT_TIMEOUT_MS),
     "request.timeout.ms": str(_REQUEST_TIMEOUT_MS),  # Java's producer is idempotent by default.
+    # A client that is connecting to a silent node asks no other node for metadata. By default, it connects again
+    # before retry.backoff.ms allows that request, and may keep doing so for minutes.
+    "reconnect.backoff.ms": "500",
+    "reconnect.backoff.max.ms": "2000",
 }
 _LIBRDKAFKA: Final = {
     "topic.metadata.refresh.interval.ms": str(_REFRESH_MS),
