@@ -56,6 +56,8 @@ class BrokerAttributes:
 
 _DOCUMENT_HEAD = """# Configuration
 
+[All pages of the manual](README.md)
+
 Generated from `config/keys.py` by `make docs`; edit that table.
 
 Keys, defaults and allowed values are those of Apache Kafka 4.4.0.
