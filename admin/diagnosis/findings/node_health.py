@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from admin.diagnosis.finding import Finding, Severity
-from admin.diagnosis.snapshot import Broker, Snapshot
+from admin.diagnosis.snapshot import Broker, Outcome, Snapshot
 from client.node_health import UnreachableListener, find_unreachable
 from common.quantities import duration_text
 from protocol.extensions.node_health import FAULT_AFTER_MS, DiskHealth, ListenerRole
@@ -25,7 +25,10 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
         for disk in broker.health.report.disks:
             yield from _of_disk(disk, broker, snapshot)
     is_generated = any(each.configs.get("barnabas.cluster.id") for each in snapshot.brokers)
+    silent = {each.id for each in snapshot.brokers if each.probe and each.probe.outcome is not Outcome.ANSWERS}
     for each in find_closed_ports(snapshot):
+        if snapshot.no_quorum and each.listener.node in silent:
+            continue  # Nobody can fence a dead node, and its address has a finding already.
         if each.listener.should_be_reachable or is_generated:
             yield _of_listener(each, snapshot)
 

@@ -59,3 +59,11 @@ def test_the_cause_comes_first_and_nobody_is_told_to_change_the_address():
     snapshot.brokers[0].health = HealthStatus(snapshot.brokers[0].health.report, Impairment(2, "why"))
     cause, effect = findings(snapshot)
     assert "other replicas lead" in cause.text and "port 9092 is open" in effect.remedy
+
+
+def test_the_ports_of_a_dead_node_that_nobody_can_fence_are_no_finding():
+    snapshot = with_closed_port("replication")
+    snapshot.no_quorum = "no leader"
+    assert [each.kind for each in find(snapshot)] == ["listener-unreachable"]
+    snapshot.brokers[1].probe.outcome = Outcome.REFUSED
+    assert not list(find(snapshot))
