@@ -72,13 +72,13 @@ def hang_device(victim):
 
 
 @contextmanager
-def close_port(victim, port):
+def close_port(victim, port, interfaces="eth0"):
     needs_tool(shutil.which("nft") is not None, "nft")
     nft, table = [*victim.network.run_in(victim.id), "nft"], f"inet closed{port}"
     commands = (
         f"add table {table}",
         f"add chain {table} incoming {{ type filter hook input priority 0; }}",
-        f"add rule {table} incoming iifname eth0 tcp dport {port} drop",
+        f"add rule {table} incoming iifname {interfaces} tcp dport {port} drop",
     )
     subprocess.run([*nft, "; ".join(commands)], check=True)
     try:

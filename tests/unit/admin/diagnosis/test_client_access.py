@@ -1,5 +1,7 @@
 """Which failures of a client listener or a registry are problems, and how often the watcher tries them."""
 
+import socket
+from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
 import pytest
@@ -7,12 +9,15 @@ from msgspec.structs import replace
 
 from admin.diagnosis import access_checker
 from admin.diagnosis.access_checker import AccessChecker
+from admin.diagnosis.access_probes import probe_listener
 from admin.diagnosis.findings import findings
 from admin.diagnosis.snapshot import AccessOutcome, AccessProbe
 from admin.watch.checks import evaluate_snapshot
-from credentials.outgoing import OPEN
+from client.addresses import Address
+from credentials.outgoing import OPEN, Outgoing
 from protocol.extensions.client_access import ClientAccess, ClientListener, RegistryStatus
 from protocol.extensions.node_health import HealthReport, HealthStatus, ListenerHealth
+from tests.support.certificates import Authority
 from tests.unit.admin.diagnosis.healthy import healthy
 
 UNCHECKED = "access-not-checked"
@@ -134,3 +139,10 @@ def test_a_refused_password_is_tried_daily_and_a_new_one_at_once(watcher):
     watcher.check(10, now_s=90_000)
     assert watcher.logins == 2
     assert watcher.check(1, advertised="works", login="barnabas-admin:new") == []
+
+
+def test_a_listener_that_closes_connections_is_neither_unreachable_nor_a_refused_password():
+    with socket.create_server(("127.0.0.1", 0)) as server, ThreadPoolExecutor(1) as pool:
+        pool.submit(lambda: server.accept()[0].close())
+        probe = probe_listener(Address(*server.getsockname()), Outgoing("SSL", Authority().trust))
+    assert probe.outcome is AccessOutcome.FAILS
