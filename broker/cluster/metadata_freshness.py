@@ -47,6 +47,12 @@ class MetadataFreshnessCheck:
             self._asking = asyncio.get_running_loop().create_task(self._request_block())
         return await asyncio.shield(self._asking)
 
+    async def is_known_now(self) -> bool:
+        """Like `is_known`, but does not rely on an earlier caller's request, whose record may be a second old."""
+        if self._asking is not None and not self._asking.done() and not await self.is_known():
+            return False
+        return await self.is_known()
+
     async def _request_block(self) -> bool:
         await asyncio.sleep(self._next_request_s - self._clock.monotonic())
         try:

@@ -36,9 +36,9 @@ class CoordinatorLog:
         replicas: ReplicaManager,
         clock: Clock,
         executor: Executor,
+        is_metadata_current: Callable[[], Awaitable[bool]],
         *,
         required_acks: int = ACKS_LEADER,
-        is_metadata_current: Callable[[], Awaitable[bool]] | None = None,
     ) -> None:
         """`is_metadata_current` checks that this node's metadata is up to date."""
         assert required_acks in (ACKS_LEADER, ACKS_ALL)
@@ -103,7 +103,7 @@ class CoordinatorLog:
 
     async def is_leader_per_controller(self, topic_partition: TopicPartition) -> bool:
         replica = self._replicas.find(*topic_partition)
-        if replica is None or self._is_metadata_current is None:
+        if replica is None:
             return False
         leader_epoch = replica.state.leader_epoch
         return await self._is_metadata_current() and replica.leads_in(leader_epoch)

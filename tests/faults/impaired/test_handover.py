@@ -320,7 +320,8 @@ def test_a_replaced_transaction_coordinator_gives_no_fatal_error():
         abort_as_new = await init_producer(cluster, name, successor)
         assert await abort_as_new(victim.id) == ErrorCode.NOT_COORDINATOR
         assert await abort_as_new(successor) == ErrorCode.NONE
-        assert await abort_as_old(successor) == ErrorCode.PRODUCER_FENCED
+        async with asyncio.timeout(0.2):  # While a controller is active, it need not wait for its followers' fetches.
+            assert await abort_as_old(successor) == ErrorCode.PRODUCER_FENCED
         for each in cluster.machines:
             cluster.strike(each, CONTROLLER)
         assert await abort_as_old(successor) == ErrorCode.PRODUCER_FENCED

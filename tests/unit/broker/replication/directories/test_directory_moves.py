@@ -6,6 +6,7 @@ import asyncio
 import threading
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -214,7 +215,7 @@ async def test_the_loop_goes_on_while_the_last_step_waits_for_the_disk(
         appended = asyncio.ensure_future(fill(other, 1, start=5))
         await asyncio.sleep(0.05)
         assert not appended.done(), "it would be missing in the copy"
-        coordinator_log, operations = CoordinatorLog(node.replicas, node.clock, node.executor), list[str]()
+        coordinator_log, operations = CoordinatorLog(node.replicas, node.clock, node.executor, AsyncMock()), list[str]()
         assert coordinator_log.defer_if_busy(T0, lambda: operations.append("went on"))
         sync_of_names.may_end.set()
         await appended

@@ -7,6 +7,7 @@ import time
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -232,7 +233,7 @@ async def test_syncs_and_slow_writes_take_turns(node: MiniNode, disk: SlowDisk) 
 
 
 async def test_a_coordinator_waits_for_a_queued_write(node: MiniNode, disk: SlowDisk) -> None:
-    coordinator_log = CoordinatorLog(node.replicas, node.clock, node.executor)
+    coordinator_log = CoordinatorLog(node.replicas, node.clock, node.executor, AsyncMock())
     replica = node.replicas.replica("slow", 0)
     disk.seconds = 0.05
     async with connected(node) as client:
