@@ -79,3 +79,17 @@ async def test_concurrent_checks_share_one_request() -> None:
     assert world.asked == 1
     assert await world.metadata.is_known()
     assert world.asked == 2
+
+
+@pytest.mark.parametrize("is_cut_off", [False, True])
+async def test_an_earlier_request_proves_nothing_about_now(is_cut_off: bool) -> None:
+    world = World(news_come=False)
+    earlier = asyncio.create_task(world.metadata.is_known())
+    await asyncio.sleep(0.1)
+    later = asyncio.gather(*(world.metadata.is_known_now() for _ in range(3)))
+    await asyncio.sleep(0.1)
+    world.hear(BLOCK)
+    world.news_come = not is_cut_off
+    assert await earlier
+    assert await later == [not is_cut_off] * 3
+    assert world.asked == 2
