@@ -139,8 +139,11 @@ class ClusterFile:
             await asyncio.sleep(pause_s)
             await self._until_outdated(report)
             begun_s = clock.monotonic()
+            was_applied = _state_of(report) is ApplyState.APPLIED
             report = await self._attempt(Action.COMPARE)
             pause_s = min(COMPARE_PAUSE_FACTOR * (clock.monotonic() - begun_s), RETRY_MAX_S)
+            if was_applied and _state_of(report) is not ApplyState.APPLIED:
+                pause_s = 0.0  # Someone has edited the file, and probably applies it next.
 
     async def _until_outdated(self, report: ApplyReport) -> None:
         """This broker may have no replica of the registry's topic, so a report of differences also expires."""
