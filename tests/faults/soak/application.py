@@ -17,6 +17,8 @@ import zlib
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
+from typing import ClassVar
+from weakref import WeakSet
 
 from confluent_kafka import AcknowledgeType, KafkaException, Producer, ShareConsumer, TopicPartition
 from confluent_kafka.admin import AdminClient
@@ -67,6 +69,16 @@ def is_poison(number: int) -> bool:
     return number % 23 == 0
 
 
+class TransactionalProducer(Producer):
+    """One that hangs is abandoned, but keeps logging in. With an old password, the watcher would rightly report it."""
+
+    alive: ClassVar[WeakSet] = WeakSet()
+
+    def __init__(self, settings):
+        super().__init__(settings)
+        self.alive.add(self)
+
+
 class PasswordUpdater:
     def __init__(self, access: Access, *clients) -> None:
         self._access, self._clients, self._password = access, clients, ""
@@ -74,7 +86,7 @@ class PasswordUpdater:
     def update(self) -> None:
         if (password := self._access.password()) != self._password:
             self._password = password
-            for client in self._clients:
+            for client in (*self._clients, *TransactionalProducer.alive):
                 client.set_sasl_credentials(USER, password)
 
 
@@ -162,7 +174,7 @@ class Application:
 
     def _bill(self):
         """Copies each order to the invoices exactly once."""
-        producer = Producer(self._access.settings("billing") | {"transactional.id": "app.billing"})
+        producer = TransactionalProducer(self._access.settings("billing") | {"transactional.id": "app.billing"})
         consumer = self._access.consumer("app.billing", {"enable.auto.commit": False})
         password, orders = PasswordUpdater(self._access, producer, consumer), []
         retry = partial(self._retry, password)
@@ -258,7 +270,7 @@ class Application:
             admin.delete_consumer_groups([name])[name].exception()
 
     def _write_and_read(self, name):
-        producer = Producer(self._access.settings(name) | {"transactional.id": name})
+        producer = TransactionalProducer(self._access.settings(name) | {"transactional.id": name})
         producer.init_transactions(60)
         producer.begin_transaction()
         for key in range(SHORT_LIVED_RECORDS):

@@ -19,6 +19,8 @@ NEVER_JUSTIFIED = {"traceback", "denied", "impaired", "RequestExceptions", "chec
 NOTIFYING_SOURCES = {"watcher", "alert"}
 """These reach a person, so a rolling restart does not justify them."""
 MUST_BE_REPORTED = {"maintenance": "broker-fenced", "store_away": "backup-failing"}
+MAY_BE_REPORTED = {"more_partitions": "cluster-file-withheld"}
+"""The file is edited before it is applied, and the nodes compare it in the background."""
 LOG_ENTRY = re.compile(r"^(\d{4}-\S+ \S{8})(\.\d+) (\w+) +(.*(?:\n(?!\d{4}-).*)*)", re.M)
 
 
@@ -72,7 +74,8 @@ def _justifies(event: Row, alarm: Row) -> bool:
     if event["name"] == "rolling_restart" and alarm["source"] in NOTIFYING_SOURCES:
         return False
     overlaps = event["begun"] <= alarm["at"] and alarm.get("begun", alarm["at"]) <= event["at"] + GRACE_S
-    return bool(event["is_fault"] and overlaps and alarm["kind"] not in NEVER_JUSTIFIED)
+    is_cause = event["is_fault"] or MAY_BE_REPORTED.get(event["name"]) == alarm["kind"]
+    return bool(is_cause and overlaps and alarm["kind"] not in NEVER_JUSTIFIED)
 
 
 def _clock(row: Row) -> str:
