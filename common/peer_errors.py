@@ -76,11 +76,12 @@ class PeerErrorLog:
         if error is not None and error.is_logged:
             self._logger.info("%s %s, after %.0f s", error.subject, outcome, self._now_s() - error.since_s)
 
-    def active_errors(self) -> list[str]:
+    def active_errors(self, without: Hashable = None) -> list[str]:
         """Returns a sentence for each current error of level WARNING or above, oldest first."""
         now_s = self._now_s()
         self._forget(now_s)
-        return [each.describe(now_s) for each in self._errors.values() if each.level >= logging.WARNING]
+        errors = [each for key, each in self._errors.items() if key != without]
+        return [each.describe(now_s) for each in errors if each.level >= logging.WARNING]
 
     def _forget(self, now_s: float) -> None:
         for key in [key for key, each in self._errors.items() if now_s - each.last_s > EXPIRE_AFTER_S]:

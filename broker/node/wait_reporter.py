@@ -53,7 +53,7 @@ class WaitReporter:
         self._last = what
         if what is None:
             return
-        causes = self._peer_errors.active_errors()
+        causes = self._peer_errors.active_errors(without=_key(what))
         detail = f": {'; '.join(causes)}" if causes else ""
         if self._is_started():
             self._peer_errors.report(_key(what), "this node", f"waits for {what}", detail=detail)
