@@ -24,6 +24,8 @@ INTERVAL_S: Final = 2.5
 TIMEOUT_S: Final = 2.5
 UNROUTED_INTERVAL_S: Final = 30.0
 """For a clients' listener that has never been reached."""
+RECENT_FAILURE_S: Final = 15.0
+"""After a repair, all brokers have probed again and reported within this time."""
 PEERS_MAX: Final = 4
 """A broker probes those with the next ids, so the cost does not grow with the cluster."""
 
@@ -42,6 +44,7 @@ class _ProbeState:
     due_s: float = -math.inf
     has_result: bool = False
     failing_since_s: float | None = None
+    failed_s: float = -math.inf
     task: asyncio.Task[None] | None = None
 
     def cancel(self) -> None:
@@ -118,8 +121,10 @@ class PeerProbes:
         if await accepts(target.host, target.port, TIMEOUT_S):
             self._reached.add(target)
             state.failing_since_s = None
-        elif state.failing_since_s is None:
-            state.failing_since_s = started_s
+        else:
+            state.failed_s = self._clock.monotonic()
+            if state.failing_since_s is None:
+                state.failing_since_s = started_s
         is_unrouted = target.role is ListenerRole.CLIENTS and target not in self._reached
         state.due_s = started_s + (UNROUTED_INTERVAL_S if is_unrouted else INTERVAL_S)
         state.has_result = True
@@ -137,7 +142,8 @@ class PeerProbes:
             if state.failing_since_s is not None:
                 failing_ms = int(min(now_s - state.failing_since_s, responsive_s) * 1000)
             node, role, name, host, port = target
-            yield ListenerHealth(node, name, role, host, port, failing_ms, target in self._reached)
+            is_recent = now_s - state.failed_s < RECENT_FAILURE_S
+            yield ListenerHealth(node, name, role, host, port, failing_ms, target in self._reached, is_recent)
 
     def close(self) -> None:
         for state in self._states.values():

@@ -1,4 +1,4 @@
-"""Decides whether a broker is impaired: it sends heartbeats, but its disk hangs or its peers cannot connect to it.
+"""Decides whether a broker is impaired: it sends heartbeats, but its disk hangs or a firewall blocks it.
 
 It is pure. There is a verdict only if all active brokers report, and their evidence blames exactly one of them. So
 nothing happens beside Apache Kafka's brokers or older releases, or if a fault is shared. `impaired_brokers.py` acts on
@@ -29,7 +29,11 @@ def find_impairment(active: Collection[int], reports: Reports, after_ms: int) ->
     reports = {each: reports[each] for each in active}
     found = []
     for node in active:
-        impairment = _judge_disks(node, reports, after_ms) or _judge_listeners(node, reports, after_ms)
+        impairment = (
+            _judge_disks(node, reports, after_ms)
+            or _judge_listeners(node, reports, after_ms)
+            or _judge_outgoing(node, reports, after_ms)
+        )
         if impairment is not None:
             found.append(impairment)
     if len(found) != 1:
@@ -41,6 +45,8 @@ def find_impairment(active: Collection[int], reports: Reports, after_ms: int) ->
 def has_symptoms(node: int, reports: Reports, after_ms: int) -> bool:
     """Whether any report speaks against the broker, even if that is too little for a verdict."""
     if node in reports and any(each.is_hung(after_ms) for each in reports[node].disks):
+        return True
+    if node in reports and _judge_outgoing(node, reports, after_ms):
         return True
     return any(each.should_be_reachable and each.failing_ms is not None for each in _probes_of(node, reports))
 
@@ -79,6 +85,19 @@ def _judge_listeners(node: int, reports: Reports, after_ms: int) -> Impairment |
                 return Impairment(node, reason, can_commit=True)
             return Impairment(node, reason, can_follow=_reaches_leaders(reports[node]))
     return None
+
+
+def _judge_outgoing(node: int, reports: Reports, after_ms: int) -> Impairment | None:
+    """Such a broker can neither follow, nor complete the transactions that it coordinates."""
+    probes = [each for each in reports[node].listeners if each.role == ListenerRole.REPLICATION]
+    if len(probes) < WITNESSES_MIN or not all(each.is_unreachable(after_ms) for each in probes):
+        return None
+    others = {other: report for other, report in reports.items() if other != node}
+    for probe in probes:
+        results = [each for each in _probes_of(probe.node, others) if each.name == probe.name]
+        if not results or any(each.has_failed_recently for each in results):
+            return None  # That port may be closed, or this broker has not noticed its repair yet.
+    return Impairment(node, "it cannot connect to any other broker", can_follow=False)
 
 
 def _reaches_leaders(report: HealthReport) -> bool:

@@ -54,6 +54,7 @@ class ListenerHealth(msgspec.Struct, frozen=True, omit_defaults=True):
     failing_ms: int | None = None
     """For how long all attempts have failed; None if the last one succeeded."""
     was_reached: bool = True
+    has_failed_recently: bool = False
 
     def is_unreachable(self, after_ms: int = FAULT_AFTER_MS) -> bool:
         return self.failing_ms is not None and self.failing_ms >= after_ms

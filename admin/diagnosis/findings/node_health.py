@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from admin.diagnosis.finding import Finding, Severity
+from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.snapshot import Broker, Outcome, Snapshot
 from client.node_health import UnreachableListener, find_unreachable
 from common.quantities import duration_text
-from protocol.extensions.node_health import FAULT_AFTER_MS, DiskHealth, ListenerRole
+from protocol.extensions.node_health import FAULT_AFTER_MS, DiskHealth, ListenerHealth, ListenerRole
 
 SLOW_SYNC_MS: Final = 1000
 
@@ -69,6 +69,12 @@ def _of_listener(found: UnreachableListener, snapshot: Snapshot) -> Finding:
         f"open port {listener.port} in the firewall of {listener.host} and in those between the machines, and see "
         "whether that machine is up and the others resolve its name"
     )
+    if _is_reached_by_any(listener, snapshot):
+        hosts = some([each.host for each in snapshot.brokers if each.id in found.witnesses])
+        remedy = (
+            f"another node reaches it, so see whether {hosts} resolves that name, and whether a firewall blocks its "
+            f"connections to port {listener.port}"
+        )
     subject = f"{listener.node}:{listener.name}"
     if not listener.should_be_reachable:
         remedy = f"nothing, if only applications may use that port. Otherwise {remedy}"
@@ -76,6 +82,11 @@ def _of_listener(found: UnreachableListener, snapshot: Snapshot) -> Finding:
     text += _CONSEQUENCES.get(listener.role, "") + _describe_handover(listener.node, snapshot)
     severity = Severity.WARNING if listener.role == ListenerRole.CONTROLLER else Severity.CRITICAL
     return Finding("listener-unreachable", severity, text, remedy, subject)
+
+
+def _is_reached_by_any(listener: ListenerHealth, snapshot: Snapshot) -> bool:
+    probes = [each for broker in snapshot.brokers for each in broker.health.report.listeners]
+    return any((each.node, each.name) == (listener.node, listener.name) and each.failing_ms is None for each in probes)
 
 
 def _describe_handover(node: int, snapshot: Snapshot) -> str:

@@ -53,6 +53,14 @@ def test_ports(evidence, is_generated, expected):
     assert all("nodes 1, 3 cannot connect to kafka-2:9092" in each.text for each in found)
 
 
+def test_the_remedy_names_the_only_machine_that_cannot_connect():
+    snapshot = with_closed_port("replication")
+    reached = ListenerHealth(2, "SOME", "replication", "kafka-2", 9092)
+    snapshot.brokers[0].health = HealthStatus(HealthReport(listeners=(reached,)))
+    [found] = find(snapshot)
+    assert "whether kafka-3 resolves that name" in found.remedy
+
+
 def test_the_cause_comes_first_and_nobody_is_told_to_change_the_address():
     snapshot = with_closed_port("replication")
     snapshot.brokers[1].probe.outcome = Outcome.TIMEOUT

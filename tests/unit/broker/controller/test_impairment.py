@@ -16,6 +16,8 @@ DISK = Impairment(1, "the disk of /data hangs", can_follow=False)
 PORT = Impairment(1, "the other brokers cannot connect to host1:9000")
 PORT_BOTH_WAYS = Impairment(1, PORT.reason, can_follow=False)
 CLIENTS_PORT = Impairment(1, PORT.reason, can_commit=True)
+OUTGOING = Impairment(1, "it cannot connect to any other broker", can_follow=False)
+FROM_FIRST = [(1, 2), (1, 3)]
 TO_FIRST = [(2, 1), (3, 1)]
 WITH_ELR = FeatureLevelRecord(name=ELIGIBLE_LEADER_REPLICAS_VERSION, feature_level=1), 0
 
@@ -54,6 +56,10 @@ VERDICTS = {
     "a closed port": (build_reports(failing=TO_FIRST), PORT),
     "closed from the start": (build_reports(failing=TO_FIRST, was_reached=False), PORT),
     "closed both ways": (build_reports(failing=[*TO_FIRST, (1, 2), (1, 3)]), PORT_BOTH_WAYS),
+    "closed outwards": (build_reports(failing=FROM_FIRST), OUTGOING),
+    "closed outwards among two nodes": (build_reports(failing=FROM_FIRST, size=2), None),
+    "two closed ports": (build_reports(failing=[*FROM_FIRST, (2, 3), (3, 2)]), None),
+    "no route to any clients' port": (build_reports(failing=FROM_FIRST, role=CLIENTS), None),
     "closed briefly": (build_reports(failing=TO_FIRST, failing_ms=8999), None),
     "a starved node": (build_reports(failing=TO_FIRST, responsive_ms=500), None),
     "the witnesses disagree": (build_reports(failing=[(2, 1)]), None),
