@@ -7,7 +7,7 @@ loop, so a process that lacks CPU time blames neither its disk nor its peers.
 from __future__ import annotations
 
 import logging
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from broker.cluster.peer_probes import PeerProbes, find_targets
@@ -16,6 +16,7 @@ from broker.environment.periodic import PeriodicJobs
 from broker.metadata.image import ClusterImage
 from broker.node.broker_role import BrokerRole
 from broker.node.client_redirect import ClientRedirect
+from broker.replication.replica import Replica
 from common.log_throttle import LogThrottle
 from protocol.extensions.node_health import FAULT_AFTER_MS, DiskHealth, HealthReport, HealthStatus
 from raft.driver import RaftDriver
@@ -41,6 +42,8 @@ class HealthMonitor:
         self._probes = PeerProbes(services.clock)
         self._probed_cluster: ClusterImage | None = None
         self._probed_voters: VoterSet | None = None
+        self._failing_disks: dict[str, float] = {}
+        """The disks that have made this broker impaired, and when each was last seen waiting for a call."""
         self._log_throttle = LogThrottle(LOG_INTERVAL_S)
         self._jobs = PeriodicJobs()
         self.redirect = ClientRedirect(broker.server, services)
@@ -84,7 +87,8 @@ class HealthMonitor:
 
     def _check(self) -> None:
         self._probe_peers()
-        self._check_disks()
+        has_stalled_disk = self._check_disks()
+        self._broker.replicas.may_be_replaced = has_stalled_disk or self._may_have_missed_metadata()
         self.redirect.update(is_cut_off=self._is_enabled and self._is_cut_off())
 
     def _probe_peers(self) -> None:
@@ -94,7 +98,8 @@ class HealthMonitor:
             self._probes.update(cluster, find_targets(cluster, voters, self._services.config))
         self._probes.start_due()
 
-    def _check_disks(self) -> None:
+    def _check_disks(self) -> bool:
+        """Returns whether one has stalled."""
         disks = self._describe_disks()
         for disk in disks:
             if disk.is_hung() and self._log_throttle.is_due(disk.path, self._services.clock.monotonic()):
@@ -102,7 +107,46 @@ class HealthMonitor:
                 logger.error(message, disk.path, disk.pending_ms // 1000)
         # This must come well before the controller takes the replicas out of their ISRs.
         stalled = {each.path for each in disks if each.stalled_ms / 1000 >= self._fault_after_s / 2}
-        self._broker.replicas.fetchers.suspend_synced(stalled if self._is_enabled else set())
+        self._update_failing_disks(disks)
+        if self._is_enabled:
+            self._broker.replicas.fetchers.suspend_synced(stalled, self._find_unneeded_replicas())
+        else:
+            self._broker.replicas.fetchers.suspend_synced(set(), set())
+        return bool(stalled or self._failing_disks)
+
+    def _update_failing_disks(self, disks: Iterable[DiskHealth]) -> None:
+        now_s = self._services.clock.monotonic()
+        for disk in disks:
+            is_slow = disk.pending_ms / 1000 >= self._fault_after_s / 2
+            if is_slow and (self._has_to_leave_isrs or disk.path in self._failing_disks):
+                self._failing_disks[disk.path] = now_s
+        since_s = now_s - self._fault_after_s
+        self._failing_disks = {path: slow_s for path, slow_s in self._failing_disks.items() if slow_s > since_s}
+
+    def _may_have_missed_metadata(self) -> bool:
+        """Unlike `_is_cut_off`, this holds before another broker can have taken over, or soon after."""
+        is_silent = self._raft.leader_silence_s >= self._services.config.broker_session_timeout_ms / 1000 / 2
+        return is_silent and self._has_lost_followers()
+
+    @property
+    def _has_to_leave_isrs(self) -> bool:
+        impairment = self._broker.lifecycle.impairment
+        return impairment is not None and self.is_impaired and not impairment.can_follow
+
+    def _find_unneeded_replicas(self) -> set[Replica]:
+        """A failing disk may finish a sync now and then. Its replicas then follow only where the ISR is too small."""
+        unneeded: set[Replica] = set()
+        if not self._failing_disks:
+            return unneeded
+        topics = self._services.metadata.image.topics.by_name
+        for replica in self._broker.replicas:
+            name, index = replica.topic_partition
+            partition = topics[name].partitions.get(index) if name in topics else None
+            if partition is not None and replica.log.log_dir in self._failing_disks:
+                others = set(partition.isr) - {self._services.config.node_id}
+                if len(others) >= replica.state.min_insync_replicas:
+                    unneeded.add(replica)
+        return unneeded
 
     def _is_cut_off(self) -> bool:
         """Whether other brokers may lead this one's partitions without its knowledge."""

@@ -44,6 +44,8 @@ def _find_end_offset(replicas: ReplicaManager, topic: str, requested: PartitionR
     try:
         replica = replicas.replica(topic, requested.partition)
         replica.check_epoch(requested.current_leader_epoch, leader_only=True)
+        if replicas.may_be_replaced:
+            replica.check_not_behind(requested.leader_epoch)
     except ApiError as error:
         return PartitionResult(partition=requested.partition, error_code=error.code)
     end = replica.end_offset_for_epoch(requested.leader_epoch)

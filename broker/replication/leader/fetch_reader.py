@@ -88,6 +88,7 @@ class FetchHost(Protocol):
     remote_tier: RemoteTier | None
     removed_tombstones: RemovedTombstones
     selects_by_rack: bool
+    may_be_replaced: bool
 
     def find(self, topic: str, partition: int) -> Replica | None: ...
     def replica_to_read(self, requested: FetchPartition) -> Replica: ...
@@ -319,6 +320,8 @@ def _read(
             # stay with a former leader until it returns an error.
             raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
     log = replica.log
+    if manager.may_be_replaced and params.replica_id < 0:
+        replica.check_not_behind(requested.last_fetched_epoch, requested.fetch_offset)
     if params.rack and params.replica_id < 0 and params.has_client_metadata:
         preferred = manager.preferred_read_replica(replica, params, requested.fetch_offset)
         if preferred is not None:

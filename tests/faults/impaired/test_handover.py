@@ -8,6 +8,7 @@ import pytest
 from broker.metadata.image import ResourceType
 from protocol.errors import ErrorCode
 from protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
+from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.find_coordinator import FindCoordinatorRequest, FindCoordinatorResponse
 from protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
@@ -60,10 +61,15 @@ class Cluster(TopicCluster):
                 assert await self.produce(TOPIC, number) == ErrorCode.NONE
 
     def strike(self, machine, fault):
-        """The fault is "disk" or a port. Returns the function that ends it."""
+        """The fault is "disk", "network" or a port. Returns the function that ends it."""
         if fault == "disk":
             return HungSyncs(machine).end
-        self.network.closed_ports.add((machine.host, fault))
+        if fault == "network":
+            for each in self.machines:
+                self.network.cut(machine.host, each.host)
+                self.network.cut(each.host, machine.host)
+        else:
+            self.network.closed_ports.add((machine.host, fault))
         return self.network.heal
 
     async def assert_no_verdict(self, for_s=25):
@@ -105,7 +111,7 @@ def test_the_others_take_over(fault, is_controller):
         assert (cluster.controller is victim) == (is_controller and fault == CLIENTS)
         assert victim.node.health.redirect.is_active == (fault == "disk")
         heal()
-        await cluster.until(lambda: all(len(each.isr) == 3 for each in cluster.partitions), 10)
+        await cluster.until(lambda: all(len(each.isr) == 3 for each in cluster.partitions), HANDOVER_S)
         await cluster.until(lambda: not (victim.node.health.is_impaired or victim.node.health.redirect.is_active), 10)
         assert [each.lives for each in cluster.machines] == [1, 1, 1]
 
@@ -206,6 +212,27 @@ def test_a_slow_disk_is_only_reported():
     cluster.check(test)
 
 
+def test_a_disk_that_hangs_again_and_again_follows_only_where_it_is_needed():
+    cluster = Cluster()
+
+    async def test():
+        victim, other = cluster.standbys
+        await cluster.create("few", (other.id, victim.id))
+        syncs = HungSyncs(victim)
+        await cluster.until(lambda: victim.id not in cluster.leaders, HANDOVER_S)
+        write = asyncio.ensure_future(cluster.produce("few"))
+        for _ in range(4):
+            await asyncio.sleep(6)
+            syncs.finish_running()
+            await asyncio.sleep(4)
+            assert not any(victim.id in each.isr for each in cluster.partitions)
+        assert write.result() == ErrorCode.NONE
+        syncs.end()
+        await cluster.until(lambda: all(len(each.isr) == 3 for each in cluster.partitions), HANDOVER_S)
+
+    cluster.check(test)
+
+
 def test_time_without_cpu_is_no_evidence():
     cluster = Cluster()
 
@@ -266,9 +293,7 @@ def test_a_node_that_is_cut_off_sends_its_clients_away(is_controller):
 
     async def test():
         victim = cluster.controller if is_controller else cluster.standbys[0]
-        for each in cluster.machines:
-            cluster.network.cut(victim.host, each.host)
-            cluster.network.cut(each.host, victim.host)
+        cluster.strike(victim, "network")
         assert not await cluster.closes_clients(victim, 7)
         assert await cluster.closes_clients(victim, 5)
         assert await cluster.time_metadata_s(victim) >= 1
@@ -277,6 +302,29 @@ def test_a_node_that_is_cut_off_sends_its_clients_away(is_controller):
         await asyncio.sleep(5)
         assert await cluster.time_metadata_s(victim) < 0.1
         assert not await cluster.closes_clients(victim, 12)
+
+    cluster.check(test)
+
+
+@pytest.mark.parametrize("is_controller", [pytest.param(False, marks=pytest.mark.extended), True])
+@pytest.mark.parametrize("is_cut_off", [False, True])
+def test_a_replaced_leader_resets_no_consumer(is_cut_off, is_controller):
+    cluster = Cluster()
+
+    async def test():
+        victim = cluster.controller if is_controller else cluster.standbys[0]
+        victim.node.health.redirect.update = lambda is_cut_off: None  # It would close the test's connections.
+
+        async def fetch(offset):
+            wanted = FetchRequest.FetchPartition(partition=victim.id - 1, fetch_offset=offset, partition_max_bytes=9999)
+            request = FetchRequest(topics=[FetchRequest.FetchTopic(topic=TOPIC, partitions=[wanted])])
+            return (await cluster.ask(request, 11, FetchResponse, victim.id)).responses[0].partitions[0].error_code
+
+        assert await fetch(5) == ErrorCode.OFFSET_OUT_OF_RANGE
+        heal = cluster.strike(victim, "network" if is_cut_off else "disk")
+        await cluster.until(lambda: victim.id not in cluster.leaders, HANDOVER_S)
+        assert (await fetch(0), await fetch(5)) == (ErrorCode.NONE, ErrorCode.NOT_LEADER_OR_FOLLOWER)
+        heal()
 
     cluster.check(test)
 
