@@ -10,10 +10,11 @@ from __future__ import annotations
 
 import os.path
 from collections.abc import Collection, Mapping
+from functools import cache
 
 from config import tiered_storage
 from config.attributes import BrokerAttributes
-from config.definition import ConfigError, ConfigValue, as_int, as_list, as_str
+from config.definition import ConfigError, ConfigValue, Type, as_int, as_list, as_str
 from config.keys import BROKER_KEYS
 from config.listeners import (
     ANY_ADDRESS,
@@ -182,11 +183,15 @@ class NodeConfig(BrokerAttributes):
     def _parse_values(self) -> dict[str, ConfigValue]:
         values: dict[str, ConfigValue] = {}
         problems: list[str] = []
+        defaults = _parse_shared_defaults()
         of_zookeeper = [] if "process.roles" in self.original else zookeeper_keys(self.original)
         if of_zookeeper:
             problems.append(why_no_zookeeper(of_zookeeper))
         for key in BROKER_KEYS.values():
             text = self.original.get(key.name)
+            if text is None and key.name in defaults:
+                values[key.name] = defaults[key.name]
+                continue
             if key.name in (METRICS_PORT, *GATEWAY_PORTS) and text is not None and not text.strip():
                 text = NO_PORT  # Compose files disable a port with an empty value: KAFKA_METRICS_PORT=
             if text is None and key.is_required:
@@ -277,6 +282,12 @@ class NodeConfig(BrokerAttributes):
         """Returns the value of the first key that has one, in milliseconds. The last key always has a default."""
         name, factor = next((name, factor) for name, factor in synonyms if self.values[name] is not None)
         return as_int(self.values[name]) * factor
+
+
+@cache
+def _parse_shared_defaults() -> Mapping[str, ConfigValue]:
+    """Each dynamic change builds several configurations. They share no list, because lists are mutable."""
+    return {key.name: key.default for key in BROKER_KEYS.values() if not key.is_required and key.type is not Type.LIST}
 
 
 def _make_synonym(original: dict[str, str], name: str, older: str) -> None:
