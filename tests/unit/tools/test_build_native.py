@@ -33,6 +33,7 @@ def test_the_extension_is_built_beside_its_source(tree: Path) -> None:
 
 def test_a_python_that_was_compiled_elsewhere(tree: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     needs(shutil.which("cc") is not None, "a C compiler")
+    (tree / SOURCE).write_text("#include <Python.h>\n")  # The test above compiles the real sources.
     monkeypatch.delenv("CC", raising=False)
     monkeypatch.setitem(sysconfig.get_config_vars(), "CC", "their-compiler -pthread")
     assert build_native(tree) == tree / TARGET
