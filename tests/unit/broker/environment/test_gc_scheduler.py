@@ -41,6 +41,8 @@ async def collection() -> AsyncIterator[GcScheduler]:
     yield running
     gc.callbacks.remove(running._on_collection)
     gc.unfreeze()
+    gc.collect()
+    gc.freeze()  # Otherwise each later collection in this worker would visit all collected tests.
     gc.set_threshold(*thresholds)
 
 
