@@ -58,6 +58,7 @@ CAUSES: Final = (
     Cause("login-refused", Impact.APPLICATION, "an application cannot log in"),
     Cause("access-denied", Impact.APPLICATION, "an application lacks a permission"),
     Cause("records-too-large", Impact.APPLICATION, "a producer's records are too large"),
+    Cause("requests-invalid", Impact.APPLICATION, "an application's requests are refused"),
     Cause("transactions-time-out", Impact.APPLICATION, "a producer's transactions time out"),
     Cause("jobs-dropped", Impact.APPLICATION, "a queue drops jobs"),
     Cause("jobs-failing", Impact.APPLICATION, "the jobs of a queue fail"),

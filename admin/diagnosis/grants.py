@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple, Protocol
 
+from msgspec.structs import replace
+
 from admin.acl_syntax import kind_word, name_word, operation_word
 from client.acls import Pattern
 from protocol.acls import WILDCARD, Operation, PatternType, ResourceType
@@ -43,6 +45,17 @@ def is_of_registry(key: RefusalKey) -> bool:
 
 def suggest_grants(denials: Sequence[Refusal], command: CommandFormatter) -> str:
     """Takes the denials of one user. Metadata does not show whether it wants to write or to read."""
+    named = [each for each in denials if each.key.operation is not Operation.IDEMPOTENT_WRITE]
+    has_topic = any(each.key.resource is ResourceType.TOPIC and not is_of_registry(each.key) for each in named)
+    if len(named) == len(denials) or has_topic:
+        return _suggest_for_names(named, command)
+    # The request for a producer id names no topic.
+    unnamed = next(each for each in denials if each not in named)
+    example = replace(unnamed, key=replace(unnamed.key, name="TOPIC", operation=Operation.WRITE))
+    return f"{_suggest_for_names([*named, example], command)}\nReplace TOPIC with the topic that it writes to"
+
+
+def _suggest_for_names(denials: Sequence[Refusal], command: CommandFormatter) -> str:
     literal = [each for each in denials if _is_literal(each.key.name) and _is_literal(each.key.principal)]
     if not literal:
         return "give the application a name that is short and printable, and does not end with *"

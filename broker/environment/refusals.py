@@ -6,6 +6,7 @@ or while bursts return, as with a crash loop or a scheduled job. It is over once
 
 from __future__ import annotations
 
+import math
 from collections import deque
 from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple
@@ -23,6 +24,8 @@ ATTEMPT_S: Final = 2.0
 BURST_MIN_S: Final = 20.0
 BURST_PAUSE_S: Final = 30.0
 OVERDUE_PAUSES: Final = 3
+WORKING_S: Final = 600.0
+"""How long a client counts as working. It spreads its lookups over its connections, five minutes apart at most."""
 PERIOD_S: Final = 900.0
 """The unit of the longer times. A lower `barnabas.lag.stuck.ms` replaces it."""
 
@@ -49,6 +52,7 @@ class _Row:
         self.address = ""
         self.first_s = self.last_s = now_s
         self._burst_s = self._attempt_s = now_s
+        self.working_s = -math.inf
         self._attempts = 1
         self._pauses_s: deque[float] = deque(maxlen=REPETITIONS - 1)
 
@@ -115,6 +119,10 @@ class RefusalTable:
             return True
         return False
 
+    def mark_client_working(self, key: RefusalKey) -> None:
+        if (row := self._rows[key.kind].get(_shorten(key))) is not None:
+            row.working_s = self._monotonic()
+
     def forget(self, key: RefusalKey) -> None:
         self._rows[key.kind].pop(_shorten(key), None)
 
@@ -129,14 +137,16 @@ class RefusalTable:
                 if row.is_outdated(now_s, self.period_s):
                     del rows[key]
                     continue
+                is_client_working = row.last_s - row.working_s <= WORKING_S
                 yield Refusal(
                     key,
                     row.count,
                     first_age_s=int(now_s - row.first_s),
                     last_age_s=int(now_s - row.last_s),
-                    is_problem=row.is_problem(now_s) and not key.is_optional,
+                    is_problem=row.is_problem(now_s) and not key.is_optional and not is_client_working,
                     address=row.address,
                     size_bytes=row.size_bytes,
+                    is_client_working=is_client_working,
                 )
 
 

@@ -14,6 +14,7 @@ import msgspec
 from broker.environment.safeguards import STRING_BYTES_MAX
 from broker.security import denials
 from protocol.acls import Operation, PatternType, ResourceType
+from protocol.errors import ErrorCode
 from protocol.extensions.refusals import DenyAcl, Refusal, RefusalKey, RefusalKind
 
 if TYPE_CHECKING:
@@ -25,6 +26,8 @@ if TYPE_CHECKING:
 CRASH_PERIODS: Final = 4
 """Older crashes do not count."""
 _REGISTRY_ADDRESS: Final = "127.0.0.1"
+_MECHANISMS: Final = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "GSSAPI")
+"""Only these are stored, because anyone can send any text before a login."""
 _USES: Final = (Operation.READ, Operation.WRITE)
 
 
@@ -37,6 +40,8 @@ class RefusalMonitor:
     def attach(self) -> None:
         self._node.report_refusals = self.report
         self._node.transactions.counters.on_timeout = self._add_timeout
+        self._node.transactions.counters.on_invalid_timeout = self._add_invalid_transaction_timeout
+        self._node.groups.classic.on_invalid_timeout = self._add_invalid_session_timeout
         self._server.on_login_failed = self._add_login
         if self._node.authorizer is not None:
             self._node.authorizer.on_denied = self._add_denial
@@ -46,7 +51,13 @@ class RefusalMonitor:
     def _add_login(self, connection: Connection) -> None:
         """An unknown name is not stored, because it may be a password in the wrong field."""
         login = connection.authentication
-        if login is not None and (user := login.find_existing_user(self._node.metadata.image.scram.credentials)):
+        if login is None:
+            return
+        if login.refused_mechanism in _MECHANISMS:
+            error = ErrorCode.UNSUPPORTED_SASL_MECHANISM
+            key = RefusalKey(RefusalKind.INVALID, name=login.refused_mechanism, error=error)
+            self._table.add(key, address=connection.client_host)
+        elif user := login.find_existing_user(self._node.metadata.image.scram.credentials):
             self._table.add(RefusalKey(RefusalKind.LOGIN, f"User:{user}"), address=connection.client_host)
 
     def _add_denial(self, origin: Origin, operation: Operation, resource: ResourceType, name: str) -> None:
@@ -70,6 +81,13 @@ class RefusalMonitor:
     def _add_timeout(self, transactional_id: str) -> None:
         kind = RefusalKind.TRANSACTION_TIMEOUT
         self._table.add(RefusalKey(kind, name=transactional_id, resource=ResourceType.TRANSACTIONAL_ID))
+
+    def _add_invalid_transaction_timeout(self, transactional_id: str) -> None:
+        error = ErrorCode.INVALID_TRANSACTION_TIMEOUT
+        self._table.add(RefusalKey(RefusalKind.INVALID, name=transactional_id, error=error))
+
+    def _add_invalid_session_timeout(self, group_id: str) -> None:
+        self._table.add(RefusalKey(RefusalKind.INVALID, group=group_id, error=ErrorCode.INVALID_SESSION_TIMEOUT))
 
     def add_crashes(self, times_ms: Iterable[int]) -> None:
         now_ms = self._node.clock.wall_ms()
@@ -129,6 +147,8 @@ class RefusalMonitor:
 
     def _allows(self, key: RefusalKey, address: str, operation: Operation) -> bool:
         authorizer = self._node.authorizer
+        if authorizer is not None and operation is Operation.IDEMPOTENT_WRITE:
+            return authorizer.allows_producer_id(key.principal, address)
         return authorizer is None or authorizer.explain(key.principal, address, operation, key.resource, key.name)[0]
 
     def _find_deny_acls(self, row: Refusal) -> tuple[DenyAcl, ...]:

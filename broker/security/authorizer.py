@@ -22,7 +22,7 @@ from broker.metadata.image import Acl, MetadataImage
 from broker.metadata.publishers import CHANGES_AT_ONCE, LoaderManifest, LongWork
 from broker.security.acl_store import AclDecision, AclStore
 from broker.security.origin import Origin
-from protocol.acls import Operation, PatternType, Permission, ResourceType
+from protocol.acls import CLUSTER_NAME, Operation, PatternType, Permission, ResourceType
 from protocol.apis import APIS
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import Uuid
@@ -177,6 +177,14 @@ class Authorizer:
         """Returns whether the ACLs allow it, and the one that decides. Nothing is logged or counted."""
         verdict = self._acls.verdict(principal, java_address(client_host), operation, resource, name)
         return self._is_allowed(verdict), verdict.acl
+
+    def allows_producer_id(self, principal: str, client_host: str) -> bool:
+        """Whether InitProducerId is allowed without a transactional id. Nothing is logged or counted."""
+        return (
+            self.explain(principal, client_host, Operation.IDEMPOTENT_WRITE, ResourceType.CLUSTER, CLUSTER_NAME)[0]
+            or self.explain(principal, client_host, Operation.WRITE, ResourceType.TOPIC, ANY_NAME)[0]
+            or self._acls.allows_some(principal, java_address(client_host), Operation.WRITE, ResourceType.TOPIC)
+        )
 
     @property
     def acl_count(self) -> int:

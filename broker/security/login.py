@@ -74,6 +74,9 @@ class LoginFailedError(Exception):
 
 
 class Login:
+    refused_mechanism = ""
+    """The mechanism that the client has asked for, if the listener lacks it."""
+
     def __init__(
         self,
         config: Mechanisms,
@@ -117,6 +120,7 @@ class Login:
         if self._mechanism is not None:
             return ErrorCode.ILLEGAL_SASL_STATE
         if mechanism not in self._config.mechanisms:
+            self.refused_mechanism = mechanism
             return ErrorCode.UNSUPPORTED_SASL_MECHANISM
         self._mechanism = mechanism
         self.takes_tokens = version == 0

@@ -209,6 +209,7 @@ KINDS: Final = {
         Kind("access-denied", SENT_NOTE, "An application keeps lacking a permission.", "RefusedOrDropped"),
         Kind("denied-recently", NOTE, "A request was denied in the last ten minutes."),
         Kind("records-too-large", SENT_NOTE, "A producer's records are too large for their topic.", "RefusedOrDropped"),
+        Kind("requests-invalid", SENT_NOTE, "A client's records or settings are not accepted.", "RefusedOrDropped"),
         Kind("transactions-time-out", SENT_NOTE, "A producer loses transactions to its timeout.", "RefusedOrDropped"),
         Kind("jobs-dropped", SENT_NOTE, "A queue has dropped jobs that failed in every delivery.", "RefusedOrDropped"),
         Kind("jobs-failing", SENT_NOTE, "A queue has given up several jobs in a row.", "RefusedOrDropped"),

@@ -8,6 +8,7 @@ from typing import Final
 import msgspec
 
 from protocol.acls import Operation, PatternType, ResourceType
+from protocol.errors import ErrorCode
 
 REFUSALS_KEY: Final = "barnabas.refusals.status"
 """A list of `Refusal` in JSON. It is null unless the caller has Alter on the cluster."""
@@ -22,6 +23,7 @@ class RefusalKind(StrEnum):
     LOGIN = "login-refused"
     DENIAL = "access-denied"
     TOO_LARGE = "records-too-large"
+    INVALID = "requests-invalid"
     JOBS_DROPPED = "jobs-dropped"
     JOBS_FAILING = "jobs-failing"
     TRANSACTION_TIMEOUT = "transactions-time-out"
@@ -34,11 +36,13 @@ class RefusalKey(msgspec.Struct, frozen=True, omit_defaults=True):
     name: str = ""
     """That of the topic, or of another `resource`."""
     group: str = ""
-    """The group that has lost records or jobs of the topic."""
+    """The group that has lost records or jobs of the topic, or whose member is refused."""
     resource: ResourceType = ResourceType.TOPIC
     operation: Operation = Operation.ANY
     is_optional: bool = False
     """Whether many applications work without it, so that it never is a problem."""
+    error: ErrorCode = ErrorCode.NONE
+    """Why a request is invalid."""
 
 
 class DenyAcl(msgspec.Struct, frozen=True):
@@ -60,3 +64,5 @@ class Refusal(msgspec.Struct, frozen=True, omit_defaults=True):
     """That of the largest batch."""
     deny_acls: tuple[DenyAcl, ...] = ()
     """Those that would override a new permission for the resource."""
+    is_client_working: bool = False
+    """Whether the client only looks the name up, and writes or reads records without it."""

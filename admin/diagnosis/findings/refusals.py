@@ -7,6 +7,8 @@ from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from typing import Final
 
+from msgspec.structs import replace
+
 from admin.acl_syntax import operation_word
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
@@ -16,12 +18,38 @@ from admin.diagnosis.snapshot import Broker, Snapshot
 from admin.revocation import ADMIN_USER, REGISTRY_USER
 from common.quantities import duration_text, pluralize
 from protocol.acls import Operation
+from protocol.errors import ErrorCode
 from protocol.extensions.refusals import Refusal, RefusalKey, RefusalKind
 
 RECENT_DENIAL: Final = "denied-recently"
 """It is no problem, but helps someone whose application has just failed to start."""
 RECENT_S: Final = 600
 MEBIBYTE: Final = 2**20
+_INVALID_REQUESTS: Final = {
+    ErrorCode.INVALID_RECORD: (
+        "the user {user} writes invalid records to {names}",
+        "give each record a key if the topic is compacted. Otherwise the producer's error names the cause",
+    ),
+    ErrorCode.INVALID_TIMESTAMP: (
+        "the user {user} writes records with timestamps out of range to {names}",
+        "correct the producer's clock, and use milliseconds; or raise the topic's message.timestamp.after.max.ms or "
+        "message.timestamp.before.max.ms",
+    ),
+    ErrorCode.INVALID_SESSION_TIMEOUT: (
+        "a consumer cannot join the group {group} with its session timeout",
+        "set its session.timeout.ms between the brokers' group.min.session.timeout.ms and group.max.session.timeout.ms",
+    ),
+    ErrorCode.INVALID_TRANSACTION_TIMEOUT: (
+        "the producer with the transactional id {names} cannot start with its transaction timeout",
+        "lower its transaction.timeout.ms, or raise the brokers' transaction.max.timeout.ms",
+    ),
+    ErrorCode.UNSUPPORTED_SASL_MECHANISM: (
+        "a client at {addresses} tries to log in with {names}, which is not enabled",
+        "set its SASL mechanism to one of the listener's sasl.enabled.mechanisms (after `init`, SCRAM-SHA-512)",
+    ),
+}
+"""The text and the remedy for each error."""
+_OTHER_INVALID_REQUEST: Final = ("a client's requests fail with {error}", "see in the applications' logs why")
 
 
 def find(snapshot: Snapshot) -> Iterator[Finding]:
@@ -32,6 +60,9 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
                 yield _describe_crashes(broker, each)
             elif each.is_problem or (each.key.kind is RefusalKind.DENIAL and each.last_age_s < RECENT_S):
                 rows.append(each)
+    # A client also sends its lookups to brokers that do not see it write or read.
+    harmless = {each.key for each in rows if each.is_client_working}
+    rows = [replace(each, is_problem=False) if each.key in harmless else each for each in rows]
     yield from describe_refusals(rows, partial(suggest_command, snapshot), has_client_folders=is_generated(snapshot))
     if any(each.refusals is None for each in snapshot.brokers):
         yield Finding(
@@ -116,6 +147,8 @@ def _describe_denials(rows: Sequence[Refusal], command: CommandFormatter) -> tup
 
 
 def _name_action(key: RefusalKey) -> str:
+    if key.operation is Operation.IDEMPOTENT_WRITE:
+        return "write to any topic"
     verbs = {Operation.DESCRIBE: "use", Operation.DESCRIBE_CONFIGS: "read the settings of"}
     verb = verbs.get(key.operation) or operation_word(key.operation)
     return f"{verb} schemas in the registry" if is_of_registry(key) else " ".join((verb, *name_resource(key)))
@@ -133,6 +166,23 @@ def _describe_oversized(rows: Sequence[Refusal], command: CommandFormatter) -> t
         f"{max(sizes.values())} bytes were refused {_count(rows)}",
         f"send smaller ones, or raise the limit: {' && '.join(commands)}",
     )
+
+
+def _describe_invalid(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
+    texts, remedies = [], []
+    for error in sorted({each.key.error for each in rows}):
+        alike = [each for each in rows if each.key.error is error]
+        template, remedy = _INVALID_REQUESTS.get(error, _OTHER_INVALID_REQUEST)
+        text = template.format(
+            user=_name_user(alike),
+            names=_name_topics(alike),
+            group=alike[0].key.group,
+            addresses=some(sorted({each.address for each in alike})),
+            error=error.name,
+        )
+        texts.append(text)
+        remedies.append(remedy)
+    return f"{'; '.join(texts)}: it was refused {_count(rows)}", ".\nAlso ".join(remedies)
 
 
 def _describe_dropped_jobs(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
@@ -179,6 +229,7 @@ def _describe_expired(rows: Sequence[Refusal], command: CommandFormatter) -> tup
 _DESCRIPTIONS: Final = {
     RefusalKind.DENIAL: _describe_denials,
     RefusalKind.TOO_LARGE: _describe_oversized,
+    RefusalKind.INVALID: _describe_invalid,
     RefusalKind.JOBS_DROPPED: _describe_dropped_jobs,
     RefusalKind.JOBS_FAILING: _describe_failing_jobs,
     RefusalKind.TRANSACTION_TIMEOUT: _describe_timeouts,

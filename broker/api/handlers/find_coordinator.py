@@ -17,6 +17,7 @@ from typing import Final, NamedTuple, Protocol
 
 from broker.api.handlers.cluster_view import endpoint
 from broker.api.handlers.context import HandlerResult, RequestContext
+from broker.api.handlers.denied_lookups import assess_denied_lookup
 from broker.coordinator.share_state.values import SharePartitionKey
 from broker.environment.time_slicing import compute_in_slices, run_to_completion
 from broker.security.required_acls import REFUSALS
@@ -136,6 +137,8 @@ def _respond(
 
 def _find(key_type: int, key: str, refused: frozenset[str], context: RequestContext) -> CoordinatorLocation:
     if key in refused:
+        if key_type == GROUP:
+            assess_denied_lookup(context, ResourceType.GROUP, [key])
         return CoordinatorLocation(ErrorCode.INVALID_REQUEST if key_type == SHARE else REFUSALS[_RESOURCES[key_type]])
     if key_type == SHARE:
         key = _share_key(key) or key

@@ -20,6 +20,7 @@ from broker.coordinator.transactions.transaction_shard import ProducerReply
 from protocol.acls import Operation, ResourceType
 from protocol.coordinator.partitioning import TRANSACTION_STATE_TOPIC
 from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.refusals import RefusalKey, RefusalKind
 from protocol.messages.init_producer_id import InitProducerIdRequest, InitProducerIdResponse
 
 NONE: Final = -1
@@ -36,6 +37,8 @@ def handle(
     elif not context.authorize(Operation.IDEMPOTENT_WRITE, ResourceType.CLUSTER, log=False) and not context.allows_some(
         Operation.WRITE, ResourceType.TOPIC
     ):
+        key = RefusalKey(RefusalKind.DENIAL, context.principal, operation=Operation.IDEMPOTENT_WRITE)
+        context.node.refusals.add(key, address=context.client_host)
         raise ApiError(ErrorCode.CLUSTER_AUTHORIZATION_FAILED)
     if (request.producer_id == NONE) != (request.producer_epoch == NONE):
         raise ApiError(ErrorCode.INVALID_REQUEST, "the producer id and the epoch must be given together")

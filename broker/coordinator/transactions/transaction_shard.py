@@ -72,13 +72,14 @@ RETRY_MS: Final = 500
 class TransactionCounters:
     """The counters of the transaction coordinator, for the metrics page."""
 
-    __slots__ = ("aborted", "committed", "completions_retried", "on_timeout", "timed_out")
+    __slots__ = ("aborted", "committed", "completions_retried", "on_invalid_timeout", "on_timeout", "timed_out")
 
     def __init__(self) -> None:
         self.aborted = 0
         self.committed = 0
         self.completions_retried = 0
         self.timed_out = 0
+        self.on_invalid_timeout: Callable[[str], None] = lambda transactional_id: None
         self.on_timeout: Callable[[str], None] = lambda transactional_id: None
 
     def count_completed(self, is_commit: bool) -> None:

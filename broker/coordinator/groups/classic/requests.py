@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Final
 
 from broker.coordinator.groups.errors import operation_error
@@ -21,6 +22,7 @@ NULLABLE_PROTOCOL_NAME_VERSION: Final = 7
 class ClassicRequests:
     def __init__(self, shards: GroupShards) -> None:
         self._shards = shards
+        self.on_invalid_timeout: Callable[[str], None] = lambda group_id: None
 
     def join(self, client: ClientInfo, request: JoinGroupRequest) -> ResultOrFuture[JoinGroupResponse]:
         settings = self._shards.settings
@@ -29,6 +31,7 @@ class ClassicRequests:
             settings.min_session_timeout_ms <= request.session_timeout_ms <= settings.max_session_timeout_ms
         ):
             refusal = ErrorCode.INVALID_SESSION_TIMEOUT
+            self.on_invalid_timeout(request.group_id)
         deferred = Deferred[JoinGroupResponse]()
 
         def reply(response: JoinGroupResponse) -> None:

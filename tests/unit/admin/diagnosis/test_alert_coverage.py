@@ -22,7 +22,7 @@ ALERTS = {
     "BrokerSettingsDiffer": "retention-differs durability-differs",
     "NodeKeepsCrashing": "node-crashes",
     "RefusedOrDropped": "login-refused access-denied records-too-large jobs-dropped jobs-failing transactions-time-out "
-    "records-expired",
+    "records-expired requests-invalid",
 }
 WITHOUT_ALERT = {
     "denied-recently": "It is no problem yet.",

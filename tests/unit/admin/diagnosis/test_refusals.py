@@ -1,4 +1,5 @@
 import pytest
+from msgspec.structs import replace
 
 from admin.diagnosis.finding import is_ignored
 from admin.diagnosis.findings import refusals
@@ -43,3 +44,9 @@ def test_an_old_single_denial_and_a_broker_without_a_table_give_no_note():
 
 def test_a_hidden_table_is_mentioned_without_an_alarm():
     assert [(each.kind, is_urgent(each)) for each in find(None, None)] == [("refusals-hidden", False)]
+
+
+@pytest.mark.parametrize(("name", "kind"), [("unused", "denied-recently"), ("other", "access-denied")])
+def test_a_lookup_is_harmless_if_any_broker_sees_its_client_work(name, kind):
+    working = replace(deny_group("unused", is_problem=False), is_client_working=True)
+    assert [each.kind for each in find([deny_group(name)], [working])] == [kind]
