@@ -12,6 +12,7 @@ The folder may be a virtual environment too. Of that, only `bin/barnabas` is rep
 
 from __future__ import annotations
 
+import errno
 import filecmp
 import os
 import shlex
@@ -35,7 +36,7 @@ VENV_MARKER: Final = "pyvenv.cfg"
 EXECUTABLE: Final = 0o755
 _TEMPORARY: Final = ".barnabas-temporary"
 _UNPACKED: Final = ".barnabas-unpacked-"
-"""A package unpacks itself into a folder with this prefix and its process id."""
+"""A package unpacks itself into a folder with this prefix and its process id, and keeps it open as descriptor 9."""
 
 
 class Releases:
@@ -146,7 +147,7 @@ class Releases:
     def list_leftovers(self) -> list[Path]:
         """Returns the folders that killed installers have unpacked."""
         found = self.prefix.glob(f"{_UNPACKED}*")
-        return [each for each in found if not Path("/proc", each.name.removeprefix(_UNPACKED)).exists()]
+        return [each for each in found if not _is_held_by_package(each)]
 
     def remove_unused(self, kept: Collection[str | None]) -> None:
         self._clear_temporary()
@@ -157,7 +158,12 @@ class Releases:
     def remove(self, path: Path) -> None:
         """It follows no link. A folder first loses its name, so that nobody takes a part of it for a release."""
         if path.is_dir() and not path.is_symlink():
-            rename_durably(path, self._clear_temporary())
+            try:
+                rename_durably(path, self._clear_temporary())
+            except OSError as error:
+                if error.errno != errno.EXDEV:  # overlayfs cannot rename the folders of an image.
+                    raise
+                shutil.rmtree(path)
             self._clear_temporary()
         else:
             path.unlink(missing_ok=True)
@@ -172,6 +178,12 @@ class Releases:
 def find_node_folders(folder: Path) -> list[Path]:
     """`barnabas serve` puts its data into the working directory, which may have been one of the program's."""
     return [each.parent for name in ("meta.properties", "cluster.key") for each in folder.rglob(name)]
+
+
+def _is_held_by_package(unpacked: Path) -> bool:
+    """The process id alone may be another program's by now."""
+    descriptor = Path("/proc", unpacked.name.removeprefix(_UNPACKED), "fd", "9")
+    return os.path.exists(descriptor) and descriptor.samefile(unpacked)
 
 
 def _set_link(link: Path, target: Path) -> None:

@@ -58,6 +58,7 @@ trap 'rm -rf -- "$unpacked"; ! $is_new || rmdir -- "$prefix" 2> /dev/null || tru
 trap 'exit 130' HUP INT TERM
 rm -rf -- "$unpacked"
 mkdir -p -- "$unpacked" || fail "this user cannot write to $prefix: run it with sudo, or add --prefix FOLDER"
+exec 9< "$unpacked" # Other installers remove such a folder unless it is open.
 # A node's data may be on the same disk.
 free_mb=$(($(stat -f -c '%a * %S' -- "$unpacked") / 1000000))
 [ $free_mb -ge "@NEEDED_MB@" ] || fail "$prefix has $free_mb MB free, and this package needs @NEEDED_MB@ MB"
