@@ -146,8 +146,10 @@ def test_the_manual_installs_replaces_and_removes_it_with_pipx(repository, tmp_p
 
 def test_three_services_are_installed_and_upgraded_and_survive_the_loss_of_any_one(repository, tmp_path):
     clone = shutil.copytree(repository[0], tmp_path / "clone")
-    _, installation = blocks("install", "On a server", "sh")
+    _, installation = blocks("install", "In a virtual environment", "sh")
     preparation, _, format_first, format_other, enabling = blocks("setup-by-hand", "systemd", "sh")
+    own_check = blocks("upgrade", "Nodes set up by hand", "sh")[0].splitlines()[0]
+    upgrade = re.sub(r".*can-stop.*", own_check, *blocks("upgrade", "In a virtual environment", "sh"))
     check = blocks("setup-by-hand", "Several nodes", "sh")[-1]
     with ExitStack() as stack:
         site = Site(tmp_path, stack)
@@ -163,7 +165,7 @@ def test_three_services_are_installed_and_upgraded_and_survive_the_loss_of_any_o
         site.use_all_features("installed")
         commit = commit_all(clone)[:8]
         for node_id, machine in machines.items():
-            machine.follow(blocks("operate", "Upgrading", "sh")[0].replace("stop 1", f"stop {node_id}"), clone)
+            machine.follow(upgrade.replace("stop 1", f"stop {node_id}"), clone)
             assert commit in machine.follow("barnabas version", clone)
         for node_id, machine in machines.items():
             machine.follow(check.replace("stop 1", f"stop {node_id}"), clone)

@@ -1,6 +1,6 @@
 # A Debian server for systemd_hosts.py. The build's context has only requirements.txt and the wheel.
 ARG PYTHON_IMAGE=python:3.11-slim-bookworm
-FROM ${PYTHON_IMAGE}
+FROM ${PYTHON_IMAGE} AS server
 RUN apt-get update \
     && apt-get install -y --no-install-recommends curl dbus iproute2 openssl procps sudo systemd systemd-sysv \
     && rm -rf /var/lib/apt/lists/* /var/cache/apt/*
@@ -14,14 +14,20 @@ RUN systemctl mask systemd-udevd.service systemd-udev-trigger.service systemd-sy
     && useradd --create-home --shell /bin/bash alice \
     && echo 'alice ALL=(ALL:ALL) NOPASSWD: ALL' > /etc/sudoers.d/alice \
     && install -d -m 1777 /mnt/backup
+ENV container=docker
+STOPSIGNAL SIGRTMIN+3
+# systemd must write to the container's own cgroups, which Docker mounts read-only.
+CMD ["sh", "-ec", "for each in $(findmnt -nlo TARGET -t cgroup,cgroup2); do mount -o remount,bind,rw $each; done; exec /sbin/init"]
+
+# Depending on the base image, Python is Debian's or lies in /usr/local.
+FROM server AS bare
+RUN apt-get purge -y '?installed?name(python3)' && rm -rf /usr/local/bin/pip* /usr/local/*/*python*
+
+FROM server
 COPY requirements.txt /
 RUN python3 -m venv /opt/barnabas \
     && /opt/barnabas/bin/pip install --no-cache-dir --require-hashes -r /requirements.txt \
     && ln -s /opt/barnabas/bin/barnabas /usr/local/bin/ \
     && rm /requirements.txt
-ENV container=docker
-STOPSIGNAL SIGRTMIN+3
-# systemd must write to the container's own cgroups, which Docker mounts read-only.
-CMD ["sh", "-ec", "for each in $(findmnt -nlo TARGET -t cgroup,cgroup2); do mount -o remount,bind,rw $each; done; exec /sbin/init"]
 COPY *.whl /opt/wheels/
 RUN /opt/barnabas/bin/pip install --no-cache-dir --no-index /opt/wheels/*.whl

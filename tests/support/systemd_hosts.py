@@ -9,11 +9,13 @@ The hosts resolve one another's names, and have no route to anything else. Each 
 kernel's settings are read-only.
 
 `python -m tests.support.systemd_hosts NAME...` starts such hosts for use by hand, until it is stopped.
+Its `--help` shows how to get hosts without Python, or with an older release.
 PYTHON_IMAGE selects another base image.
 """
 
 from __future__ import annotations
 
+import argparse
 import functools
 import ipaddress
 import os
@@ -29,15 +31,15 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import NamedTuple
 
+from tests.support.builds import build_wheel
 from tests.support.launcher import ROOT
-from tests.support.needs import needs_docker, needs_linux, needs_tool
+from tests.support.needs import needs_docker, needs_linux
 from tests.support.waiting import poll
 
 USER = "alice"
 """An ordinary user, who may use sudo without a password."""
 PYTHON = "/opt/barnabas/bin/python"
 """It can import confluent_kafka."""
-WHEEL_FOLDER = "/opt/wheels"
 SHARED_FOLDER = "/mnt/backup"
 """All hosts have this folder, which outlives them. Anyone can write to it."""
 
@@ -101,6 +103,11 @@ class Host:
         script = f"cat | install -D -m {mode:o} /dev/stdin {shlex.quote(path)}"
         _docker(*self._exec_arguments(script, user), stdin=content.encode() if isinstance(content, str) else content)
 
+    def put_package(self, package: Path) -> None:
+        """Puts the file into the user's home folder, in place of an older one."""
+        self.run("rm -f barnabas-*.run", user=USER)
+        self.write_file(package.name, package.read_bytes(), user=USER, mode=0o600)
+
     def copy_to(self, path: str, target: Host, folder: str = ".", *, user: str = "root") -> None:
         """Copies a file or a folder into a folder of another host, as `scp -rp PATH USER@TARGET:FOLDER` would."""
         source = Path(path)
@@ -138,15 +145,16 @@ class Host:
         _docker("rm", "--force", self.container)
 
     def _exec_arguments(self, script: str, user: str) -> list[str]:
-        return ["exec", "--interactive", f"--user={user}", self.container, "bash", "-ec", f"cd\n{script}"]
+        script = f"cd; umask {self._network.umask}\n{script}"
+        return ["exec", "--interactive", f"--user={user}", self.container, "bash", "-ec", script]
 
 
 class Hosts:
     """A network of hosts. `cleanup` removes everything that it creates in Docker."""
 
-    def __init__(self, image: str, cleanup: ExitStack) -> None:
+    def __init__(self, cleanup: ExitStack, umask: str) -> None:
         self.name = f"hosts-{secrets.token_hex(3)}"
-        self._image = image
+        self.umask = umask
         self._saved_disks = cleanup.enter_context(ExitStack())
         subnet = _create_network(self.name)
         cleanup.callback(_docker, "network", "rm", self.name)
@@ -156,9 +164,9 @@ class Hosts:
         self._addresses = iter(ipaddress.ip_network(subnet).hosts())
         next(self._addresses)  # The bridge has the first one.
 
-    def add(self, name: str) -> Host:
+    def add(self, name: str, image: str | None = None) -> Host:
         """Boots a new host. It may have the name of one that was killed or removed, but gets a new address."""
-        return Host(self, name, self._image)
+        return Host(self, name, image or build_image())
 
     def allocate_address(self) -> str:
         return str(next(self._addresses))
@@ -183,12 +191,12 @@ class Hosts:
 
 
 @contextmanager
-def systemd_hosts() -> Iterator[Hosts]:
+def systemd_hosts(umask: str = "022") -> Iterator[Hosts]:
     """Yields an empty network. After a failure, it prints the end of each running host's journal."""
     needs_linux("the wheel is built here, and installed in Linux containers")
     needs_docker()
     with ExitStack() as cleanup:
-        hosts = Hosts(_build_image(), cleanup)
+        hosts = Hosts(cleanup, umask)
         try:
             yield hosts
         except Exception:
@@ -197,17 +205,27 @@ def systemd_hosts() -> Iterator[Hosts]:
 
 
 @functools.cache
-def _build_image() -> str:
-    """Returns the image's id. After a change of the sources, Docker builds only the last two layers again."""
+def build_image(commit: str | None = None) -> str:
+    """Returns the id of an image with a virtual environment, which has this checkout or an older commit. After a change
+    of the sources, Docker builds only the last two layers again."""
     with tempfile.TemporaryDirectory() as context:
-        options = ("--quiet", "--no-deps", "--no-build-isolation", "--no-index", "--wheel-dir", context)
-        subprocess.run([sys.executable, "-m", "pip", "wheel", *options, ROOT], check=True)
-        needs_tool(any(Path(context).glob("*-abi3-*.whl")), "a C compiler and Python's headers")
+        shutil.copy(build_wheel(commit), context)
         shutil.copy(ROOT / "ops/docker/requirements.txt", context)
-        shutil.copy(Path(__file__).with_suffix(".Dockerfile"), Path(context, "Dockerfile"))
-        base = ["--build-arg=PYTHON_IMAGE"] if os.environ.get("PYTHON_IMAGE") else []
-        image = _docker("build", "--quiet", "--tag=barnabas-systemd-host", *base, context, timeout_s=BUILD_DEADLINE_S)
-    return image.decode().strip()
+        return _build(context, commit or "latest")
+
+
+@functools.cache
+def build_bare_image() -> str:
+    """Returns the id of an image without Barnabas, Python or a compiler."""
+    with tempfile.TemporaryDirectory() as context:
+        return _build(context, "bare", "--target=bare")
+
+
+def _build(context: str, tag: str, *options: str) -> str:
+    shutil.copy(Path(__file__).with_suffix(".Dockerfile"), Path(context, "Dockerfile"))
+    base = ["--build-arg=PYTHON_IMAGE"] if os.environ.get("PYTHON_IMAGE") else []
+    words = ("build", "--quiet", f"--tag=barnabas-systemd-host:{tag}", *base, *options, context)
+    return _docker(*words, timeout_s=BUILD_DEADLINE_S).decode().strip()
 
 
 def _create_network(name: str) -> str:
@@ -226,11 +244,20 @@ def _docker(*arguments: str, stdin: bytes = b"", timeout_s: float = DEADLINE_S) 
 
 
 def main() -> None:
+    parser = argparse.ArgumentParser()
+    parser.add_argument("names", nargs="+")
+    parser.add_argument("--package", type=Path, help="hosts without Python, with this file in the user's home folder")
+    parser.add_argument("--commit", help="hosts with this commit in a virtual environment, also with --package")
+    options = parser.parse_args()
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, lambda *_: sys.exit())
     with systemd_hosts() as hosts:
-        for name in sys.argv[1:]:
-            sys.stdout.write(f"docker exec -it -u {USER} -w /home/{USER} {hosts.add(name).container} bash\n")
+        image = build_bare_image() if options.package and not options.commit else build_image(options.commit)
+        for name in options.names:
+            host = hosts.add(name, image)
+            if options.package:
+                host.put_package(options.package)
+            sys.stdout.write(f"docker exec -it -u {USER} -w /home/{USER} {host.container} bash\n")
         sys.stdout.write(f"The hosts are ready. Ctrl-C or `kill {os.getpid()}` removes them.\n")
         sys.stdout.flush()
         signal.pause()

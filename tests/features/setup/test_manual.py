@@ -8,7 +8,9 @@ import trustme
 
 from tests.features.setup.folder_hosts import folder_hosts
 from tests.features.setup.manual_operator import DEADLINE_S, NAMES, Operator
-from tests.support.systemd_hosts import PYTHON, USER, WHEEL_FOLDER, systemd_hosts
+from tests.features.setup.package_hosts import assert_runs, follow_on, package_hosts
+from tests.support.builds import build_package
+from tests.support.systemd_hosts import PYTHON, USER, systemd_hosts
 from tests.support.waiting import poll
 
 
@@ -147,18 +149,28 @@ def check_system_and_upgrade(operator):
         operator.run(name, "! sudo -u barnabas cat /etc/barnabas/cluster.key")
     assert "use sudo" in operator.run(NAMES[0], "! barnabas topic list")
     assert "shop.in" in operator.run(NAMES[0], "cd /; sudo -u barnabas barnabas topic list")
-    for number, name in enumerate(NAMES, 1):
-        # The hosts have no clone and no package index, so the new release is the wheel that they carry.
-        source = ('"$wheels" . ', f'"$wheels" --no-deps --no-index {WHEEL_FOLDER}/barnabas-*.whl ')
-        own = [
-            (NAMES[0], name),
-            ("can-stop 1", f"can-stop {number}"),
-            source,
-            ("--force-reinstall", "--force-reinstall --no-deps"),
-        ]
-        assert "Successfully installed" in operator.follow("recovery", "Upgrading", slice(1), own)
-    operator.follow("recovery", "Upgrading", slice(1, None))
+    for name, host in operator.hosts.items():
+        host.put_package(build_package("90.0.1"))
+        follow_on(operator, name, "upgrade", "Upgrading")
+        assert_runs(host, "90.0.1")
+    operator.follow("upgrade", "Upgrading", slice(1, None))
     operator.await_health(NAMES[0])
+
+
+def uninstall_all(operator):
+    operator.await_health(NAMES[0])
+    uninstall(operator, NAMES[0])
+    assert "node 2 cannot stop" in operator.run(NAMES[1], "! sudo barnabas uninstall --yes --timeout 1s")
+    operator.run(NAMES[1], "systemctl is-active barnabas; systemctl is-active barnabas-watch")
+    for name in NAMES[1:]:
+        operator.run(name, "sudo barnabas service stop")
+        uninstall(operator, name)
+
+
+def uninstall(operator, name):
+    operator.follow("install", "Uninstalling", replacements=[(NAMES[0], name), ("uninstall", "uninstall --yes")])
+    assert operator.run(name, "find /opt /usr/local/bin /etc/systemd -name 'barnabas*'; ! pgrep -u barnabas") == ""
+    operator.run(name, "sudo ls /etc/barnabas/{cluster.key,server.properties} /var/lib/barnabas/data/shop.in-0")
 
 
 @pytest.mark.extended
@@ -171,8 +183,10 @@ def test_life_of_a_cluster_in_folders(tmp_path):
 @pytest.mark.docker
 @pytest.mark.timeout(3000)
 def test_life_of_a_cluster_under_systemd():
-    with systemd_hosts() as network:
-        follow_both_pages(Operator(network, PYTHON), "sudo journalctl", check_system_and_upgrade)
+    with package_hosts() as network:
+        operator = Operator(network, PYTHON)
+        follow_both_pages(operator, "sudo journalctl", check_system_and_upgrade)
+        uninstall_all(operator)
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,53 @@
+"""Wheels and packages for tests. A process builds each of them once."""
+
+import atexit
+import functools
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from ops.release import package
+from tests.support.launcher import ROOT
+from tests.support.needs import needs_linux, needs_tool
+
+
+def _make_folder():
+    folder = tempfile.mkdtemp(prefix="barnabas-build-")
+    atexit.register(shutil.rmtree, folder)
+    return Path(folder)
+
+
+@functools.cache
+def build_wheel(commit):
+    """None stands for this checkout."""
+    folder = _make_folder()
+    source = ROOT
+    if commit is not None:
+        source = folder / "source.tar"
+        done = subprocess.run(["git", "archive", "--prefix=source/", "-o", source, commit], cwd=ROOT)
+        needs_tool(done.returncode == 0, f"a clone with the commit {commit}")
+    options = ("--quiet", "--no-deps", "--no-build-isolation", "--no-index", "--wheel-dir", folder)
+    subprocess.run([sys.executable, "-m", "pip", "wheel", *options, source], check=True)
+    [wheel] = folder.glob("*.whl")
+    needs_tool("-abi3-" in wheel.name, "a C compiler and Python's headers")
+    return wheel
+
+
+@functools.cache
+def _assemble():
+    needs_linux("the package is for Linux")
+    needs_tool(shutil.which("micromamba") is not None, "micromamba")
+    tree = _make_folder() / "release"
+    package.assemble(build_wheel(None), tree, is_quick=True)
+    return tree
+
+
+@functools.cache
+def build_package(version="90.0.0", first_command=":"):
+    """Returns a package of this checkout. Its launcher begins with the shell command, which can plant a fault."""
+    tree = _assemble()
+    launcher = (package.SCRIPTS / "launcher.sh").read_text()
+    (tree / "bin" / "barnabas").write_text(launcher.replace("\n", f"\n{first_command}\n", 1))
+    return package.pack(tree, version, _make_folder(), is_quick=True)
