@@ -23,8 +23,8 @@ class LastingFaults(DiskFaults):
 
         def cut_off(machine):
             for other in self._others(machine, with_clients=False):
-                network.cut(machine.host, other)
-                network.cut(other, machine.host)
+                network.cut(machine.host, other, is_lasting=True)
+                network.cut(other, machine.host, is_lasting=True)
             return network.heal
 
         return await self._strike_lastingly(cut_off)

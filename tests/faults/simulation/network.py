@@ -76,8 +76,8 @@ class Network:
         self.loop = loop
         self.rng = rng
         self.hosts: dict[str, Host] = {}
-        self.cuts: dict[tuple[str, str], None] = {}
-        """Directions in which nothing arrives."""
+        self.cuts: dict[tuple[str, str], bool] = {}
+        """Directions in which nothing arrives, and whether each cut is lasting."""
         self.closed_ports: set[tuple[str, int]] = set()
         """The addresses for which a firewall drops all incoming packets."""
         self.delay_s = (0.0002, 0.002)
@@ -154,8 +154,9 @@ class Network:
 
     # Faults.
 
-    def cut(self, source: str, target: str) -> None:
-        self.cuts[source, target] = None
+    def cut(self, source: str, target: str, *, is_lasting: bool = False) -> None:
+        """Only `heal` ends a lasting cut, so it outlives other faults of the same link."""
+        self.cuts[source, target] = is_lasting or self.cuts.get((source, target), False)
 
     def is_blocked(self, source: str, target: str, port: int) -> bool:
         return (source, target) in self.cuts or (source != target and (target, port) in self.closed_ports)
@@ -168,7 +169,9 @@ class Network:
             end.schedule()
 
     def restore_link(self, source: str, target: str) -> None:
-        self.cuts.pop((source, target), None)
+        is_lasting = self.cuts.get((source, target), False)
+        if not is_lasting:
+            self.cuts.pop((source, target), None)
         for end in list(self.ends):
             end.schedule()
 

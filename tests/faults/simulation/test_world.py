@@ -185,6 +185,16 @@ def test_a_cut_of_one_direction_holds_bytes_until_the_link_is_restored(stage: St
     assert stage.accepted[0].received == b"there"
 
 
+def test_a_lasting_cut_outlives_another_fault_of_its_link(stage: Stage) -> None:
+    network = stage.network
+    network.cut(CLIENT, SERVER, is_lasting=True)
+    network.cut(CLIENT, SERVER)
+    network.restore_link(CLIENT, SERVER)
+    assert network.is_blocked(CLIENT, SERVER, PORT)
+    network.heal()
+    assert not network.is_blocked(CLIENT, SERVER, PORT)
+
+
 def test_a_refused_connection_differs_from_an_unanswered_one(stage: Stage) -> None:
     with pytest.raises(ConnectionRefusedError):
         stage.run(stage.client, stage.loop.create_connection(Collector, SERVER, PORT + 1))
