@@ -58,6 +58,8 @@ class LogBatch(NamedTuple):
     producer_id: int
     """-1 unless the batch has records of a transaction."""
     max_timestamp: int = -1
+    has_records: bool = True
+    """False for a transaction marker, and for a batch that compaction has emptied."""
 
 
 def capacity_of(runs: Runs, settings: ShareSettings) -> int:

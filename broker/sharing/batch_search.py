@@ -31,8 +31,8 @@ from storage.transaction_index import AbortedTransaction
 if TYPE_CHECKING:
     from broker.replication.remote_tier import RemoteRecords
 
-_HEADER: Final = Struct(">qi4xb4xhi8xqq")
-"""Base offset, length, magic, attributes, last offset delta, max timestamp, producer id."""
+_HEADER: Final = Struct(">qi4xb4xhi8xqq6xi")
+"""Base offset, length, magic, attributes, last offset delta, max timestamp, producer id, records count."""
 _V1_TIMESTAMP: Final = Struct(">18xq")
 _CHUNK_BYTES: Final = 16 * 1024
 _SMALL_BATCH_BYTES: Final = 2048
@@ -100,18 +100,22 @@ def _read_headers(
             data = bytes(data).ljust(_HEADER.size, b"\0")  # Messages of the formats 0 and 1 can be that short.
         start, limit, size = 0, len(data) - _HEADER.size, 0
         while start <= limit and position < end:
-            base_offset, length, magic, attributes, delta, timestamp, producer_id = _HEADER.unpack_from(data, start)
+            header = _HEADER.unpack_from(data, start)
+            base_offset, length, magic, attributes, delta, timestamp, producer_id, count = header
             if length < MESSAGE_BYTES_MIN or magic > CURRENT_MAGIC:
                 raise ApiError(ErrorCode.CORRUPT_MESSAGE, f"a batch at position {position} has length {length}")
             size = length + LOG_OVERHEAD_BYTES
             if batches and (position + size > end or base_offset > last_offset):
                 return batches
             if magic < CURRENT_MAGIC:
-                delta = attributes = 0
+                delta, attributes, count = 0, 0, 1
                 timestamp = _V1_TIMESTAMP.unpack_from(data, start)[0] if magic else -1
             if attributes & (TRANSACTIONAL_FLAG | CONTROL_FLAG) != TRANSACTIONAL_FLAG:
                 producer_id = NO_PRODUCER_ID
-            batches.append(LogBatch(base_offset, base_offset + delta, position, size, producer_id, timestamp))
+            has_records = count > 0 and not attributes & CONTROL_FLAG
+            batches.append(
+                LogBatch(base_offset, base_offset + delta, position, size, producer_id, timestamp, has_records)
+            )
             if base_offset + delta >= last_offset:
                 return batches
             start += size

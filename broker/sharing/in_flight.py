@@ -17,6 +17,7 @@ from itertools import groupby
 from typing import Final, NamedTuple, Protocol, TypeAlias
 
 from broker.coordinator.share_state.values import StateBatch
+from broker.sharing.acquisition import LogBatch
 from broker.sharing.failed_jobs import FailedJobs
 from broker.sharing.runs import ACKNOWLEDGED, ACQUIRED, ARCHIVED, ARCHIVING, AVAILABLE, RecordState, Run, Runs
 from broker.sharing.settings import ShareSettings
@@ -94,6 +95,8 @@ class InFlightRecords:
         for first_offset, last_offset, kind in ranges:
             self._counters.acknowledged[kind] += last_offset - first_offset + 1
             for whole in runs.between(first_offset, last_offset):
+                if whole.is_empty:
+                    continue
                 run = runs.part(whole, first_offset, last_offset)
                 if kind == RENEW:
                     run.lock_end_s = now_s + settings.lock_duration_ms / 1000
@@ -114,6 +117,20 @@ class InFlightRecords:
     def archive(self, archiving: Sequence[Run]) -> StateChange:
         """Finishes records that were on their way to the dead letter topic."""
         return StateChange([self._begin(run, ARCHIVED) for run in archiving], can_roll_back=False)
+
+    def archive_empty(self, batches: Iterable[LogBatch]) -> StateChange:
+        """Finishes the acquired offsets of batches without records, such as transaction markers.
+
+        They are delivered as in Kafka, but librdkafka does not acknowledge them. They would hold back the start offset,
+        and with it new records, and in the end count as failed jobs."""
+        changed = []
+        for batch in batches:
+            for whole in self.runs.between(batch.base_offset, batch.last_offset):
+                if whole.state is ACQUIRED:
+                    run = self.runs.part(whole, batch.base_offset, batch.last_offset)
+                    run.is_empty = True
+                    changed.append(self._begin(run, ARCHIVED))
+        return StateChange(changed, can_roll_back=False)
 
     def commit(self, change: StateChange) -> None:
         for run in change.runs:
@@ -185,7 +202,7 @@ class InFlightRecords:
                 raise ApiError(ErrorCode.INVALID_RECORD_STATE, f"Offset {first_offset} is acknowledged twice.")
             previous = last_offset
             for run in runs.between(first_offset, last_offset):
-                if run.state is not ACQUIRED or run.member_id != member_id:
+                if (run.state is not ACQUIRED or run.member_id != member_id) and not run.is_empty:
                     raise ApiError(ErrorCode.INVALID_RECORD_STATE, _not_held_message(run, first_offset))
             if kind == RENEW and not settings.can_renew:
                 raise ApiError(

@@ -57,6 +57,8 @@ class Run(msgspec.Struct, gc=False, eq=False):
     due_s: float | None = None
     """The end of its wait, while it is postponed."""
     is_rejected: bool = False
+    is_empty: bool = False
+    """It has no records, and was archived at its delivery. The member may still acknowledge it."""
     is_changing: bool = False
     """The state is on its way to the share coordinator. Until it is there, the run is neither cut nor changed."""
 
@@ -161,7 +163,7 @@ class Runs:
             if 0 <= at < len(items) - 1:
                 left, right = items[at], items[at + 1]
                 is_equal = (left.state, left.delivery_count) == (right.state, right.delivery_count)
-                if is_equal and not (left.is_changing or right.is_changing):
+                if is_equal and left.is_empty == right.is_empty and not (left.is_changing or right.is_changing):
                     left.last_offset = items.pop(at + 1).last_offset
 
     def drop_finished(self) -> None:

@@ -17,6 +17,7 @@ import logging
 import math
 from bisect import bisect_left
 from collections.abc import Callable, Coroutine, Generator, Sequence
+from copy import copy
 from functools import partial
 from operator import attrgetter
 from typing import Any, Final, NamedTuple, Protocol
@@ -385,6 +386,10 @@ class SharePartition:
             taken = acquisition.acquire(runs, params, requested, found.batches, found.aborted, settings, now_s, now_ms)
             self._watch_postponed(runs)
             if taken:
+                if empty := [batch for batch in found.batches if not batch.has_records]:
+                    taken = [copy(run) for run in taken]  # Archiving cuts the runs.
+                    if (change := self._records.archive_empty(empty)).runs:
+                        self._write(change)
                 return self._delivery(taken, found)
         self._loop.call_soon(self.wake)  # A new fetch is not among the waiters yet.
         return None

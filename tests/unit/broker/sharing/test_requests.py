@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from broker.coordinator.share_state.values import ReadSummary, StateResult
-from broker.sharing.in_flight import ACCEPT, RELEASE, RENEW
+from broker.sharing.in_flight import ACCEPT, GAP, RELEASE, RENEW
 from protocol.errors import ErrorCode
 from protocol.messages.share_fetch import ShareFetchResponse
 from protocol.metadata.configs import FeatureLevelRecord
@@ -20,7 +20,7 @@ from protocol.records.builder import build_batch
 from protocol.records.record import Record
 from storage.files import DiskFile
 from tests.support.quotas import quota_record
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE_S, until
 from tests.unit.broker import transactions
 from tests.unit.broker.mini_node import MiniNode, WireClient, batch, mini_node, produce
 from tests.unit.broker.sharing.members import (
@@ -231,6 +231,41 @@ async def test_read_committed(node: MiniNode, a: Member) -> None:
     assert node.services.sharing.counters.acquired == 0
     await transactions.write(node, transactions.marker(("t", 0), is_commit=False))
     assert acquired(await a.answer()) == [(2, 4, 1)]
+
+
+async def await_finished(node: MiniNode, count: int) -> None:
+    """Waits until the stored state, from which the lag is computed, has so many finished offsets."""
+    async with asyncio.timeout(DEADLINE_S):
+        while True:
+            state = await node.services.share_persister.call(key_of(node), ReadSummary())
+            if state.start_offset + state.delivery_complete_count == count:
+                return
+            await asyncio.sleep(0.01)
+
+
+@pytest.mark.parametrize("isolation", ["read_committed", "read_uncommitted"])
+@pytest.mark.parametrize("kind", [None, GAP, ACCEPT, RELEASE])
+async def test_markers_need_no_acknowledgement(node: MiniNode, a: Member, isolation: str, kind: int | None) -> None:
+    await node.publish(setting("share.isolation.level", isolation))
+    for producer_id in (8, 9):
+        transactions.append(node, b"job", producer_id=producer_id)
+        await transactions.write(node, transactions.marker(("t", 0), producer_id=producer_id))
+    assert await a.acquire() == [(0, 3, 1)]
+    await await_finished(node, 2)
+    markers = [] if kind is None else [(1, 1, kind), (3, 3, kind)]
+    assert await a.acknowledge(*sorted([(0, 0, ACCEPT), (2, 2, RELEASE), *markers])) == ErrorCode.NONE
+    assert await a.acquire() == [(2, 2, 2)]
+    assert await a.acknowledge((2, 2, ACCEPT)) == ErrorCode.NONE
+    await await_finished(node, 4)
+
+
+async def test_an_emptied_batch_does_not_use_up_the_locks(node: MiniNode, client: WireClient, a: Member) -> None:
+    emptied = build_batch((), base_offset=0, last_offset=4999, max_timestamp=0, partition_leader_epoch=0)
+    node.replicas.replica("t", 0).log.append_as_follower(emptied, leader_epoch=0, now_ms=0)
+    await produce(client, "t", batch(b"job"))
+    assert await a.acquire() == [(0, 4999, 1)]
+    assert await a.acquire() == [(5000, 5000, 1)]
+    assert await a.acknowledge((0, 4999, GAP), (5000, 5000, ACCEPT)) == ErrorCode.NONE
 
 
 async def test_a_cold_log_is_read_off_the_loop(client: WireClient, a: Member, monkeypatch: pytest.MonkeyPatch) -> None:
