@@ -73,13 +73,17 @@ def _describe_backlog(backlog: Backlog, snapshot: Snapshot) -> Finding:
     partition = f"{backlog.topic}-{backlog.partition}"
     thing, name = ("partition", partition) if backlog.kind is BacklogKind.BLOCKED else ("group", backlog.group)
     turn_off = suggest_command(snapshot, "config", "set", "group", names=[backlog.group, f"{LIMIT_KEY}=-1"])
+    remedies = [f"{advice}: {suggest_command(snapshot, 'explain', thing, names=[name])}"]
+    if backlog.kind is BacklogKind.STOPPED:  # Without members, nothing shows which topics the group still wants.
+        delete = suggest_command(snapshot, "group", "delete-offsets", f"--topic={backlog.topic}", names=[backlog.group])
+        remedies.append(f"If it will never read {backlog.topic} again: {delete}")
+    remedies.append(f"If the wait is intended, set a higher limit in milliseconds, or none: {turn_off}")
     return Finding(
         backlog.kind.value,
         Severity.NOTE,
         f"the {'queue' if backlog.kind in _OF_QUEUES else 'group'} {backlog.group} {state}: records in {partition} "
         f"have waited for {duration_text(int(backlog.waited_s))}, and its limit is {duration_text(backlog.limit_s)}",
-        f"{advice}: {suggest_command(snapshot, 'explain', thing, names=[name])}\n"
-        f"If that is intended, set a higher limit in milliseconds, or none: {turn_off}",
+        "\n".join(remedies),
         group=backlog.group,
         tracked_as=STUCK,
     )

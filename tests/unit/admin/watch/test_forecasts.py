@@ -14,7 +14,9 @@ from broker.node.disk_forecast import DiskForecast
 from credentials.expiry import find_expiries
 from credentials.stores import KeyEntry, Stores
 from protocol.extensions.forecast_status import CertificateExpiry, ForecastStatus
+from protocol.extensions.group_backlog import Backlog, BacklogKind
 from protocol.extensions.group_lag import Age, GroupLag, Progress, TimeLag
+from tests.support.remedies import read_commands
 from tests.unit.admin.diagnosis.healthy import DAY, GB, NOW_MS, healthy
 
 
@@ -49,6 +51,14 @@ def with_lag(total, **more):
     snapshot = healthy()
     snapshot.lags = [GroupLag(group="shop", total=total, slowest="orders-0", expiring="orders-0", **more)]
     return snapshot
+
+
+def test_a_stopped_group_can_give_up_one_topic():
+    snapshot = healthy()
+    snapshot.backlogs = [Backlog("shop", BacklogKind.STOPPED, "orders", 0, 1000, 900)]
+    [finding] = findings(snapshot)
+    [words] = read_commands(finding.remedy, "If it will never read orders")
+    assert words[:4] == ["group", "delete-offsets", "--topic=orders", "shop"]
 
 
 def test_retention_and_checks_that_could_not_run():
