@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from broker.lag.history import EndOffsetHistory
+from broker.lag.trend import LagTrend
 from protocol.extensions.group_lag import Age, GroupLag, Progress, TimeLag
 
 # These times count sampling intervals.
@@ -19,6 +20,8 @@ TREND_INTERVALS: Final = 2.5
 FEW_OFFSETS: Final = 100
 """A lag up to this may well consist of transaction markers and aborted records."""
 FAILURES_TOLERATED: Final = 3
+JUMP_STEPS: Final = 2
+"""A commit has skipped deleted offsets if they are more than so many times those of the commit before."""
 _RANKS: Final = {each: rank for rank, each in enumerate(Progress)}
 
 
@@ -47,8 +50,7 @@ class Position(msgspec.Struct, eq=False, gc=False):
     """The same before the last move, which shows how rarely the group commits."""
     wait_after_move: Age | None = None
     trend_s: float = -math.inf
-    trend_lag: int | None = None
-    """The lag in records at `trend_s`."""
+    lag_trend: LagTrend | None = None
     trend: Progress = Progress.UNKNOWN
     skipped_to: int = 0
     """Nothing is readable from the committed offset to this one."""
@@ -59,6 +61,11 @@ class Position(msgspec.Struct, eq=False, gc=False):
     expired: int = 0
     """The unread offsets that the last sample has found deleted."""
     expired_to: int = 0
+    step: int = 0
+    """How far the last commit has moved, if it has left the group behind."""
+    sampled_start: int = 0
+    earlier_start: int = 0
+    """The log start offsets of the last two samples. Only the earlier one was read before `committed`."""
 
     @property
     def next_offset(self) -> int:
@@ -90,23 +97,44 @@ class Position(msgspec.Struct, eq=False, gc=False):
         """Is called once per interval, after the history has its sample."""
         end = self.history.end
         if committed != self.committed:
-            if self.idle_s >= thresholds.stuck_s:  # The lag from before such a pause says nothing about the speed.
-                self.trend, self.trend_lag = Progress.UNKNOWN, None
-            self.move(committed, now_s)
+            self._sample_commit(committed, now_s, thresholds)
         elif end is not None:
             self.skipped_to = min(self.skipped_to, end)
             waited_s = self.history.measure_wait(self.next_offset, now_s).seconds
             stalled_s = self.stalled_s + thresholds.interval_s * self.has_members
             self.stalled_s = min(self._limit_stall(stalled_s, waited_s), now_s - self.moved_s)
             self.idle_s = min(self._limit_stall(self.idle_s + thresholds.interval_s, waited_s), now_s - self.moved_s)
-            return
+        self.earlier_start, self.sampled_start = self.sampled_start, self.history.start
+
+    def _sample_commit(self, committed: int, now_s: float, thresholds: Thresholds) -> None:
+        if self.idle_s >= thresholds.stuck_s:  # The lag from before such a pause says nothing about the speed.
+            self.trend, self.lag_trend = Progress.UNKNOWN, None
+        waited_s = self.history.measure_wait(committed, now_s).seconds
+        is_behind = waited_s > KEEPING_UP_INTERVALS * thresholds.interval_s
+        self.expired_to -= self.expired  # Those were not confirmed.
+        skipped = self._count_skipped(committed)
+        self.step = max(0, committed - self.committed - skipped) if is_behind else 0
+        self.move(committed, now_s)
+        self.expired = skipped
+        end = self.history.end
         # The lag is compared just after commits, because it always grows between them.
         if end is not None and now_s - self.trend_s > TREND_INTERVALS * thresholds.interval_s:
             lag = end - committed
-            if self.trend_lag is not None:
-                self.trend = Progress.CATCHING_UP if lag < self.trend_lag else Progress.FALLING_BEHIND
+            if self.lag_trend is not None:
+                self.trend = self.lag_trend.update(lag, waited_s, now_s)
+            if self.lag_trend is None or not is_behind:
+                self.lag_trend = LagTrend.begin(lag, now_s)
             self.trend_s = now_s
-            self.trend_lag = lag
+
+    def _count_skipped(self, committed: int) -> int:
+        """Returns the deleted offsets that a new commit jumps over.
+
+        A commit below the log's start is no loss in itself, because consumers fetch long before they commit."""
+        if not (self.is_watched and self.step and committed >= self.earlier_start):
+            return 0
+        # `skipped_to` says nothing here, because a search begins at the log's start.
+        deleted = self.earlier_start - max(self.committed, self.expired_to)
+        return deleted if deleted > JUMP_STEPS * self.step else 0
 
     def _limit_stall(self, stalled_s: float, waited_s: float) -> float:
         """A stall is no older than the oldest unread record, unless retention keeps deleting unread ones."""
@@ -131,7 +159,8 @@ class Position(msgspec.Struct, eq=False, gc=False):
         confirmed, self.expired = self.expired, 0
         if self.is_watched and self.is_readable and self.has_commit:
             self.expired = max(0, self.history.start - max(self.committed, self.skipped_to, self.expired_to))
-            self.expired_to = self.history.start
+            if self.expired:
+                self.expired_to = self.history.start
         return confirmed
 
     def needs_search(self, now_s: float, thresholds: Thresholds) -> bool:

@@ -75,3 +75,35 @@ CASES = {
 def test_verdicts(name):
     expected, committed, options = CASES[name]
     assert follow(committed, **options) == expected
+
+
+def bursts(period_s, imported=0):
+    """Returns the end of a log that gets an import after an hour, and its records in bursts from then on."""
+    return lambda t: t if t < HOUR else imported + (t // period_s + 1) * period_s
+
+
+def read_at(speed, end):
+    offsets = [0]
+    for t in range(1, 4 * HOUR):
+        offsets.append(t if t < HOUR else min(end(t), offsets[-1] + speed(t)))
+    return lambda t: int(offsets[t])
+
+
+AT_LIMIT = "group-too-slow@87 ok@88 group-too-slow@89"
+"""The wait drops below the limit once more when the group finishes a burst."""
+SPEEDS = {
+    "too slow for small bursts": (AT_LIMIT, lambda t: 0.5, bursts(120)),
+    "too slow for large bursts": ("group-too-slow@75 ok@75 group-too-slow@90", lambda t: 0.5, bursts(900)),
+    "fast enough for hourly bursts": ("", lambda t: 1.2, bursts(HOUR)),
+    "an import and small bursts": ("", lambda t: 2, bursts(120, imported=6000)),
+    "an import and large bursts": ("", lambda t: 1.5, bursts(1800, imported=6000)),
+    "an import of ten minutes": ("", lambda t: 2, lambda t: t + 20 * min(600, max(0, t - HOUR))),
+    "more consumers": (f"{AT_LIMIT} ok@153", lambda t: 0.5 if t < 9000 else 2, bursts(120)),
+    "no longer catching up": ("group-too-slow@165", lambda t: 2 if t < 5400 else 1, bursts(1, imported=4800)),
+}
+
+
+@pytest.mark.parametrize("name", SPEEDS)
+def test_bursts_do_not_decide_whether_a_group_catches_up(name):
+    expected, speed, end = SPEEDS[name]
+    assert follow(read_at(speed, end), always, end) == expected

@@ -1,0 +1,48 @@
+"""Decides whether the lag of a group in one partition shrinks. Pure.
+
+Records often come in bursts. The lag then falls between them even if the group is too slow, and rises with each even if
+it catches up. So the peaks of the lag are compared.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from protocol.extensions.group_lag import Progress
+
+OVERDUE_FACTOR: Final = 1.5
+"""The next peak or low is no longer expected after this multiple of its usual time."""
+
+
+class LagTrend(msgspec.Struct, eq=False, gc=False):
+    peak: int
+    peak_s: float
+    low: int
+    """The smallest lag since the peak."""
+    low_s: float
+    longest_interval_s: float = 0.0
+    repeated_interval_s: float = 0.0
+    """The second longest time between two peaks. A single one, as between two imports, predicts no further peak."""
+
+    @classmethod
+    def begin(cls, lag: int, now_s: float) -> LagTrend:
+        return cls(lag, now_s, lag, now_s)
+
+    def update(self, lag: int, waited_s: float, now_s: float) -> Progress:
+        """Takes the lag in records, and the wait of the oldest unread one."""
+        # A group that catches up has a new low within one wait. An old peak must not hide that this has ended.
+        has_stopped_shrinking = now_s - self.low_s > OVERDUE_FACTOR * waited_s
+        if lag < self.low:
+            self.low, self.low_s = lag, now_s
+        elif lag >= self.peak or has_stopped_shrinking:
+            self._add_peak(lag, now_s)
+        has_stopped_growing = now_s - self.peak_s > OVERDUE_FACTOR * self.repeated_interval_s
+        return Progress.CATCHING_UP if has_stopped_growing else Progress.FALLING_BEHIND
+
+    def _add_peak(self, lag: int, now_s: float) -> None:
+        intervals = sorted((now_s - self.peak_s, self.repeated_interval_s, self.longest_interval_s))
+        self.repeated_interval_s, self.longest_interval_s = intervals[1:]
+        self.peak = self.low = lag
+        self.peak_s = self.low_s = now_s
