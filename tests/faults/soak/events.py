@@ -144,7 +144,8 @@ class Events:
         self._kill_voters()
         self._site.start(*early)
         time.sleep(45)
-        if self._site.ledger.rows("acked")[-1]["at"] < time.time() - 20:
+        since = time.time() - 20  # Reading the ledger may itself take that long.
+        if self._site.ledger.rows("acked")[-1]["at"] < since:
             self._site.ledger.add_problem("two of three nodes run, and nothing can be written")
         self._start(late)
 
