@@ -54,8 +54,11 @@ class ClientRedirect:
             self._next_close_s = now_s + (FIRST_INTERVAL_S if now_s - self._since_s < FIRST_PHASE_S else INTERVAL_S)
             self._close_connections()
 
+    def applies_to(self, connection: Connection) -> bool:
+        return self.is_active and not self._is_internal(connection)
+
     def find_metadata_delay_s(self, connection: Connection) -> float:
-        return METADATA_DELAY_S if self.is_active and not self._is_internal(connection) else 0.0
+        return METADATA_DELAY_S if self.applies_to(connection) else 0.0
 
     def _close_connections(self) -> None:
         for each in list(self._server.connections):

@@ -14,6 +14,7 @@ from broker.cluster.peer_probes import PeerProbes, find_targets
 from broker.environment.loop_monitor import LoopMonitor
 from broker.environment.periodic import PeriodicJobs
 from broker.metadata.image import ClusterImage
+from broker.network.server.connection import Connection
 from broker.node.broker_role import BrokerRole
 from broker.node.client_redirect import ClientRedirect
 from broker.replication.replica import Replica
@@ -62,6 +63,10 @@ class HealthMonitor:
     def is_impaired(self) -> bool:
         impairment = self._broker.lifecycle.impairment
         return impairment is not None and impairment.node == self._services.config.node_id
+
+    def should_ask_elsewhere(self, connection: Connection) -> bool:
+        """Unlike one that is only cut off, an impaired broker knows that others run and have newer metadata."""
+        return self.redirect.applies_to(connection) and self.is_impaired
 
     def status(self) -> HealthStatus:
         return HealthStatus(self._build_report(), self._broker.lifecycle.impairment)

@@ -490,6 +490,7 @@ class Node:
         broker.lifecycle.health_report = self.health.report_for_controller
         broker.services.health = self.health.status
         broker.services.metadata_delay_s = self.health.redirect.find_metadata_delay_s
+        broker.services.should_ask_elsewhere = self.health.should_ask_elsewhere
         broker.server.probe_filter.expects_probes = self.health.has_peers
 
     def _start_saturation_monitor(self) -> None:

@@ -20,6 +20,7 @@ from broker.api.handlers.context import HandlerResult, RequestContext
 from broker.api.handlers.denied_lookups import assess_denied_lookup
 from broker.coordinator.share_state.values import SharePartitionKey
 from broker.environment.time_slicing import compute_in_slices, run_to_completion
+from broker.network.server.outcome import CloseConnectionError
 from broker.security.required_acls import REFUSALS
 from protocol.acls import Operation, ResourceType
 from protocol.coordinator.partitioning import GROUP_METADATA_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC
@@ -60,6 +61,9 @@ NOT_AVAILABLE: Final = CoordinatorLocation(ErrorCode.COORDINATOR_NOT_AVAILABLE)
 def handle(request: FindCoordinatorRequest, context: RequestContext) -> HandlerResult:
     if request.key_type not in (GROUP, TRANSACTION, SHARE):
         raise ApiError(ErrorCode.INVALID_REQUEST, f"there are no coordinators of type {request.key_type}")
+    if context.node.should_ask_elsewhere(context.connection):
+        # It would name itself. After an error, librdkafka would ask again on the same connection.
+        raise CloseConnectionError("this broker is impaired, and does not know the new coordinators")
     keys = [request.key] if context.api_version < BATCH_VERSION else request.coordinator_keys
     refused = _denied_keys(request.key_type, keys, context)
     if refused.issuperset(keys) or context.node.auto_topics.serves(_TOPICS[request.key_type]):

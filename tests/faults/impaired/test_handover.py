@@ -110,6 +110,11 @@ def test_the_others_take_over(fault, is_controller):
         assert {victim.id in each.isr for each in cluster.partitions} == {fault != "disk"}
         assert (cluster.controller is victim) == (is_controller and fault == CLIENTS)
         assert victim.node.health.redirect.is_active == (fault == "disk")
+        if fault == "disk":
+            started_s = cluster.loop.now
+            with pytest.raises((EOFError, ConnectionError)):
+                await cluster.ask(FindCoordinatorRequest(key="group"), 3, FindCoordinatorResponse, victim.id)
+            assert cluster.loop.now - started_s < 0.1
         heal()
         await cluster.until(lambda: all(len(each.isr) == 3 for each in cluster.partitions), HANDOVER_S)
         await cluster.until(lambda: not (victim.node.health.is_impaired or victim.node.health.redirect.is_active), 10)
