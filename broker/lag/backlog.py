@@ -10,6 +10,8 @@ import math
 from collections.abc import Collection, Mapping
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from broker.lag.position import FEW_OFFSETS, KEEPING_UP_INTERVALS, Position, Thresholds
 from protocol.extensions.group_backlog import BacklogKind, Stall, WatchedTopic
 from protocol.extensions.group_lag import Progress
@@ -37,6 +39,15 @@ class BacklogTracker:
         """The part that survives a restart."""
         self._active_s = -math.inf
         self._consumed_s = 0.0
+        self._subscriptions_changed_s = math.inf
+
+    def note_subscriptions(self, has_own_members: bool, thresholds: Thresholds, now_s: float) -> None:
+        """Members also differ during a deployment that drops the topic, so only a lasting change counts."""
+        is_change = has_own_members != self.state.has_own_members
+        self._subscriptions_changed_s = min(self._subscriptions_changed_s, now_s) if is_change else math.inf
+        if now_s - self._subscriptions_changed_s >= STEADY_AFTER_LIMITS * thresholds.stuck_s:
+            self.state = replace(self.state, has_own_members=has_own_members)
+            self._subscriptions_changed_s = math.inf
 
     def update(
         self, positions: Mapping[int, Position], policy: GroupPolicy, thresholds: Thresholds, now_s: float, now_ms: int
@@ -53,7 +64,7 @@ class BacklogTracker:
                 verdicts.append(Verdict(_name_stall(position, policy), number, stall.measure_wait_s(now_ms)))
             elif position.is_watched and (verdict := _judge_speed(number, position, policy, now_s)):
                 verdicts.append(verdict)
-        self.state = WatchedTopic(self.state.topic_id, is_steady, stalls)
+        self.state = replace(self.state, is_steady=is_steady, stalls=stalls)
         return max(verdicts, key=lambda each: (RANKS[each.kind], each.waited_s), default=None)
 
     def _count_activity(self, positions: Collection[Position], thresholds: Thresholds, now_s: float) -> bool:

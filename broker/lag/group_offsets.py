@@ -5,8 +5,10 @@ from __future__ import annotations
 import asyncio
 import math
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from itertools import islice
 from typing import TYPE_CHECKING, Final
 
+from broker.coordinator.groups.classic.members import subscribed_topics
 from broker.coordinator.groups.offsets import is_valid_for
 from broker.coordinator.share_state.values import SharePartitionKey
 from broker.lag.backlog import GroupPolicy
@@ -22,6 +24,8 @@ if TYPE_CHECKING:
 
 NO_COMMIT: Final = -1
 QUEUE_TIMEOUT_S: Final = 5.0
+MEMBERS_COMPARED: Final = 32
+"""This bounds the cost of a sample."""
 CONSOLE_GROUPS: Final = ("console-consumer-", "console-share-consumer")
 """Kafka's console consumers choose such names. Nobody needs to hear that one was closed."""
 
@@ -38,6 +42,20 @@ def has_left_topic(shard: GroupShard, group_id: str, topic: str) -> bool:
     """During a rebalance, the subscriptions are not yet known."""
     group = shard.groups.get(group_id)
     return group is not None and group.state_name == "Stable" and not group.is_subscribed_to(topic)
+
+
+def find_partly_subscribed(shard: GroupShard, group_id: str) -> Collection[str] | None:
+    """Returns the topics to which some members subscribe, but not all. It is None unless the group is stable."""
+    group = shard.groups.get(group_id)
+    if group is None or group.state_name != "Stable":
+        return None
+    subscriptions: list[frozenset[str]] = []
+    if (consumer := shard.consumer.groups.get(group_id)) is not None:
+        subscriptions = [consumer.topics_of(each) for each in islice(consumer.members.values(), MEMBERS_COMPARED)]
+    elif (classic := shard.classic.groups.get(group_id)) and classic.protocol_name and len(classic.members) > 1:
+        metadata = {each.metadata(classic.protocol_name) for each in islice(classic.members.values(), MEMBERS_COMPARED)}
+        subscriptions = [topics for each in metadata if (topics := subscribed_topics([each])) is not None]
+    return {name for name in _read_subscriptions(shard, group_id) if not all(name in each for each in subscriptions)}
 
 
 def read_commits(shard: GroupShard, group_id: str, image: Callable[[], MetadataImage]) -> Iterator[tuple[Key, int]]:

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from broker.lag.backlog import RANKS, BacklogTracker, GroupPolicy
-from broker.lag.group_offsets import CONSOLE_GROUPS, NO_COMMIT, Key, has_left_topic, has_members
+from broker.lag.group_offsets import CONSOLE_GROUPS, NO_COMMIT, Key, find_partly_subscribed, has_left_topic, has_members
 from broker.lag.history import EndOffsetHistory
 from broker.lag.position import Position, Thresholds
 from protocol.extensions.group_backlog import Backlog, BacklogKind, WatchedGroup, WatchedTopic
@@ -64,11 +64,14 @@ class SampledGroup:
         trackers = {}
         states = {}
         backlogs = []
-        for name, topic_id, positions in self._find_topics():
+        partly_subscribed = find_partly_subscribed(self.shard, self.id)
+        for name, topic_id, positions in self._find_topics(stored):
             new = WatchedTopic(uuid_to_string(topic_id))
             tracker = trackers[topic_id] = self._trackers.get(topic_id) or BacklogTracker(new)
             if name in stored and stored[name].topic_id == new.topic_id:
                 tracker.state = stored[name]
+            if partly_subscribed is not None and has_members(self.shard, self.id, name):
+                tracker.note_subscriptions(name in partly_subscribed, thresholds, now_s)
             if found := tracker.update(positions, self.policy, thresholds, now_s, clock.wall_ms()):
                 backlogs.append(
                     Backlog(self.id, found.kind, name, found.partition, found.waited_s, self.policy.limit_s)
@@ -82,11 +85,14 @@ class SampledGroup:
         )
         return states
 
-    def _find_topics(self) -> Iterator[tuple[str, Uuid, dict[int, Position]]]:
+    def _find_topics(self, stored: WatchedGroup) -> Iterator[tuple[str, Uuid, dict[int, Position]]]:
         topics: defaultdict[tuple[str, Uuid], dict[int, Position]] = defaultdict(dict)
         for (partition, topic_id), position in self.positions.items():
             position.is_watched = False
             topics[partition.topic, topic_id][partition.partition] = position
         for (name, topic_id), positions in topics.items():
-            if not self.id.startswith(CONSOLE_GROUPS) and not has_left_topic(self.shard, self.id, name):
+            # The subscription of another service in the same group says nothing about this topic.
+            has_own_members = name in stored and stored[name].has_own_members
+            is_given_up = not has_own_members and has_left_topic(self.shard, self.id, name)
+            if not self.id.startswith(CONSOLE_GROUPS) and not is_given_up:
                 yield name, topic_id, positions

@@ -57,6 +57,8 @@ class WatchedTopic(msgspec.Struct, frozen=True, omit_defaults=True):
     is_steady: bool = False
     stalls: dict[int, Stall] = {}
     """By partition."""
+    has_own_members: bool = False
+    """Whether only some members have long subscribed to the topic, as when two services share the group."""
 
 
 WatchedGroup = dict[str, WatchedTopic]

@@ -72,9 +72,12 @@ class Application:
         return [each for message in list(self._messages) for each in message[part] if self.user in each["text"]]
 
     def is_steady(self):
+        return self.has_stored("is_steady")
+
+    def has_stored(self, field):
         file = self.node.folder / "data" / WATCHED_GROUPS
         shards = json.loads(file.read_text()).values() if file.exists() else ()
-        return any(each.get(self.name, {}).get(self.name, {}).get("is_steady") for each in shards)
+        return any(each.get(self.name, {}).get(self.name, {}).get(field) for each in shards)
 
     @contextmanager
     def open_consumer(self, settings=None, *, is_member=True, suffix=""):

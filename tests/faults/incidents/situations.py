@@ -28,6 +28,18 @@ def crash(app, config=None, is_member=True):
     app.run_consumer(app.is_steady, is_member=is_member)
 
 
+def crash_beside_another_service(app, protocol):
+    app.create_topic()
+    app.create_topic(suffix=".other")
+    settings = {"group.protocol": protocol}
+    with app.open_consumer(settings, suffix=".other") as other:
+        with app.open_consumer(settings) as consumer:
+            while not (app.is_steady() and app.has_stored("has_own_members")) and app.pause(0):
+                for each in (consumer, other):
+                    app.consume(each, after(1))
+        app.consume(other)
+
+
 def hang(app):
     app.create_topic()
     with app.open_consumer({"max.poll.interval.ms": 10_000, "session.timeout.ms": 10_000}) as consumer:
@@ -256,6 +268,8 @@ def commit_one_too_few(app):
 
 INCIDENTS = {
     "crashed": (crash, "group-stopped"),
+    "shared_classic": (partial(crash_beside_another_service, protocol="classic"), "group-stopped"),
+    "shared_modern": (partial(crash_beside_another_service, protocol="consumer"), "group-stopped"),
     "hung": (hang, "group-stopped"),
     "loop_slow": (partial(crash_repeatedly, pause_s=LIMIT_S / 3), "group-stopped|group-stuck"),
     "loop_fast": (partial(crash_repeatedly, pause_s=2), "group-stopped|group-stuck"),

@@ -77,6 +77,19 @@ def test_verdicts(name):
     assert follow(committed, **options) == expected
 
 
+@pytest.mark.parametrize(
+    ("minutes", "expected"),
+    [([45], True), ([44], False), ([30, 1, 30], False), ([45, 44], True), ([45, 45], False)],
+)
+def test_only_lasting_subscriptions_show_that_services_share_a_group(minutes, expected):
+    """The members' subscriptions differ and agree in turn."""
+    tracker = BacklogTracker(WatchedTopic("id"))
+    for turn, length in enumerate(minutes):
+        for minute in range(length + 1):
+            tracker.note_subscriptions(turn % 2 == 0, Thresholds(60, 900), 60 * (sum(minutes[:turn]) + minute))
+    assert tracker.state.has_own_members is expected
+
+
 def bursts(period_s, imported=0):
     """Returns the end of a log that gets an import after an hour, and its records in bursts from then on."""
     return lambda t: t if t < HOUR else imported + (t // period_s + 1) * period_s
