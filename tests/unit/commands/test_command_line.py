@@ -11,6 +11,7 @@ import sys
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import ClassVar
+from unittest.mock import Mock
 
 import pytest
 
@@ -51,6 +52,7 @@ class FakeNode:
         self.config = config
         self.failed = asyncio.Event()
         self.endpoints = [Endpoint("PLAINTEXT", "PLAINTEXT", "127.0.0.1", 40123), *config.controller_listeners]
+        self.broker = Mock()
         self.has_stopped = False
 
     async def start(self) -> None:

@@ -1,6 +1,5 @@
 """The references of commands and findings are current and complete."""
 
-import ast
 import re
 
 from admin.diagnosis.finding import NOT_CHECKED, Finding, Severity
@@ -10,6 +9,7 @@ from docs.generators.finding_kinds import KINDS, NOTE, SENT_NOTE
 from protocol.extensions.apply_status import ApplyState
 from protocol.extensions.group_backlog import BacklogKind
 from protocol.extensions.refusals import RefusalKind
+from tests.support.finding_kinds import find_kinds_in_source
 from tests.support.launcher import ROOT
 from tests.support.manual import section
 
@@ -19,18 +19,6 @@ DESCRIBED = {kind.name: kind for kinds in KINDS.values() for kind in kinds}
 def test_the_documents_are_current():
     assert commands_document.DOCUMENT.read_text() == commands_document.commands_document(), "run `make docs`"
     assert findings_document.DOCUMENT.read_text() == findings_document.findings_document(), "run `make docs`"
-
-
-def find_kinds_in_source():
-    """Returns the words with hyphens in the checks, other than those of suggested commands."""
-    found = set()
-    for path in (ROOT / "admin/diagnosis/findings").glob("*.py"):
-        nodes = list(ast.walk(ast.parse(path.read_text())))
-        commands = [each for each in nodes if isinstance(each, ast.Call) and "command" in ast.unparse(each.func)]
-        words = {word for call in commands for word in call.args}
-        texts = [str(each.value) for each in nodes if isinstance(each, ast.Constant) and each not in words]
-        found |= {text for text in texts if re.fullmatch(r"[a-z]+(-[a-z]+)+", text)}
-    return found - {"barnabas-check"}  # an object in the tiered store
 
 
 def test_the_reference_has_all_kinds_and_no_others():

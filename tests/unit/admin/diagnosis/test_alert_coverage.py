@@ -6,6 +6,7 @@ from admin.diagnosis.snapshot import Outcome
 from broker.web.metrics.table import METRICS
 from protocol.extensions.group_backlog import BacklogKind
 from protocol.extensions.refusals import RefusalKind
+from tests.support.finding_kinds import find_kinds_in_source
 from tests.support.launcher import ROOT
 
 ALERTS = {
@@ -44,15 +45,13 @@ tiered-reads-fail tiered-storage-on-no-broker tiered-storage-on-some-brokers tie
 transaction-hangs transaction-overdue under-min-isr under-replicated upgrade-not-finalized voter-lags voter-lost-disk
 voter-silent
 """
-OTHER_WORDS = {"barnabas-check"}
 
 
 def find_kinds():
     """In these modules, nearly every text of hyphenated words is a kind."""
-    source = "".join(each.read_text() for each in (ROOT / "admin/diagnosis/findings").glob("*.py"))
     of_addresses = {f"{place}-{each.value}" for place in ("bootstrap", "advertised") for each in Outcome}
     of_nodes = {each.value for each in (*BacklogKind, *RefusalKind) if each is not BacklogKind.UNDECIDED}
-    return (set(re.findall(r'"([a-z]+(?:-[a-z]+)+)"', source)) | of_nodes) - of_addresses - OTHER_WORDS
+    return (find_kinds_in_source() | of_nodes) - of_addresses
 
 
 def test_each_new_kind_has_an_alert_or_a_reason():
