@@ -42,7 +42,7 @@ def describe_open_sessions(client: Client) -> list[str]:
     if not keeping:
         return []
     remedy = f"set {REVOCATION_KEY}=true in its server.properties, and run `barnabas service restart`"
-    return [f"open connections to node {some_of(keeping)} keep their rights: {remedy}"]
+    return [f"open connections to node {some_of(keeping)} keep their permissions: {remedy}"]
 
 
 def _describe(client: Client, node: int) -> dict[str, str | None]:
