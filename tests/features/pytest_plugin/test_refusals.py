@@ -36,7 +36,7 @@ def test_denied(kafka):
     assert not send(kafka, "shop", "test")
 
 def test_logins(kafka):
-    assert not any([send(kafka, "stranger", "wrong"), send(kafka, "shop", "wrong")])
+    assert not any([send(kafka, "untrusted", "wrong"), send(kafka, "shop", "wrong")])
 """
 
 
@@ -49,4 +49,4 @@ def test_the_report_names_the_user_the_topic_and_the_command(tmp_path):
     assert "the user shop may not use topic orders" in denied
     assert "If it writes: barnabas acl allow User:shop produce,describe-configs topic orders\n" in denied
     assert "the user shop has failed to log in" in logins
-    assert "may not use" not in logins and "the user stranger" not in logins
+    assert "may not use" not in logins and "the user untrusted" not in logins

@@ -146,8 +146,8 @@ def test_a_password_changes_without_downtime_and_never_returns(node):
 
 
 def test_a_new_password_warns_of_a_node_that_keeps_connections_open(node):
-    assert "keep their rights" not in node.run("client", "leaky").stderr
-    assert "keep their rights" in node.run("client", "leaky", "--new-password").stderr
+    assert "keep their permissions" not in node.run("client", "leaky").stderr
+    assert "keep their permissions" in node.run("client", "leaky", "--new-password").stderr
 
 
 def test_names_that_cannot_work_are_refused(node):
