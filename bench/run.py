@@ -174,7 +174,7 @@ def main() -> int:
     conditions = Conditions.now(options.rounds, options.scale)
 
     def run(row: Row, servers: Sequence[Server]) -> None:
-        if options.write:
+        if options.write and row.shared:
             wait_until_idle()
         measured = measure(row, client, servers, options.rounds, options.scale, options.warm_up)
         if options.write and next(iter(row.figures)) in measured["kafka"]:
@@ -195,6 +195,8 @@ def main() -> int:
                         for row in shared:
                             run(row, servers)
             for number, row in enumerate(row for row in chosen if not row.shared):
+                if options.write:
+                    wait_until_idle()  # Three cold JVMs are not idle for minutes after their start.
                 with running_servers(client, directory / f"own-{number}", row.servers) as servers:
                     run(row, servers)
         finally:
