@@ -50,7 +50,7 @@ def _list_headlines() -> Iterator[_Headline]:
         for mode in (SYNCED, NOT_SYNCED):
             yield _Headline(f"{size} from `init`, {mode}: writing", row, f"{mode}: {WRITE_RATE}")
             yield _Headline(f"{size} from `init`, {mode}: p99 latency", row, f"{mode}: {PACED_P99}")
-        yield _Headline(f"{size} from `init`: memory", row, MEMORY)
+        yield _Headline(f"{size} from `init`: memory (Kafka with a fixed heap)", row, MEMORY)
     yield _Headline("three nodes under Kafka Streams: CPU time", STREAMS, "CPU time")
     yield _Headline("their memory (Kafka with 512 MB of heap each)", STREAMS, "memory")
 
