@@ -149,7 +149,7 @@ def test_a_busy_machine_is_waited_for(monkeypatch):
 def test_the_pages_show_the_stored_results():
     measured = [*headline.sections(Results()), processes.section(Results(processes.DATA))]
     tables = ["streams", "clients", "perf tools, one node", "perf tools, three nodes"]
-    tables += [row.name for row in GENERATED_ROWS if row.name in Results()]
+    tables += [row.name for row in GENERATED_ROWS]
     assert [section.name for section in measured] == [*tables, "comparison", "processes"]
     measured += aged.sections(Results(aged.DATA))
     measured.append(durable.section(results.load(data=durable.DATA)))
