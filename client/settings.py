@@ -6,6 +6,7 @@ Unsupported security settings are rejected, because failing is better than silen
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
@@ -26,7 +27,9 @@ class Settings(NamedTuple):
     contact_timeout_s: float = 60.0
     """The timeout of a call while no node has responded yet, as with a wrong address."""
     setup_timeout_s: float = 10.0
-    """The timeout of one connection attempt."""
+    """The longest timeout of one connection attempt."""
+    first_setup_timeout_s: float = math.inf
+    """A shorter timeout for an address's first attempt. As in Java, it doubles after each failure."""
     keeps_trying: bool = False
     """Whether the caller retries by itself, so that the first connection attempt may be short."""
     backoff_s: float = 0.1
@@ -38,7 +41,7 @@ class Settings(NamedTuple):
 _TIMES: Final = {
     "request.timeout.ms": "request_timeout_s",
     "default.api.timeout.ms": "api_timeout_s",
-    "socket.connection.setup.timeout.ms": "setup_timeout_s",
+    "socket.connection.setup.timeout.ms": "first_setup_timeout_s",
     "retry.backoff.ms": "backoff_s",
     "retry.backoff.max.ms": "backoff_max_s",
 }
@@ -64,9 +67,8 @@ def with_timeouts(properties: Mapping[str, str], defaults: Settings) -> Settings
             changes[field] = _milliseconds(key, properties[key]) / 1000
     if "api_timeout_s" in changes:
         changes["contact_timeout_s"] = changes["api_timeout_s"]
-    if "setup_timeout_s" in changes:
-        # In Java this is only the first attempt's timeout, which grows after each failure. Here it is the longest.
-        changes["setup_timeout_s"] = max(float(changes["setup_timeout_s"]), defaults.setup_timeout_s)
+    if "first_setup_timeout_s" in changes:
+        changes["setup_timeout_s"] = max(float(changes["first_setup_timeout_s"]), defaults.setup_timeout_s)
     if "client.id" in properties:
         changes["client_id"] = properties["client.id"]
     return defaults._replace(**changes)  # type: ignore[arg-type]

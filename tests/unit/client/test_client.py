@@ -167,6 +167,27 @@ def test_a_broken_advertised_address_is_reported_at_once_and_soon_given_up(is_si
     assert 3 < time.now <= 5
 
 
+@pytest.mark.parametrize(
+    ("setup_ms", "keeps_trying", "timeouts_s"),
+    [
+        (None, False, [10, 10, 10, 10]),
+        (None, True, [3, 6, 10, 10]),
+        (500, False, [0.5, 1, 2, 4]),
+        (2000, True, [2, 4, 8, 10]),
+        (20_000, False, [20, 20, 20, 20]),
+        (20_000, True, [3, 6, 12, 20]),
+    ],
+)
+def test_a_short_setup_timeout_applies_and_doubles_after_each_failure(setup_ms, keeps_trying, timeouts_s):
+    properties = {} if setup_ms is None else {"socket.connection.setup.timeout.ms": str(setup_ms)}
+    client = Client([NOBODY], settings_of(properties, Settings(keeps_trying=keeps_trying)), clock=lambda: 0.0)
+    with patch("client.client.Connection", side_effect=TimeoutError) as connect:
+        for _ in timeouts_s:
+            with pytest.raises(UnreachableError):
+                client.ask_at(NOBODY, MetadataRequest(topics=[]), MetadataResponse)
+    assert [call.args[3] for call in connect.call_args_list] == timeouts_s
+
+
 def test_one_of_several_brokers_has_time_to_be_taken_for_dead() -> None:
     cluster, time, warnings = Misled(NOBODY, Address("127.0.0.1", 2)), Time(), list[str]()
     with pytest.raises(WrongAddressError):
