@@ -14,7 +14,7 @@ PACKAGES := admin barnabas broker client commands common config credentials fsck
 .PHONY: help setup run cluster check format test test-all long unit conformance conformance-table secured-table tools-table crash sim
 .PHONY: kafka-tests bench stalls soak soak-kills soak-secured soak-transactions ecosystem kerberos bridge docs wheel wheels compose-test
 .PHONY: bench-backup tiering-kafka bench-tiering
-.PHONY: ci ci-long ci-docker test-macos lock package release publish-containers publish-packages
+.PHONY: ci ci-long ci-docker test-macos lock audit package release publish-containers publish-packages
 .PHONY: bench-capacity bench-groups churn directories zookeeper discovery pythons oldest-libraries fuzz mutants
 
 help:
@@ -252,9 +252,14 @@ lock: setup
 	@$(INSTALL) uv
 	$(BIN)/python -m ops.release.lock $(LOCK)
 
+# It needs PyPI itself, because mirrors lack its list of vulnerabilities.
+audit: setup
+	@$(INSTALL) pip-audit
+	$(BIN)/pip-audit --disable-pip --strict --requirement ops/docker/requirements.txt
+
 # TAG=v1.2.3 insists on a build of that tag. PYTHON_IMAGE selects another base image.
 release: setup
-	@$(INSTALL) build pip-audit
+	@$(INSTALL) build
 	$(BIN)/python -m ops.release.build $(if $(TAG),--tag '$(TAG)')
 
 # Pushes what `make release` has built. It needs REGISTRY (HOST/OWNER), REGISTRY_USER and REGISTRY_PASSWORD.

@@ -61,6 +61,15 @@ def check_tools() -> None:
             raise ReleaseError(f"{purpose}: {error}") from None
 
 
+def audit_libraries(version: str) -> None:
+    """Only the build of a tag can be published. Other builds must also work behind a mirror, which has no such data."""
+    if RELEASE.fullmatch(version):
+        print("checking the locked libraries for known vulnerabilities", flush=True)
+        run("make", "audit")
+    else:
+        print("this is no tag, so the libraries are NOT checked for vulnerabilities; run `make audit`", flush=True)
+
+
 def build_python_packages(folder: Path) -> None:
     """Each project has a subfolder, because each is uploaded by itself."""
     run(sys.executable, "-m", "build", "--sdist", "--outdir", folder / "barnabas", ROOT)
@@ -140,8 +149,7 @@ def build(tag: str | None, scratch: Path) -> str:
     version = build_version()
     check_sources(version, tag)
     check_tools()
-    print("checking the locked libraries for known vulnerabilities", flush=True)
-    run(sys.executable, "-m", "pip_audit", "--disable-pip", "--strict", "--requirement", lock.LOCK_FILE)
+    audit_libraries(version)
     shutil.rmtree(OUTPUT, ignore_errors=True)
     python, containers = scratch / "release" / "python", scratch / "release" / "containers"
     containers.mkdir(parents=True)

@@ -86,6 +86,14 @@ def test_a_release_refuses_another_tag_and_uncommitted_files(monkeypatch):
         build.check_sources("1.2.0", "v1.2.1")
 
 
+def test_a_build_that_can_be_published_needs_the_audit(monkeypatch, tmp_path, capsys):
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with pytest.raises(ReleaseError, match="make"):
+        build.audit_libraries("1.2.0")
+    build.audit_libraries("1.2.0+g1a2b3c4d")
+    assert "NOT checked" in capsys.readouterr().out
+
+
 @pytest.fixture
 def sent(monkeypatch):
     """The commands of `publish` for Docker and the registry, and the images of a pushed chart. None of them runs."""
