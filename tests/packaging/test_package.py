@@ -36,7 +36,7 @@ def test_a_running_node_keeps_its_files_through_an_upgrade(tmp_path):
     assert json.loads(run(command, "version", "--json", PYTHONHOME="/nowhere"))["c_extension"]
     for pattern in (
         "manual/docs/upgrade.md",
-        *(f"licenses/{each}/**/LICENSE*" for each in ("python", "openssl", "uvloop")),
+        *(f"licenses/{each}/**/LICENSE*" for each in ("python", "openssl", "uvloop", "obstore")),
     ):
         assert any(release.glob(pattern)), pattern
     assert "no previous release" in run(prefix / "bin/barnabas-rollback", code=1)
