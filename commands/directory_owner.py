@@ -7,14 +7,17 @@ from __future__ import annotations
 
 import os
 import pwd
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Final
+from typing import Final, TypeVar
 
 import msgspec
 
 from commands.terminal.rows import warn
+from storage.remote.errors import StoreAccessError
+
+T = TypeVar("T")
 
 _PROGRAM: Final = dict.fromkeys((os.__file__, msgspec.__file__, __file__), os.R_OK)
 """The standard library, the dependencies and Barnabas, whose modules are imported when they are first needed."""
@@ -25,30 +28,56 @@ class UnsafeLinkError(Exception):
 
 
 @contextmanager
-def act_as_owner(directories: Sequence[str], other_paths: Mapping[str, int] = {}) -> Iterator[None]:
+def act_as_owner(directories: Sequence[str]) -> Iterator[None]:
     """Does nothing unless root works in another user's directories. A missing one belongs to the owner of its parent.
 
-    `other_paths` has the access, as for `os.access`, that the work needs elsewhere. If the owner lacks any, as for a
-    rescued copy in root's home, the work runs as root. A link then raises UnsafeLinkError.
+    If the owner cannot reach them or the program, as for a rescued copy in root's home, the work runs as root. A link
+    then raises UnsafeLinkError.
     """
     existing = [_find_existing(each) for each in directories] if os.geteuid() == 0 else []
     owner = next((each for each in map(os.stat, existing) if each.st_uid != 0), None)
     if owner is None:
         yield
         return
-    needed = {_find_existing(path): mode for path, mode in {**_PROGRAM, **other_paths}.items()}
+    needed = {_find_existing(path): mode for path, mode in _PROGRAM.items()}
     needed |= dict.fromkeys(existing, os.R_OK | os.W_OK | os.X_OK)
     with _switch_user(owner):
         closed = [path for path, mode in needed.items() if not os.access(path, mode, effective_ids=True)]
         if not closed:
             yield
             return
-    reason = f"user {owner.st_uid}, the owner of the data, has no access to {closed[0]}"
+    _stay_root(directories, f"user {owner.st_uid}, the owner of the data, has no access to {closed[0]}")
+    yield
+
+
+def run_as_owner(directories: Sequence[str], work: Callable[[], T]) -> T:
+    """Like `act_as_owner`, for repeatable work that also needs other files, such as a backup or its keys.
+
+    Only the work itself finds out which files those are. So root repeats it if the owner is denied one.
+    """
+    caller = os.geteuid()
+    with act_as_owner(directories):
+        try:
+            return work()
+        except Exception as error:
+            if os.geteuid() == caller or not _is_denial(error):
+                raise
+            reason = f"user {os.geteuid()}, the owner of the data, cannot reach all that it needs"
+    _stay_root(directories, reason)
+    return work()
+
+
+def _is_denial(error: BaseException | None) -> bool:
+    return error is not None and (
+        isinstance(error, PermissionError | StoreAccessError) or _is_denial(error.__context__)
+    )
+
+
+def _stay_root(directories: Sequence[str], reason: str) -> None:
     for directory in directories:
         if link := next(filter(Path.is_symlink, Path(directory).rglob("*")), None):
             raise UnsafeLinkError(f"{link} is a link, which root does not follow, and {reason}")
     warn(f"this runs as root, because {reason}")
-    yield
 
 
 def _find_existing(path: str) -> Path:

@@ -153,7 +153,7 @@ def _node_ids(text: str) -> list[int]:
 
 def run(options: argparse.Namespace) -> int:
     from broker.environment.environment import SystemClock, SystemRandom
-    from commands.directory_owner import UnsafeLinkError, act_as_owner
+    from commands.directory_owner import UnsafeLinkError, run_as_owner
     from commands.node.restore_report import print_result
     from commands.terminal.progress import byte_progress
     from commands.terminal.rows import warn
@@ -198,16 +198,13 @@ def run(options: argparse.Namespace) -> int:
     say_time_zone("--at", options.at)
     release_large_buffers_at_once()
     directories = [path for config in configs for path in (*config.log_dirs, config.metadata_log_dir)]
-    access = os.R_OK | os.X_OK | (os.W_OK if restore_options.mode is Mode.REPLACE else 0)
-    folders = {location.bucket: access} if location.scheme == "file" else {}
-    if fork is not None and fork.scheme == "file":
-        folders[fork.bucket] = access | os.W_OK
     try:
         # Opening a store may read files with credentials that are only for root.
         store = open_retrying_store(location)
         fork_store = None if fork is None else open_retrying_store(fork)
-        with act_as_owner(directories, folders):
-            result = restore(
+        result = run_as_owner(
+            directories,
+            lambda: restore(
                 store,
                 [(config, PrivateFiles()) for config in configs],
                 restore_options,
@@ -217,7 +214,8 @@ def run(options: argparse.Namespace) -> int:
                 open_tiered_store=open_retrying_store,
                 map_function=concurrent_map,
                 show_progress=byte_progress,
-            )
+            ),
+        )
     except (RestoreError, StoreError, UnsafeLinkError) as error:
         sys.stderr.write(f"barnabas: cannot restore from {location}: {escape_lines(str(error))}\n")
         return FAILED

@@ -8,7 +8,8 @@ import pytest
 
 from commands import directory_owner
 from commands.fsck.repair import RepairOptions, repair
-from common.exits import UNUSABLE
+from commands.main import main
+from common.exits import OK, UNUSABLE
 from storage.files import DiskFiles
 from tests.features.cluster.documented_site import CLUSTER_ID, run
 from tests.support.needs import needs
@@ -58,6 +59,34 @@ def test_a_backup_and_its_restore_keep_the_owners_of_store_and_data(tmp_path, fo
     assert owners(data) == owners(store) == {SERVICE}
     run("restore", store.as_uri(), "--read-only", "--data", str(tmp_path / "copy"))
     assert {each.stat().st_mode & 0o007 for each in (tmp_path / "copy", data / "__cluster_metadata-0")} == {0}
+
+
+def test_root_restores_into_the_home_of_a_user_who_cannot_read_the_backup(tmp_path, capsys, monkeypatch):
+    needs(os.geteuid() == 0, "needs root")
+    monkeypatch.setattr(directory_owner, "_PROGRAM", {})  # The clone may be in root's home.
+    with tempfile.TemporaryDirectory(dir="/tmp") as home:  # Only root can enter tmp_path.
+        store = Path(home, "mount/backup")
+        store.mkdir(parents=True)
+        with running_node(tmp_path, {"barnabas.backup.url": store.as_uri()}) as node:
+            run("produce", "orders", "first-order", "-b", node.bootstrap)
+            wait_until(lambda: '"ok"' in run("backup", "status", "--json", "-b", node.bootstrap, check=False))
+            node.stop()
+
+        def restore(copy):
+            assert main(["restore", store.as_uri(), "--read-only", "--data", str(copy)]) == OK
+            assert b"first-order" in min(copy.glob("orders-0/*.log")).read_bytes()
+            return capsys.readouterr().err
+
+        restore(tmp_path / "copy")  # Root imports the modules.
+        os.chown(home, *SERVICE)
+        for each in (store.parent, *store.parent.rglob("*")):
+            each.chmod(0o755)
+        assert "as root" not in restore(Path(home, "copy"))
+        for closed in (store / "data", store / "points", store.parent):
+            closed.chmod(0o700)
+            copy = Path(home, f"without-{closed.name}")
+            assert "this runs as root" in restore(copy)
+            assert owners(copy) == {SERVICE}
 
 
 @pytest.mark.parametrize("link", [os.link, os.symlink])
