@@ -185,7 +185,9 @@ class Planner:
         is_copy = options.mode is not Mode.REPLACE
         if not (is_copy or options.force or self._latest.is_clean_stop):
             raise OriginalMayRunError(self._why_original_may_run())
-        point = self._open_point(self._chosen_number())
+        point = self._open_point(
+            find_restorable_point(self._chain, self._latest, self._options.point, self._options.at_ms)
+        )
         header = point.header
         brokers = self._brokers(point)
         if is_copy:
@@ -234,22 +236,6 @@ class Planner:
             "`barnabas restore --force`. One lost node of a running cluster needs no restore: format it, and it copies "
             "the data from the others. For a copy, use `barnabas restore --fork URL` or `--read-only`"
         )
-
-    def _chosen_number(self) -> int:
-        options, latest = self._options, self._latest
-        number = find_point(self._chain, latest, options.point, options.at_ms)
-        header = self._chain.point(number).header
-        if header.is_complete or options.point is not None:
-            return number
-        text = (
-            f"point {number} of {time_text(header.time_ms)} is incomplete: {len(header.stale)} partitions had no "
-            f"leader, and are older than the others. `--point {number}` restores the most records, but transactions "
-            "may be partly missing."
-        )
-        if header.last_complete >= latest.oldest:
-            complete = self._chain.point(header.last_complete).header
-            text += f" `--point {complete.number}` restores the last complete point, of {time_text(complete.time_ms)}."
-        raise RestoreError(text.removesuffix("."))
 
     def _wanted_brokers(self) -> tuple[int, ...] | None:
         return None if self._options.brokers is None else tuple(sorted(set(self._options.brokers)))
@@ -390,6 +376,23 @@ def find_point(chain: Chain, latest: PointHeader, number: int | None, at_ms: int
         oldest = chain.point(latest.oldest).header
         raise RestoreError(f"the oldest point is of {time_text(oldest.time_ms)}, after {time_text(at_ms)}")
     return number
+
+
+def find_restorable_point(chain: Chain, latest: PointHeader, named: int | None, at_ms: int | None) -> int:
+    """Like `find_point`, but accepts an incomplete point only if the user has named it."""
+    number = find_point(chain, latest, named, at_ms)
+    header = chain.point(number).header
+    if header.is_complete or named is not None:
+        return number
+    text = (
+        f"point {number} of {time_text(header.time_ms)} is incomplete: {len(header.stale)} partitions had no "
+        f"leader, and are older than the others. `--point {number}` restores the most records, but transactions "
+        "may be partly missing."
+    )
+    if header.last_complete >= latest.oldest:
+        complete = chain.point(header.last_complete).header
+        text += f" `--point {complete.number}` restores the last complete point, of {time_text(complete.time_ms)}."
+    raise RestoreError(text.removesuffix("."))
 
 
 def _completion_key(plan: RestorePlan, node_id: int) -> str:

@@ -22,7 +22,7 @@ from commands.terminal.rows import warn
 from common.quantities import duration_text
 from common.times import time_text
 from protocol.extensions.files import RESTORE_IN_PROGRESS
-from restore.planning import find_point
+from restore.planning import find_point, find_restorable_point
 from restore.source import read_image
 from storage.backup.chain import Chain
 from storage.backup.points import PointHeader
@@ -48,7 +48,8 @@ def choose_point(
     installation: Installation, data: Path, key: ClusterKey, saved: ClusterKey, options: argparse.Namespace
 ) -> PointHeader | None:
     """Returns None if an interrupted command has restored the data. `saved` has the addresses of the lost cluster."""
-    if not (data / RESTORE_IN_PROGRESS).exists():
+    has_begun = (data / RESTORE_IN_PROGRESS).exists()
+    if not has_begun:
         if read_identity(data) is not None:
             return None
         check_empty(data)
@@ -58,7 +59,8 @@ def choose_point(
         latest = chain.latest()
         if latest is None:
             raise SetupError(f"there is no backup at {key.backup_url}. If it has moved, add --backup URL")
-        return chain.point(find_point(chain, latest, options.point, options.at.ms)).header
+        find = find_point if has_begun else find_restorable_point
+        return chain.point(find(chain, latest, options.point, options.at.ms)).header
 
 
 def plan_restore(setup: NodeSetup, point: PointHeader, options: argparse.Namespace) -> None:

@@ -117,7 +117,13 @@ def lose_two_machines(operator):
     await_backup(operator)
     operator.copy(FIRST, "shop", operator.hosts[SECOND], USER)
     replace_machines(operator, FIRST, THIRD)
-    operator.follow("recovery", "Two machines are lost")
+    output = operator.follow(
+        "recovery", "Two machines are lost", replacements=[("--restore", "--restore || echo failed")]
+    )
+    if output.endswith("failed\n"):  # Only a survivor that was the active controller writes an incomplete point.
+        complete = re.search(r"`(--point \d+)` restores the last complete", output)
+        assert complete and "Write the files" not in output, output
+        operator.run(SECOND, f"sudo barnabas init {SECOND} --restore --yes {complete[1]}")
     assert read_orders(operator, SECOND) == orders
     operator.run(SECOND, f"barnabas produce shop.restored one {AS_SHOP}")
     operator.await_health(SECOND)
