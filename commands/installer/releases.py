@@ -137,6 +137,10 @@ class Releases:
             _set_link(self.command, Path("..", self.current.name, "bin", "barnabas"))
         self._put_on_path(self.command)
 
+    def restore_links(self) -> None:
+        for command in filter(Path.exists, self.links.values()):
+            self._put_on_path(command)
+
     def _put_on_path(self, command: Path) -> None:
         if self.is_system:
             _set_link(LINK_FOLDER / command.name, command)

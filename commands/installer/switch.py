@@ -97,6 +97,7 @@ class Switch:
 
     def _finish(self) -> None:
         self._record(Phase.DONE)
+        self._releases.restore_links()
         self._releases.remove_unused({self._upgrade.previous, self._upgrade.release})
 
     def _describe_way_back(self) -> list[str]:

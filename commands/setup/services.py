@@ -57,6 +57,8 @@ class SystemdService:
 
     def start(self) -> None:
         run_tool("systemctl", "daemon-reload")
+        if run_tool("systemctl", "show", "--property=LoadState", "--value", self._unit).strip() == "not-found":
+            raise SetupError(f"{self._unit} is not installed: repeat this machine's `barnabas init` or `barnabas join`")
         run_tool("systemctl", "enable", self._unit)
         with suppress(SetupError):  # It fails for a unit that is not loaded.
             run_tool("systemctl", "reset-failed", self._unit)
