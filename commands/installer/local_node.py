@@ -91,13 +91,18 @@ class LocalNode:
             return {name: each.level for name, each in describe_features(client).items()}
 
     def restart(self) -> None:
-        """Restarts the units that nobody has stopped. systemd completes a restart even if this process ends."""
+        """Restarts the node unless somebody has stopped it. systemd completes a restart even if this process ends."""
         if self.has_key:
             update_unit_exceptions(self.installation, load_config(self.installation))
         run_tool("systemctl", "daemon-reload")
-        for unit in self.units:
-            if _read_state(unit) is not NodeState.STOPPED:
-                _restart(unit)
+        self._restart_unless_stopped(NODE_UNIT)
+
+    def restart_watcher(self) -> None:
+        self._restart_unless_stopped(WATCH_UNIT)
+
+    def _restart_unless_stopped(self, unit: str) -> None:
+        if unit in self.units and _read_state(unit) is not NodeState.STOPPED:
+            _restart(unit)
 
     def await_sync(self) -> None:
         setup = self.setup

@@ -75,6 +75,8 @@ class Action(Enum):
     SWITCH = auto()
     RESTART = auto()
     AWAIT_SYNC = auto()
+    RESTART_WATCHER = auto()
+    """The watcher of 0.4.0 reports all that it finds at its start, so the node must be back by then."""
     FINISH = auto()
 
 
@@ -128,6 +130,7 @@ def list_actions(phase: Phase, node: NodeState, *, has_key: bool) -> list[Action
         Action.SWITCH: must_switch,
         Action.RESTART: must_switch or (should_run and node is NodeState.FAILED),
         Action.AWAIT_SYNC: should_run and has_key,
+        Action.RESTART_WATCHER: phase is not Phase.DONE,
         Action.FINISH: True,
     }
     return [each for each in Action if is_needed[each]]

@@ -14,7 +14,7 @@ from commands.installer.local_node import LocalNode
 from commands.installer.releases import Releases
 from commands.installer.rules import Action, NodeState, Phase, Upgrade, check_features, describe_release, list_actions
 from commands.setup.plan import Plan, SetupError, say
-from commands.setup.services import run_tool
+from commands.setup.services import WATCH_UNIT, run_tool
 from protocol.features import supported_features
 
 _PRINT_FEATURES: Final = """\
@@ -49,9 +49,11 @@ class Switch:
                 case Action.SWITCH:
                     plan.add(f"Switch to {describe_release(upgrade.target)}", self._switch, file_changes)
                 case Action.RESTART if self._node.units:
-                    plan.add("Restart the node and the watcher, unless you have stopped them", self._restart)
+                    plan.add("Restart the node, unless you have stopped it", self._restart)
                 case Action.AWAIT_SYNC:
                     plan.add(f"Wait until node {self._node.setup.node.id} is in sync", self._await_sync)
+                case Action.RESTART_WATCHER if WATCH_UNIT in self._node.units:
+                    plan.add("Restart the watcher, unless you have stopped it", self._node.restart_watcher)
                 case Action.FINISH:
                     plan.add("Remove older releases, if any", self._finish)
         if plan.execute(is_dry_run=options.dry_run, is_confirmed=options.yes):
@@ -93,6 +95,7 @@ class Switch:
         try:
             self._node.await_sync()
         except SetupError as error:
+            self._node.restart_watcher()  # It may have failed with the other release, and must report this node.
             raise SetupError("\n".join([str(error).rstrip(), *self._describe_way_back()])) from None
 
     def _finish(self) -> None:
@@ -113,9 +116,11 @@ class Switch:
         verb = "already runs" if upgrade.phase is Phase.DONE else "now runs"
         say(f"{self._releases.command} {verb} {describe_release(upgrade.target)}.", *self._describe_way_back())
         if node.state is NodeState.ABSENT:
-            if upgrade.previous is None:
+            if self._releases.is_system and node.installation.key.exists():
+                say("To get this machine's node back, repeat its `sudo barnabas init` or `sudo barnabas join`.")
+            elif upgrade.previous is None:
                 manual = self._releases.current / "manual"
-                say(f"To set up a node, run `sudo barnabas init HOST`. The manual is in {manual}.")
+                say(f"To set up a node, run `sudo barnabas init HOST`, or `join`. The manual is in {manual}.")
         elif node.state is NodeState.STOPPED or (node.state is NodeState.FAILED and upgrade.phase is Phase.DONE):
             command = "barnabas service start" if node.has_key else "systemctl start barnabas"
             say(f"The node is stopped. To start it: sudo {command}")

@@ -5,6 +5,7 @@ from contextlib import contextmanager
 from tests.support.builds import build_package
 from tests.support.manual import blocks
 from tests.support.systemd_hosts import USER, build_bare_image, build_image, systemd_hosts
+from tests.support.waiting import poll
 
 VENV_RELEASE = "c749a931"
 """0.4.0, the last release without a package."""
@@ -35,14 +36,18 @@ def package_hosts(commit=None):
 def read_programs(host):
     """Returns the programs that the node and the watcher run."""
     script = "for unit in barnabas barnabas-watch; do readlink /proc/$(systemctl show -P MainPID $unit)/exe; done"
-    return host.run(script).output.split()
+    return host.run(script, check=False).output.split()
 
 
 def assert_runs(host, release):
     """None stands for the system's Python."""
     folder = "/usr/" if release is None else f"/opt/barnabas/releases/{release}-"
-    programs = read_programs(host)
-    assert [each.startswith(folder) for each in programs] == [True, True], programs
+    # The watcher has only just been started, and may still be in its launcher.
+    poll(
+        lambda: read_programs(host),
+        lambda found: sum(each.startswith(folder) and "python" in each for each in found) == 2,
+        folder,
+    )
 
 
 def read_generated_files(host):

@@ -93,7 +93,8 @@ def test_one_host_outlives_its_python_a_broken_release_and_uninstalling():
         said = run("sudo barnabas uninstall --yes")
         assert "/var/lib/barnabas/data" in said and "/etc/barnabas/cluster.key" in said
         assert run("find /opt /usr/local/bin /etc/systemd -name 'barnabas*' ! -name '*.whl'; ! pgrep -u barnabas") == ""
-        assert "`barnabas init`" in run(f"{INSTALL}; ! sudo barnabas service start")
+        assert "To get this machine's node back" in run(INSTALL)
+        assert "`barnabas init`" in run("! sudo barnabas service start")
         run(f"sudo rm /usr/local/bin/barnabas; {INSTALL}; sudo barnabas init host1.example")
         assert "first-order" in run("sudo barnabas consume orders -e")
 

@@ -64,7 +64,8 @@ def test_no_way_back(stored, active):
 )
 def test_actions(phase, unit, has_key, expected):
     actions = rules.list_actions(phase, rules.classify_unit(*unit.split()), has_key=has_key)
-    assert [each.name for each in actions] == [*expected.split(), "FINISH"]
+    last = ["FINISH"] if phase is DONE else ["RESTART_WATCHER", "FINISH"]
+    assert [each.name for each in actions] == [*expected.split(), *last]
 
 
 @pytest.mark.parametrize(

@@ -4,6 +4,7 @@ import itertools
 import os
 from argparse import Namespace
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 
@@ -42,14 +43,15 @@ class Machine:
         self.patch = patch
         self.releases = Releases(folder / "opt")
         self.options = Namespace(prefix=self.releases.prefix, dry_run=False, yes=False, timeout=1)
-        self.units = {"barnabas.service": f"{self.releases.command} serve"}
+        self.units = dict.fromkeys(("barnabas.service", "barnabas-watch.service"), str(self.releases.command))
         self.setup = SimpleNamespace(node=SimpleNamespace(id=1), list_new_defaults=list)
         self.changes_left = -1
-        self.running = first
+        self.running = self.watcher = first
         self.is_in_sync = True
         self.levels = {}
         self.settings = folder / "server.properties"
-        write(folder / "barnabas.service")
+        for unit in self.units:
+            write(folder / unit)
         write(folder / "code/__main__.py")
         self.settings.write_bytes(SETTINGS)
         self._patch()
@@ -103,6 +105,9 @@ class Machine:
         assert self.may_stop
         self.boot()
 
+    def restart_watcher(self):
+        self.watcher = self.releases.command.read_text() if self.is_in_sync else "reports the node"
+
     def boot(self):
         self.running = self.releases.command.read_text()
         self.loaded = self.settings.read_bytes()
@@ -148,12 +153,12 @@ def test_either_command_finishes_after_a_kill_at_any_change(tmp_path, monkeypatc
         assert program == B or (program, machine.settings.read_bytes()) == (first, SETTINGS)
         if following is Machine.install:
             machine.install()
-            assert machine.running == B and KEY.encode() in machine.loaded and machine.is_in_sync
+            assert machine.running == machine.watcher == B and KEY.encode() in machine.loaded and machine.is_in_sync
         elif getattr(machine.releases.read_upgrade(), "release", None) != B:
             assert machine.running == program == first
             continue
         machine.roll_back()
-        assert machine.running == machine.releases.read_active() == first and machine.is_in_sync
+        assert machine.running == machine.watcher == machine.releases.read_active() == first and machine.is_in_sync
         assert machine.settings.read_bytes() == SETTINGS and machine.releases.read_upgrade().phase is Phase.DONE
     assert changes > 10
 
@@ -178,6 +183,13 @@ def test_a_raised_level_keeps_the_node_on_its_release(machine):
     with pytest.raises(SetupError, match=r"new\.version=1"):
         machine.roll_back()
     assert machine.releases.read_active() == A
+
+
+def test_the_watcher_reports_a_node_that_does_not_come_back(machine):
+    machine.await_sync = Mock(side_effect=SetupError("the node has stopped"))
+    with pytest.raises(SetupError, match="To go back"):
+        machine.install()
+    assert machine.watcher == "reports the node"
 
 
 def test_installing_again_repairs_a_release(machine):
