@@ -67,6 +67,9 @@ class Plan:
             say(f"[{number}/{len(self.steps)}] {escape(step.text)}")
             try:
                 step.run()
+            except KeyboardInterrupt:
+                warn(f"step {number} was interrupted. Run the same command again: it continues")
+                raise
             except (ClientError, OSError) as error:
                 raise SetupError(
                     f"{error}\nStep {number} has failed. Remove the cause and run the same command again: it continues."

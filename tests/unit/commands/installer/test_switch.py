@@ -192,6 +192,13 @@ def test_the_watcher_reports_a_node_that_does_not_come_back(machine):
     assert machine.watcher == "reports the node"
 
 
+def test_ctrl_c_says_that_the_upgrade_is_unfinished(machine, capsys):
+    machine.await_sync = Mock(side_effect=KeyboardInterrupt)
+    with pytest.raises(KeyboardInterrupt):
+        machine.install()
+    assert "Run the same command again" in capsys.readouterr().err
+
+
 def test_installing_again_repairs_a_release(machine):
     machine.releases.command.resolve().unlink()
     machine.install(A)
