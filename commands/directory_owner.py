@@ -46,7 +46,7 @@ def act_as_owner(directories: Sequence[str]) -> Iterator[None]:
         if not closed:
             yield
             return
-    _stay_root(directories, f"user {owner.st_uid}, the owner of the data, has no access to {closed[0]}")
+    _stay_root(directories, owner.st_uid, closed[0])
     yield
 
 
@@ -60,10 +60,10 @@ def run_as_owner(directories: Sequence[str], work: Callable[[], T]) -> T:
         try:
             return work()
         except Exception as error:
-            if os.geteuid() == caller or not _is_denial(error):
+            owner = os.geteuid()
+            if owner == caller or not _is_denial(error):
                 raise
-            reason = f"user {os.geteuid()}, the owner of the data, cannot reach all that it needs"
-    _stay_root(directories, reason)
+    _stay_root(directories, owner, "a file that is needed")
     return work()
 
 
@@ -73,11 +73,13 @@ def _is_denial(error: BaseException | None) -> bool:
     )
 
 
-def _stay_root(directories: Sequence[str], reason: str) -> None:
+def _stay_root(directories: Sequence[str], owner: int, closed: Path | str) -> None:
+    reason = f"user {owner}, the owner of the data, has no access to {closed}"
     for directory in directories:
         if link := next(filter(Path.is_symlink, Path(directory).rglob("*")), None):
             raise UnsafeLinkError(f"{link} is a link, which root does not follow, and {reason}")
-    warn(f"this runs as root, because {reason}")
+    if os.environ.get("SUDO_UID") != str(owner):  # Otherwise the owner has asked for root.
+        warn(f"this runs as root, because {reason}")
 
 
 def _find_existing(path: str) -> Path:

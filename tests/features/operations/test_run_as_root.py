@@ -87,6 +87,8 @@ def test_root_restores_into_the_home_of_a_user_who_cannot_read_the_backup(tmp_pa
             copy = Path(home, f"without-{closed.name}")
             assert "this runs as root" in restore(copy)
             assert owners(copy) == {SERVICE}
+        monkeypatch.setenv("SUDO_UID", str(SERVICE[0]))
+        assert "as root" not in restore(Path(home, "with-sudo"))
 
 
 @pytest.mark.parametrize("link", [os.link, os.symlink])
