@@ -10,7 +10,8 @@ from __future__ import annotations
 import re
 from array import array
 from bisect import bisect_right
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
+from functools import partial
 from itertools import islice, zip_longest
 from typing import Final, NamedTuple
 
@@ -267,7 +268,8 @@ class _Salvage:
             return
         may_be_new = True
         if len(broken) == 1:
-            batch, may_be_new = _restore_batch(file, broken[0], self._next_offset, following)
+            has_copy = partial(self._is_in_other_file, number)
+            batch, may_be_new = _restore_batch(file, broken[0], self._next_offset, following, has_copy)
             if batch is not None:
                 head = bytes(batch.buffer[: _EPOCH_POSITION + 5])
                 self._edits[number].append((batch.position, head))
@@ -279,6 +281,16 @@ class _Salvage:
                 self._misplaced.append(range(batch.base_offset, batch.next_offset))
         if following is not None or may_be_new:
             self._lose(self._next_offset, following)
+
+    def _is_in_other_file(self, number: int, batch: RecordBatch) -> bool:
+        """Whether another file has the same batch at the same offset. Then the offset is right, and the two overlap."""
+        for source in reversed(self._sources):
+            if source.name and source is not self._sources[number] and source.first_offset <= batch.base_offset:
+                path = f"{self._directory}/{source.name}"
+                batches = _valid_batches(self._files.open(path), self._files.file_size(path))
+                if any((each.base_offset, each.crc) == (batch.base_offset, batch.crc) for each in batches):
+                    return True
+        return False
 
     def _lose(self, first_offset: int, following: int | None) -> None:
         first_offset = max(first_offset, self._next_offset)
@@ -319,7 +331,7 @@ def _read_intact_batch(file: File, broken: DamagedRange) -> RecordBatch | None:
 
 
 def _restore_batch(
-    file: File, broken: DamagedRange, first_offset: int, following: int | None
+    file: File, broken: DamagedRange, first_offset: int, following: int | None, has_copy: Callable[[RecordBatch], bool]
 ) -> tuple[RecordBatch | None, bool]:
     """Returns the batch in a damaged range if only fields outside its CRC are damaged, and whether the range may hold
     records that exist nowhere else."""
@@ -330,7 +342,7 @@ def _restore_batch(
         batch.base_offset == first_offset if following is None else batch.next_offset <= following
     ):
         return batch, True
-    if following is not None and following - first_offset == batch.last_offset_delta + 1:
+    if following is not None and following - first_offset == batch.last_offset_delta + 1 and not has_copy(batch):
         data = first_offset.to_bytes(8, "big") + bytes(batch.buffer[8:])
         return RecordBatch(memoryview(data), broken.position), True
     return None, batch.base_offset >= first_offset
@@ -395,11 +407,11 @@ def _begins_at(files: ReadableFiles, directory: str, name: str) -> int | None:
     """Returns the offset of the first batch; None if there is none. It may be corrupt, so the next two are
     consulted."""
     path = f"{directory}/{name}"
-    offsets = list(islice(_offsets(files.open(path), files.file_size(path)), 3))
+    offsets = [each.base_offset for each in islice(_valid_batches(files.open(path), files.file_size(path)), 3)]
     return sorted(offsets)[len(offsets) // 2] if offsets != sorted(offsets) else offsets[0] if offsets else None
 
 
-def _offsets(file: File, size: int) -> Iterator[int]:
+def _valid_batches(file: File, size: int) -> Iterator[RecordBatch]:
     for found in BatchChain(file, size, 0, None):
         if isinstance(found, RecordBatch):
-            yield found.base_offset
+            yield found
