@@ -30,7 +30,8 @@ class SynchronousProducer(Producer):
     """
 
     def __init__(self, settings: Settings) -> None:
-        super().__init__({**settings, "linger.ms": DEADLINE_S * 1000})
+        # librdkafka refuses a linger that is not below the timeout.
+        super().__init__({**settings, "linger.ms": int(settings.get("message.timeout.ms", 300_000)) // 2})
 
     def poll(self, _timeout_s: float) -> None:
         self.flush()
