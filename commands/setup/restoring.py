@@ -72,6 +72,8 @@ def plan_restore(setup: NodeSetup, point: PointHeader, options: argparse.Namespa
         words.append(f"--at={time_text(options.at.ms)}")
     age = duration_text(max(round(time.time() - point.time_ms / 1000), 0))
     details = [f"its point {point.number} is of {time_text(point.time_ms)}, {age} ago; later records are lost"]
+    if not point.is_complete:
+        details.append("it is incomplete: some partitions are older, so transactions may be partly missing")
     setup.plan_new_data(f"Restore the backup at {setup.key.backup_url}", lambda: _restore(setup, words), details)
     setup.plan.question = (
         "Old machines that start again would accept the same clients, and the restored cluster would lack those "
