@@ -17,7 +17,7 @@ from commands.installer.rules import NodeState, classify_unit, describe_pause, i
 from commands.setup.cluster_key import read_key
 from commands.setup.host_checks import SYSTEMD_MARKER
 from commands.setup.installation import Installation, lock_folder
-from commands.setup.members import is_node_at, wait_until_each_can_stop
+from commands.setup.members import wait_until_each_can_stop
 from commands.setup.node_settings import load_config, read_spec
 from commands.setup.node_setup import NodeSetup
 from commands.setup.plan import Plan, SetupError, wait_until_clear
@@ -106,14 +106,12 @@ class LocalNode:
 
     def await_sync(self) -> None:
         setup = self.setup
-        if self.state is not NodeState.SERVING and setup.node.is_controller:
+        if self.state is NodeState.SERVING or not setup.node.is_controller:
+            setup.wait_until_responding(str(setup.node.broker_address))
+        elif missing := setup.wait_unless_quorum_is_down():
             # The same fault may have stopped all nodes, and the user repairs one after the other.
-            setup.wait_until_responding(str(setup.node.controller_address))
-            missing = [each for each in setup.key.controllers if not is_node_at(setup.key, each)]
-            if 2 * len(missing) >= len(setup.key.controllers):
-                warn(f"the node runs, and serves once most controllers do. These do not respond: {', '.join(missing)}")
-                return
-        setup.wait_until_responding(str(setup.node.broker_address))
+            warn(f"the node runs, and serves once most controllers do. These do not respond: {', '.join(missing)}")
+            return
         with setup.connect() as client:
             setup.wait_for_replicas(client)
 

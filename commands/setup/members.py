@@ -12,7 +12,7 @@ from client.addresses import Address, parse_addresses
 from client.availability.admin_source import observe_for_stop
 from client.availability.rules import Allowances, describe_obstacles
 from client.client import Client
-from client.cluster import brokers
+from client.cluster import brokers, describe_quorum
 from client.configs import BROKER, Resource, describe_configs
 from client.errors import ClientError
 from client.settings import Settings, settings_of
@@ -26,6 +26,7 @@ from commands.setup.plan import WAIT_S, wait_until_clear
 
 SETTINGS: Final = Settings(contact_timeout_s=10)
 PROBE_SETTINGS: Final = Settings(request_timeout_s=3, setup_timeout_s=3)
+ELECTION_S: Final = 10.0
 
 
 class Member(NamedTuple):
@@ -89,7 +90,9 @@ def connect_as_admin(installation: Installation) -> Client:
     return open_client(Target(config=file).bootstrap(), file, SETTINGS)
 
 
-def connect_with_key(key: ClusterKey, addresses: Iterable[object], settings: Settings = SETTINGS) -> Client:
+def connect_with_key(
+    key: ClusterKey, addresses: Iterable[object], settings: Settings = SETTINGS, *, of_controllers: bool = False
+) -> Client:
     """Returns an administrator's client. It needs none of the host's files, so a command can check before it writes."""
     authority = key.authority
     store = authority.issue(ADMIN_USER)
@@ -100,7 +103,8 @@ def connect_with_key(key: ClusterKey, addresses: Iterable[object], settings: Set
         "ssl.keystore.certificate.chain": store,
         **build_trust(authority.pem),
     }
-    return Client(parse_addresses(",".join(map(str, addresses))), settings_of(properties, settings))
+    bootstrap = parse_addresses(",".join(map(str, addresses)))
+    return Client(bootstrap, settings_of(properties, settings), of_controllers=of_controllers)
 
 
 def is_node_at(key: ClusterKey, address: str) -> bool:
@@ -108,6 +112,18 @@ def is_node_at(key: ClusterKey, address: str) -> bool:
     with connect_with_key(key, [address], PROBE_SETTINGS) as client:
         try:
             client.connection(parse_addresses(address)[0])
+        except ClientError:
+            return False
+    return True
+
+
+def has_active_controller(key: ClusterKey, controllers: Collection[str]) -> bool:
+    """Whether the quorum of these controllers has a leader, after allowing time for an election."""
+    if not controllers:
+        return False
+    with connect_with_key(key, controllers, PROBE_SETTINGS, of_controllers=True) as client, client.timeout(ELECTION_S):
+        try:
+            describe_quorum(client, of_controllers=True)
         except ClientError:
             return False
     return True

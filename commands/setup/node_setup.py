@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 
@@ -15,7 +15,7 @@ from commands.setup.environment_file import find_trailing_comments
 from commands.setup.file_changes import FileChange, plan_content, plan_settings, read_settings
 from commands.setup.host_checks import check_ports_free, check_service_access, check_unused
 from commands.setup.installation import FOR_SERVICE, PRIVATE, PUBLIC, SERVICE_USER, Installation
-from commands.setup.members import connect_with_key, is_node_at, wait_until_each_can_stop
+from commands.setup.members import connect_with_key, has_active_controller, is_node_at, wait_until_each_can_stop
 from commands.setup.node_settings import (
     ADMIN_USER,
     NODE_NAME,
@@ -254,31 +254,49 @@ class NodeSetup:
         self.services.node.start()
         self.installation.restart_marker.unlink(missing_ok=True)
 
-    def start_before_others(self, further_controllers: Sequence[str] = ()) -> list[str]:
+    def start_before_others(self) -> list[str]:
         """Starts a node that cannot become ready until the same change is made on other hosts.
 
         Returns the controllers that do not respond yet. If there are none, the node is ready.
         """
         self.start()
+        missing = self._find_missing(self.key.controllers)
+        if not missing:
+            self.wait_until_responding(str(self.node.broker_address))
+        return missing
+
+    def wait_unless_quorum_is_down(self, required: Sequence[str] = ()) -> list[str]:
+        """Waits until the started node is ready, or returns the controllers that it may be waiting for.
+
+        The node needs those in `required` even with a quorum. Counting the key's addresses would not show a quorum,
+        because they include replaced machines, and lack those that have joined later.
+        """
+        controllers = {*self.key.controllers, *required}
+        missing = self._find_missing(controllers)
+        if missing and ({*missing} & {*required} or not has_active_controller(self.key, controllers - {*missing})):
+            self._check_running()
+            return missing
+        self.wait_until_responding(str(self.node.broker_address))
+        return []
+
+    def _find_missing(self, controllers: Iterable[str]) -> list[str]:
         own = str(self.node.controller_address)
         if self.node.is_controller:
             self.wait_until_responding(own)
         # If this node dies now, that is a failure, and no reason to wait for the others.
-        controllers = sorted({*self.key.controllers, *further_controllers})
-        missing = [each for each in controllers if each != own and not is_node_at(self.key, each)]
-        if not missing:
-            self.wait_until_responding(str(self.node.broker_address))
-        return missing
+        return [each for each in sorted(controllers) if each != own and not is_node_at(self.key, each)]
+
+    def _check_running(self) -> None:
+        service = self.services.node
+        if not service.is_running():
+            raise SetupError(f"the node has stopped. Its log ({service.log_hint}) ends:\n{service.read_last_lines()}")
 
     def wait_until_responding(self, address: str) -> None:
         """A broker's listener responds only once the node has caught up and serves clients."""
         service = self.services.node
 
         def find_obstacle() -> str | None:
-            if not service.is_running():
-                raise SetupError(
-                    f"the node has stopped. Its log ({service.log_hint}) ends:\n{service.read_last_lines()}"
-                )
+            self._check_running()
             return (
                 None if is_node_at(self.key, address) else f"the node is still starting (its log: {service.log_hint})"
             )

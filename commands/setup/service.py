@@ -39,7 +39,12 @@ def run(options: argparse.Namespace) -> None:
         setup = NodeSetup(plan, installation, read_spec(installation), choose_key(installation, None))
         setup.plan_host()
         choice = _read_pending_choice(installation)
-        plan.add("Start the node", lambda: missing.extend(setup.start_before_others(_list_awaited(choice))))
+
+        def start() -> None:
+            setup.start()
+            missing.extend(setup.wait_unless_quorum_is_down(_list_awaited(choice)))
+
+        plan.add("Start the node", start)
         if options.action == "restart":  # Until now it has run, to report a node that never becomes ready.
             plan.add("Stop the watcher", services.watcher.stop)
         setup.plan_watcher()

@@ -10,6 +10,9 @@ import sys
 import pytest
 
 from commands.setup.cluster_key import read_key
+from commands.setup.installation import Installation
+from commands.setup.members import is_node_at
+from commands.setup.node_settings import read_spec
 from commands.setup.services import PROGRAM
 from tests.features.setup import interrupted
 from tests.features.setup.nodes import DEADLINE_S, kill_services
@@ -121,6 +124,26 @@ def test_growth_continues_after_an_interruption_at_each_step(nodes):
     assert first.rows("config", "get", "broker", 1, "default.replication.factor")[0]["value"] == "3"
     kill_services(first.folder)
     assert second.read_values("orders") == ["one"]
+
+
+@pytest.mark.long
+def test_a_start_waits_for_the_node_if_the_quorum_works(nodes):
+    first, second, third, _ = nodes
+    first.init()
+    second.join(2, first)
+    third.join(3, first)
+    first.run("service", "stop")
+    # Two controllers of three respond, but the only voter does not.
+    assert "do not respond" in third.run("service", "restart").stdout
+    for node in (first, second, third):
+        node.run("service", "start")
+    first.run("cluster", "grow")
+    first.run("service", "stop")
+    # One controller of the two that this key names responds, but the third node completes a majority.
+    key = read_key(second.key)
+    assert len(key.controllers) == 2
+    assert "do not respond" not in second.run("service", "restart").stdout
+    assert is_node_at(key, str(read_spec(Installation(str(second.folder))).broker_address))
 
 
 @pytest.mark.extended
