@@ -14,7 +14,7 @@ from client.availability.rules import Allowances, describe_obstacles
 from client.client import Client
 from client.cluster import brokers, describe_quorum
 from client.configs import BROKER, Resource, describe_configs
-from client.errors import ClientError
+from client.errors import ClientError, RefusedError, UnreachableError
 from client.settings import Settings, settings_of
 from commands.connecting.connection import open_client
 from commands.connecting.target import Target
@@ -121,9 +121,17 @@ def has_active_controller(key: ClusterKey, controllers: Collection[str]) -> bool
     """Whether the quorum of these controllers has a leader, after allowing time for an election."""
     if not controllers:
         return False
-    with connect_with_key(key, controllers, PROBE_SETTINGS, of_controllers=True) as client, client.timeout(ELECTION_S):
+    client = connect_with_key(key, controllers, PROBE_SETTINGS, of_controllers=True)
+
+    def attempt() -> None:
         try:
             describe_quorum(client, of_controllers=True)
+        except RefusedError as error:  # Until it has loaded its metadata, a controller's refusals look permanent.
+            raise UnreachableError(str(error)) from error
+
+    with client, client.timeout(ELECTION_S):
+        try:
+            client.retry(attempt)
         except ClientError:
             return False
     return True
