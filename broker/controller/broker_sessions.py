@@ -133,7 +133,8 @@ class BrokerSessions:
         reports = decode_tag(request, Tag.LOG_REPORTS, LogReports)
         self.reported_logs.update(broker.id, reports)
         health = decode_tag(request, Tag.HEALTH_REPORT, HealthReport)
-        self.impaired.on_heartbeat(view.image.cluster, BrokerIncarnation(broker.id, broker.epoch), health)
+        sender = BrokerIncarnation(broker.id, broker.epoch)
+        self.impaired.on_heartbeat(view.image.cluster, sender, health, request.current_metadata_offset)
         current = BrokerControlState.FENCED if broker.fenced else BrokerControlState.UNFENCED
         if heartbeats.is_shutting_down(broker.id, broker.epoch):
             current = BrokerControlState.CONTROLLED_SHUTDOWN

@@ -10,6 +10,8 @@ import logging
 import math
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from broker.controller import leadership
 from broker.controller.event_queue import Steps
 from broker.controller.heartbeats import BrokerIncarnation
@@ -30,7 +32,13 @@ RESIGN_INTERVAL_S: Final = 60.0
 class _ReceivedReport(NamedTuple):
     report: HealthReport
     broker_epoch: int
+    metadata_offset: int
     received_s: float
+
+    def drop_restarted_peers(self, cluster: ClusterImage) -> HealthReport:
+        """A broker's epoch is the offset of its registration. A sender without that has probed the earlier process."""
+        current = (each for each in self.report.listeners if cluster.broker_epoch(each.node) <= self.metadata_offset)
+        return replace(self.report, listeners=tuple(current))
 
 
 class ImpairedBrokers:
@@ -56,14 +64,16 @@ class ImpairedBrokers:
         self.demoted.clear()
         self.impairment = None
 
-    def on_heartbeat(self, cluster: ClusterImage, sender: BrokerIncarnation, report: HealthReport | None) -> None:
+    def on_heartbeat(
+        self, cluster: ClusterImage, sender: BrokerIncarnation, report: HealthReport | None, metadata_offset: int
+    ) -> None:
         if report is None:  # It is another program or an older release, or the setting is off.
             self.clear()
             return
-        self._received[sender.id] = _ReceivedReport(report, sender.epoch, self._clock.monotonic())
+        self._received[sender.id] = _ReceivedReport(report, sender.epoch, metadata_offset, self._clock.monotonic())
         self._drop_stale_reports(cluster)
         active = [each.id for each in cluster.brokers.values() if each.is_active]
-        reports = {node: self._received[node].report for node in active if node in self._received}
+        reports = {node: each.drop_restarted_peers(cluster) for node, each in self._received.items() if node in active}
         previous, self.impairment = self.impairment, find_impairment(active, reports, self._fault_after_ms)
         self._update_demotions(reports)
         if self.impairment is None:

@@ -80,6 +80,7 @@ class HealthMonitor:
         return self._services.config.barnabas_impaired_failover_enable
 
     def _build_report(self) -> HealthReport:
+        self._update_probe_targets()  # The controller relies on a report being as new as this broker's metadata.
         responsive_s = self._loop_monitor.responsive_s
         listeners = tuple(self._probes.describe(responsive_s))
         return HealthReport(self._describe_disks(), listeners, int(responsive_s * 1000))
@@ -91,17 +92,17 @@ class HealthMonitor:
         return tuple(timer.describe(responsive_s) for path, timer in self._timers.items() if path not in offline)
 
     def _check(self) -> None:
-        self._probe_peers()
+        self._update_probe_targets()
+        self._probes.start_due()
         has_stalled_disk = self._check_disks()
         self._broker.replicas.may_be_replaced = has_stalled_disk or self._may_have_missed_metadata()
         self.redirect.update(is_cut_off=self._is_enabled and self._is_cut_off())
 
-    def _probe_peers(self) -> None:
+    def _update_probe_targets(self) -> None:
         cluster, voters = self._services.metadata.image.cluster, self._raft.voters
         if cluster is not self._probed_cluster or voters is not self._probed_voters:
             self._probed_cluster, self._probed_voters = cluster, voters
             self._probes.update(cluster, find_targets(cluster, voters, self._services.config))
-        self._probes.start_due()
 
     def _check_disks(self) -> bool:
         """Returns whether one has stalled."""

@@ -268,6 +268,23 @@ def test_the_setting_leaves_only_the_evidence():
     cluster.check(test)
 
 
+@pytest.mark.parametrize("down_s", [12.0, 12.46, 12.92])
+def test_the_node_that_kept_running_is_not_blamed_after_the_others_restart(down_s):
+    cluster = Cluster()
+
+    async def test():
+        survivor, *others = *cluster.standbys, cluster.controller
+        for each in others:
+            each.end(with_power=True)
+        await asyncio.sleep(down_s)
+        heal = cluster.strike(survivor, "network")  # Only so that it hears of the restarts last.
+        await cluster.start(*others)
+        heal()
+        await cluster.assert_no_verdict(8)
+
+    cluster.check(test)
+
+
 def test_probes_leave_no_trace(caplog):
     cluster = Cluster()
 
