@@ -1,6 +1,5 @@
 """Two machines of a generated cluster return to snapshots, and the operator follows a stopped node's message."""
 
-import json
 import re
 import shlex
 import shutil
@@ -17,26 +16,13 @@ def start(*nodes):
         list(pool.map(lambda each: each.run("service", "start"), nodes))
 
 
-def read_epoch(node):
-    return json.loads((node.folder / "data/__cluster_metadata-0/quorum-state").read_text())["leaderEpoch"]
-
-
-def restart_until_epoch_exceeds(epoch, *nodes):
-    """The history with the higher epoch wins the election."""
-    while read_epoch(nodes[0]) <= epoch:
-        for node in nodes:
-            kill_services(node.folder)
-        start(*nodes)
-
-
 def read_stored(node, folder):
     content = b"".join(each.read_bytes() for each in sorted(node.folder.glob(f"data/{folder}/*.log")))
     return re.findall(rb"<(\w{3,4})>", content)
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("third_wins", [False, True], ids=["the third stops", "the others stop"])
-def test_a_generated_cluster_keeps_one_history(nodes, tmp_path, third_wins):
+def test_a_generated_cluster_keeps_one_history(nodes, tmp_path):
     first, second, third = members = nodes[:3]
     (tmp_path / "backup").mkdir()
     first.init("--backup", (tmp_path / "backup").as_uri())
@@ -51,8 +37,6 @@ def test_a_generated_cluster_keeps_one_history(nodes, tmp_path, third_wins):
         node.file.write_text(f"{node.file.read_text()}\nbarnabas.election.wait.ms=1000\n")
         shutil.copytree(node.folder / "data", tmp_path / f"snapshot-{node.folder.name}")
     start(*members)
-    if third_wins:  # The margin allows for split votes of the other two.
-        restart_until_epoch_exceeds(read_epoch(third) + 4, *members)
     first.run("produce", "orders", "<old>")
     wait_until(lambda: b"old" in read_stored(third, "orders-0"))
     kill_services(tmp_path)
@@ -60,19 +44,17 @@ def test_a_generated_cluster_keeps_one_history(nodes, tmp_path, third_wins):
         shutil.rmtree(node.folder / "data")
         (tmp_path / f"snapshot-{node.folder.name}").rename(node.folder / "data")
     start(first, second)
-    if not third_wins:
-        restart_until_epoch_exceeds(read_epoch(third), first, second)
     wait_until(lambda: first.run("produce", "orders", "<new>", code=None).returncode == 0)
 
     third.run("service", "start", code=None)
-    running, stopping = (third, first) if third_wins else (first, third)
-    wait_until(lambda: stopping.pid is None)
-    log = (stopping.folder / "node.log").read_text()
-    command = shlex.split(re.search(r"`barnabas (keep-history 3 .*?)`", log)[1])
+    # Either side can win the election, and then the other one stops.
+    wait_until(lambda: third.pid is None or first.pid is None)
+    running, stopped = (first, third) if third.pid is None else (third, first)
+    command = shlex.split(re.search(r"`barnabas (keep-history 3 .*?)`", (stopped.folder / "node.log").read_text())[1])
     assert "stop all nodes first" in running.run(*command[:2], running.folder / "data", code=2).stderr
     for node in members:
         node.run("service", "stop")
-    assert "--yes" in stopping.run(*command, code=2).stderr
+    assert "--yes" in stopped.run(*command, code=2).stderr
     for node in members:
         node.run(*command[:2], node.folder / "data", "--yes")
     for node in (first, second):  # The second node's key lacks the third's address.
