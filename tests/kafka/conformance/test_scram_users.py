@@ -30,9 +30,9 @@ def alter(b: Client, *upsertions: dict[str, Any], deletions: tuple[dict[str, Any
     b.ask("AlterUserScramCredentials", 0, deletions=list(deletions), upsertions=list(upsertions))
 
 
-def describe(b: Client, *names: str) -> None:
+def describe(b: Client, names: list[str] | None) -> None:
     b.settle()  # A broker learns of a change a moment after the controller responds.
-    b.ask("DescribeUserScramCredentials", 0, users=[{"name": name} for name in names])
+    b.ask("DescribeUserScramCredentials", 0, users=None if names is None else [{"name": name} for name in names])
 
 
 @cases("AlterUserScramCredentials", ALL)
@@ -40,13 +40,13 @@ def come_and_go(b: Client, _: int) -> None:
     alter(b, upsertion("alice"))
     alter(b, upsertion("alice", SHA_512, 16384))
     alter(b, upsertion("bob"), deletions=(deletion("alice"),))
-    describe(b, "alice")
-    describe(b, "bob")
+    describe(b, ["alice"])
+    describe(b, ["bob"])
     alter(b, upsertion("alice", SHA_512, 8192))
-    describe(b, "alice")
+    describe(b, ["alice"])
     alter(b, deletions=(deletion("alice", SHA_512),))
     alter(b, deletions=(deletion("bob"),))
-    describe(b, "alice")
+    describe(b, ["alice"])
     b.at_controller().ask("AlterUserScramCredentials", 0, deletions=[], upsertions=[upsertion("carol")])
     alter(b, deletions=(deletion("carol"),))
 
@@ -84,11 +84,11 @@ def named_twice(b: Client, _: int) -> None:
 
 @cases("DescribeUserScramCredentials", ALL)
 def all_users(b: Client, _: int) -> None:
-    b.ask("DescribeUserScramCredentials", 0, users=None)
+    describe(b, None)
     alter(b, upsertion("erin"))
     alter(b, upsertion("erin", SHA_512))
-    for users in (None, [], [{"name": "erin"}, {"name": "erin"}], [{"name": "nobody"}], [{"name": ""}]):
-        b.ask("DescribeUserScramCredentials", 0, users=users)
+    for names in (None, [], ["erin", "erin"], ["nobody"], [""]):
+        describe(b, names)
     alter(b, deletions=(deletion("erin"),))
     alter(b, deletions=(deletion("erin", SHA_512),))
 
