@@ -29,6 +29,8 @@ PROGRAMS = (
 HOST = "10.88.0.1"
 DEADLINE_S = 180
 PAUSE = "#include <signal.h>\n#include <unistd.h>\nint main(void) { signal(SIGTERM, _exit); for (;;) pause(); }"
+MOUNTS = {"/usr": "/usr", sys.base_prefix: sys.base_prefix, "/venv": sys.prefix, "/checkout": str(ROOT)}
+"""This machine's folders, by their path in a container. The chart's volume on /tmp would hide a checkout in there."""
 
 
 class Kubernetes:
@@ -128,9 +130,9 @@ def running_kubernetes(directory):
         cluster.kubectl("label", "namespace", "default", "pod-security.kubernetes.io/enforce=restricted")
         try:
             yield cluster
-        except BaseException:
+        finally:
+            # A fixture does not learn whether its test has failed, and pytest shows this only then.
             sys.stdout.write(cluster.report())
-            raise
     finally:
         # unshare exits once process 1 has, and with it every other process of the namespace.
         for child in (
@@ -158,12 +160,13 @@ def _write_images(directory):
     files = {name: f"usr/{name}" for name in ("bin", "sbin", "lib", "lib64")}
     files["etc/nsswitch.conf"] = b"hosts: files dns\n"
     files["etc/passwd"] = b"barnabas:x:1000:1000::/var/lib/barnabas:/bin/bash\n"
+    files["opt/bin/barnabas"] = b'#!/bin/sh\nexec python3 -P -m barnabas "$@"\n'
     _write_image(directory / "barnabas.tar", "localhost/barnabas:test", files, ["barnabas"])
     spec = json.loads(subprocess.run(["ctr", "oci", "spec"], capture_output=True, check=True).stdout)
     spec["process"].pop("rlimits", None)
     spec["mounts"] += [
-        {"destination": each, "source": each, "type": "bind", "options": ["rbind", "ro"]}
-        for each in sorted({"/usr", sys.base_prefix, sys.prefix, str(ROOT)})
+        {"destination": destination, "source": source, "type": "bind", "options": ["rbind", "ro"]}
+        for destination, source in MOUNTS.items()
     ]
     (directory / "runtime.json").write_text(json.dumps(spec))
 
@@ -171,7 +174,8 @@ def _write_images(directory):
 def _write_image(path, name, files, command):
     """Writes an archive like that of `docker save`. The environment and user are those of the Dockerfile."""
     layer = _archive(files)
-    environment = [f"PATH={sys.prefix}/bin:/usr/bin", "KAFKA_METRICS_HOST=0.0.0.0", "KAFKA_HOME=/opt/kafka"]
+    environment = ["KAFKA_METRICS_HOST=0.0.0.0", "KAFKA_HOME=/opt/kafka"]
+    environment += ["PATH=/opt/bin:/venv/bin:/usr/bin", "PYTHONPATH=/checkout"]
     config = {
         "architecture": {"x86_64": "amd64", "aarch64": "arm64"}[os.uname().machine],
         "os": "linux",
