@@ -27,7 +27,7 @@ help:
 	@echo "make unit       run the unit tests of make test"
 	@echo "make test       test every feature; needs only Python (5 to 10 minutes)"
 	@echo "make test-all   also compare with Apache Kafka, and test with a browser and other tools"
-	@echo "make long       run the tests that are too slow for every change (an hour)"
+	@echo "make long       run the tests that are too slow for every change (over two hours)"
 	@echo "make sim        simulate clusters under random faults, for SECONDS=300"
 	@echo "make bench      compare the speed with Apache Kafka's (up to an hour); make bench-capacity, per core (20 minutes)"
 	@echo
