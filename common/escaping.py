@@ -21,6 +21,11 @@ def escape_lines(text: str) -> str:
     return "\n".join(escape(line) for line in text.split("\n"))
 
 
+def escape_surrogates(text: str) -> str:
+    """Escapes only the characters that UTF-8 cannot encode, such as the bytes of a file name in Latin-1."""
+    return text.encode(errors="backslashreplace").decode()
+
+
 def _escape_character(character: str) -> str:
     code = ord(character)
     return _KNOWN.get(character) or (f"\\x{code:02x}" if code < 0x100 else f"\\u{code:04x}")

@@ -45,6 +45,7 @@ from broker.backup.writer import PointWriter
 from common.backoff import Backoff
 from common.log_throttle import LogThrottle
 from protocol.extensions.safeguards import Reason
+from protocol.extensions.serialization import to_msgpack
 from protocol.ids import ZERO_UUID, Uuid
 from storage.backup.times import dates_order_points
 from storage.remote.errors import StoreError, StoreFullError
@@ -171,8 +172,8 @@ class BackupService:
         try:
             call: Call = msgspec.msgpack.decode(request, type=Call)
         except msgspec.DecodeError as error:
-            return msgspec.msgpack.encode(Reply(error=f"it cannot read the request: {error}"))
-        return msgspec.msgpack.encode(await self._handle(call))
+            return to_msgpack(Reply(error=f"it cannot read the request: {error}"))
+        return to_msgpack(await self._handle(call))
 
     async def _handle(self, call: Call) -> Reply:
         if isinstance(call, GetStatus):

@@ -8,6 +8,7 @@
 
 State is reported in heartbeats, one at a time: immediately after an event (registered, caught up, ready, a directory
 failed or filled up, shutdown), else every `broker.heartbeat.interval.ms`. Startup has no fixed delays.
+A report that cannot be built, encoded or decoded is left out, and never stops a heartbeat.
 
 Counterpart: BrokerLifecycleManager, ControllerRegistrationManager (KIP-631, KIP-858, KIP-919).
 """
@@ -22,6 +23,7 @@ from typing import NamedTuple
 
 from broker.cluster.channel import ControllerChannel
 from broker.environment.environment import Clock
+from broker.environment.report_guard import ReportGuard
 from broker.environment.retry import RetryBackoff
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import MetadataImage
@@ -127,6 +129,7 @@ class BrokerLifecycle:
         self._reports_cordoned = False
         self._failed_shutdown_heartbeats = 0
         self._peer_errors = PeerErrorLog(logger, clock.monotonic)
+        self._reports = ReportGuard(logger, clock.monotonic)
         self._offline_directories: list[Uuid] = []
         self._unreported: dict[Uuid, float] = {}
         """Failed directories that the controller has not acknowledged, with the time by which it must."""
@@ -342,7 +345,8 @@ class BrokerLifecycle:
             previous_broker_epoch=identity.previous_epoch,
         )
         if self._intact_logs is not None:
-            encode_tag(request, Tag.INTACT_LOGS, self._intact_logs)
+            with self._reports.optional("The list of intact logs"):
+                encode_tag(request, Tag.INTACT_LOGS, self._intact_logs)
         response = await self._channel.send(request, timeout_s=self._registration_timeout_s)
         assert isinstance(response, BrokerRegistrationResponse)
         self._is_registered = True
@@ -359,20 +363,30 @@ class BrokerLifecycle:
             want_shut_down=self._state is BrokerState.PENDING_CONTROLLED_SHUTDOWN,
             offline_log_dirs=reported_offline,
         )
-        if self._reports_cordoned and self._caught_up.done() and self._cordoned_directories is not None:
-            request.cordoned_log_dirs = list(self._cordoned_directories())
-        self._reported_full = self._full_directories()
-        set_full_directories(request, self._reported_full)
-        if self._is_ready and (reports := self._log_reports()) is not None:
-            encode_tag(request, Tag.LOG_REPORTS, reports)
-        if (health := self.health_report()) is not None:
-            encode_tag(request, Tag.HEALTH_REPORT, health)
+        self._add_reports(request)
         response = await self._channel.send(request, timeout_s=self._heartbeat_interval_s)
         assert isinstance(response, BrokerHeartbeatResponse)
-        self.impairment = decode_tag(response, Tag.IMPAIRMENT, Impairment)
+        self.impairment = None
+        with self._reports.optional("The controller's report of an impaired broker"):
+            self.impairment = decode_tag(response, Tag.IMPAIRMENT, Impairment)
         for directory in reported_offline:
             self._unreported.pop(directory, None)
         return self._on_heartbeat_response(response)
+
+    def _add_reports(self, request: BrokerHeartbeatRequest) -> None:
+        with self._reports.optional("The report of cordoned directories"):
+            if self._reports_cordoned and self._caught_up.done() and self._cordoned_directories is not None:
+                request.cordoned_log_dirs = list(self._cordoned_directories())
+        with self._reports.optional("The current report of full directories"):
+            self._reported_full = self._full_directories()
+        # Without this tag, every disk would count as having space. So after an error, the last report is repeated.
+        set_full_directories(request, self._reported_full)
+        with self._reports.optional("The report of leaderless logs"):
+            if self._is_ready and (reports := self._log_reports()) is not None:
+                encode_tag(request, Tag.LOG_REPORTS, reports)
+        with self._reports.optional("The health report"):
+            if (health := self.health_report()) is not None:
+                encode_tag(request, Tag.HEALTH_REPORT, health)
 
     def _on_heartbeat_response(self, response: BrokerHeartbeatResponse) -> float:
         match self._state:

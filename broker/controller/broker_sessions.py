@@ -18,6 +18,7 @@ from broker.controller.impaired_brokers import ImpairedBrokers
 from broker.controller.reported_logs import ReportedLogs
 from broker.controller.view import ActiveController, ControllerResult, MetadataQuorum, check_broker_epoch
 from broker.environment.environment import Clock
+from broker.environment.report_guard import ReportGuard
 from broker.metadata.image import MetadataImage
 from broker.metadata.image_records import VersionedRecord
 from broker.metadata.registrations import BrokerRegistration, Endpoint
@@ -55,6 +56,7 @@ class BrokerSessions:
         self._session_timeout_s = session_timeout_s
         self._local_incarnation = local_incarnation
         self._heartbeats = BrokerHeartbeats(session_timeout_s)
+        self._reports = ReportGuard(logger, clock.monotonic)
         self._claim_offset = -1
         self._registration_offsets: dict[int, int] = {}
         self.full_directories: dict[int, frozenset[Uuid]] = {}
@@ -130,9 +132,12 @@ class BrokerSessions:
         broker = view.image.cluster.brokers[request.broker_id]
         heartbeats.touch(broker.id, broker.epoch, self._clock.monotonic())
         self._note_full_directories(broker.id, read_full_directories(request))
-        reports = decode_tag(request, Tag.LOG_REPORTS, LogReports)
+        reports = health = None
+        with self._reports.optional(f"The report of the leaderless logs of broker {broker.id}"):
+            reports = decode_tag(request, Tag.LOG_REPORTS, LogReports)
+        with self._reports.optional(f"The health report of broker {broker.id}"):
+            health = decode_tag(request, Tag.HEALTH_REPORT, HealthReport)
         self.reported_logs.update(broker.id, reports)
-        health = decode_tag(request, Tag.HEALTH_REPORT, HealthReport)
         sender = BrokerIncarnation(broker.id, broker.epoch)
         self.impaired.on_heartbeat(view.image.cluster, sender, health, request.current_metadata_offset)
         current = BrokerControlState.FENCED if broker.fenced else BrokerControlState.UNFENCED

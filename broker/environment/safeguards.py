@@ -10,9 +10,8 @@ from collections.abc import Mapping
 from itertools import islice
 from typing import Final
 
-import msgspec
-
 from protocol.extensions.safeguards import Blockage, Reason, Safeguard
+from protocol.extensions.serialization import to_json
 
 logger = logging.getLogger(__name__)
 
@@ -60,7 +59,7 @@ class Safeguards:
         """Returns the first few of each reason, so that the list fits into one string of Kafka's protocol."""
         for count in range(LISTED_PER_REASON, 0, -1):
             listed = self._first(count, DETAIL_CHARACTERS_MAX)
-            if len(msgspec.json.encode(listed)) <= STRING_BYTES_MAX:
+            if len(to_json(listed)) <= STRING_BYTES_MAX:
                 return listed
         return self._first(1, SHORT_DETAIL_CHARACTERS_MAX)
 

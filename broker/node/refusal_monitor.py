@@ -16,6 +16,7 @@ from broker.security import denials
 from protocol.acls import Operation, PatternType, ResourceType
 from protocol.errors import ErrorCode
 from protocol.extensions.refusals import DenyAcl, Refusal, RefusalKey, RefusalKind
+from protocol.extensions.serialization import to_json
 
 if TYPE_CHECKING:
     from broker.api.handlers.context import NodeServices
@@ -109,7 +110,7 @@ class RefusalMonitor:
         size = len("[]")
         for each in sorted(self.find_unsolved(), key=lambda each: not each.is_problem):
             row = msgspec.structs.replace(each, deny_acls=self._find_deny_acls(each))
-            size += len(msgspec.json.encode(row)) + len(",")
+            size += len(to_json(row)) + len(",")
             if size > STRING_BYTES_MAX:
                 break
             rows.append(row)

@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from broker.environment.environment import Environment
+from protocol.extensions.serialization import to_json
 from protocol.ids import Uuid
 
 DAY_MS: Final = 86_400_000
@@ -61,6 +62,6 @@ class HistoryFile:
 
     async def store(self) -> None:
         lane = self._environment.executor.lane("run-state")
-        data = msgspec.json.encode(self.content)
+        data = to_json(self.content)
         with suppress(OSError):  # The logs report the disk's trouble.
             await lane.run(self._environment.files.write_atomically, self._path, data)

@@ -8,6 +8,7 @@ from typing import TypeVar
 import msgspec
 
 from protocol.errors import DecodeError
+from protocol.extensions.serialization import to_msgpack
 from protocol.schema import Message
 
 T = TypeVar("T")
@@ -49,7 +50,7 @@ def read_tag(message: Message, tag: Tag) -> bytes | None:
 
 def encode_tag(message: Message, tag: Tag, value: object) -> None:
     """Stores a structured value as MessagePack."""
-    set_tag(message, tag, msgspec.msgpack.encode(value))
+    set_tag(message, tag, to_msgpack(value))
 
 
 def decode_tag(message: Message, tag: Tag, kind: type[T]) -> T | None:

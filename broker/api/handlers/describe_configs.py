@@ -41,6 +41,7 @@ from protocol.extensions.refusals import REFUSALS_KEY
 from protocol.extensions.safeguards import SAFEGUARDS_KEY
 from protocol.extensions.saturation_status import SATURATION_STATUS_KEY
 from protocol.extensions.scrub_status import SCRUB_START_KEY, SCRUB_STATUS_KEY
+from protocol.extensions.serialization import to_json
 from protocol.extensions.settings_status import SETTINGS_STATUS_KEY
 from protocol.extensions.tiering_status import PARTITIONS_KEY, STORE_ERROR_KEY, VERIFY_KEY
 from protocol.messages.describe_configs import DescribeConfigsRequest, DescribeConfigsResponse
@@ -88,7 +89,7 @@ async def _handle_tiered_partitions(request: DescribeConfigsRequest, context: An
     if not result.error_code and _is_one_broker(resource):
         for replicas in slices(list(context.node.replicas), REPLICAS_AT_ONCE):
             result.configs = [
-                _status_entry(f"{PARTITIONS_KEY}.{each.topic}-{each.partition}", msgspec.json.encode(each).decode())
+                _status_entry(f"{PARTITIONS_KEY}.{each.topic}-{each.partition}", to_json(each).decode())
                 for each in map(tier.status.describe, replicas)
                 if each is not None
             ]
@@ -109,7 +110,7 @@ async def _verify_tiered_partition(
             if replica is None:
                 raise ApiError(ErrorCode.NOT_LEADER_OR_FOLLOWER)
             part = await tier.status.verify(replica, int(wanted[3]))
-            result.configs = [_status_entry(key, msgspec.json.encode(part).decode())]
+            result.configs = [_status_entry(key, to_json(part).decode())]
         except ApiError as error:
             result.error_code, result.error_message = error.code, error.message or error.code.message
     return DescribeConfigsResponse(results=[result])
@@ -206,9 +207,9 @@ def _status(resource: Resource, context: AnyContext) -> list[Config]:
     if (tier := _remote_tier(context)) is not None:
         entries = {**entries, STORE_ERROR_KEY: tier.status.store_error}
     if isinstance(context.node, NodeServices) and (active := context.node.replicas.safeguards.listed()):
-        entries = {**entries, SAFEGUARDS_KEY: msgspec.json.encode(active).decode()}
+        entries = {**entries, SAFEGUARDS_KEY: to_json(active).decode()}
     if isinstance(context.node, NodeServices) and (status := context.node.log_reporter.status()) != RecoveryStatus():
-        entries = {**entries, RECOVERY_STATUS_KEY: msgspec.json.encode(status).decode()}
+        entries = {**entries, RECOVERY_STATUS_KEY: to_json(status).decode()}
     if isinstance(context.node, NodeServices) and context.node.gateway_problems:
         entries = {**entries, GATEWAY_ERROR_KEY: "; ".join(context.node.gateway_problems)}
     for key in dict.fromkeys(resource.configuration_keys or ()):
@@ -217,11 +218,11 @@ def _status(resource: Resource, context: AnyContext) -> list[Config]:
             if rate:
                 context.require(Operation.ALTER, AclResourceType.CLUSTER)
                 context.node.scrubber.start(int(rate[1]))
-            entries = {**entries, key: msgspec.json.encode(context.node.scrubber.status()).decode()}
+            entries = {**entries, key: to_json(context.node.scrubber.status()).decode()}
         elif key in _NODE_STATUS:
-            entries = {**entries, key: msgspec.json.encode(_NODE_STATUS[key](context)).decode()}
+            entries = {**entries, key: to_json(_NODE_STATUS[key](context)).decode()}
         elif key in _BROKER_STATUS and isinstance(context.node, NodeServices):
-            entries = {**entries, key: msgspec.json.encode(_BROKER_STATUS[key](context.node, context)).decode()}
+            entries = {**entries, key: to_json(_BROKER_STATUS[key](context.node, context)).decode()}
     return [
         _status_entry(name, value)
         for name, value in entries.items()
@@ -260,7 +261,7 @@ def _apply_status(resource: Resource, context: AnyContext) -> list[Config]:
     owner = owner_of_config(resource.resource_type, resource.resource_name)
     if not context.authorize(Operation.DESCRIBE_CONFIGS, *owner, log=False):
         status = msgspec.structs.replace(status, file="", reason="")
-    return [_status_entry(APPLY_STATUS_KEY, msgspec.json.encode(status).decode())]
+    return [_status_entry(APPLY_STATUS_KEY, to_json(status).decode())]
 
 
 def _status_entry(name: str, value: str) -> Config:

@@ -14,6 +14,10 @@ from broker.metadata.image import EMPTY_IMAGE
 from broker.metadata.publishers import LoaderManifest
 from broker.metadata.registrations import Endpoint
 from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.full_directories import read_full_directories
+from protocol.extensions.log_recovery import IntactLogs, LogReports
+from protocol.extensions.node_health import DiskHealth, HealthReport
+from protocol.extensions.tags import Tag, decode_tag, read_tag, set_tag
 from protocol.features import supported_features
 from protocol.ids import Uuid
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
@@ -58,7 +62,7 @@ class ScriptedController:
 
 
 class Bench:
-    def __init__(self, *, heartbeat_interval_s: float = NEVER_S) -> None:
+    def __init__(self, *, heartbeat_interval_s: float = NEVER_S, **reports: Any) -> None:
         self.untold: list[Uuid] = []
         self.controller = ScriptedController()
         self.clock = ManualClock()
@@ -82,7 +86,7 @@ class Bench:
             registration_timeout_s=10.0,
             directory_failure_timeout_s=30.0,
             on_directory_unreported=self.untold.append,
-            cordoned_directories=lambda: self.cordoned,
+            **{"cordoned_directories": lambda: self.cordoned, **reports},
         )
 
     async def up(self) -> None:
@@ -208,6 +212,76 @@ async def test_cordoned_directories_are_sent_once_the_cluster_supports_them() ->
     bench.lifecycle.send_heartbeat()
     await until(lambda: len(bench.controller.heartbeats) > told)
     assert bench.controller.heartbeats[-1].cordoned_log_dirs == [uuid(102)]
+    await bench.lifecycle.close()
+
+
+def broken_report():
+    raise RuntimeError("a bug in a report")
+
+
+async def next_heartbeat(bench):
+    sent = len(bench.controller.heartbeats)
+    bench.lifecycle.send_heartbeat()
+    await until(lambda: len(bench.controller.heartbeats) > sent)
+    return bench.controller.heartbeats[-1]
+
+
+@pytest.mark.parametrize("build", [broken_report, object], ids=["not built", "not encoded"])
+@pytest.mark.parametrize("broken", ["cordoned", "logs", "health"])
+async def test_a_failing_report_is_left_out_alone_and_logged_once(broken, build, caplog):
+    reports = {"cordoned": list, "logs": lambda: LogReports(1, []), "health": HealthReport, broken: build}
+    bench = Bench(cordoned_directories=reports["cordoned"], log_reports=reports["logs"])
+    bench.lifecycle.health_report = reports["health"]
+    bench.publish()
+    await bench.up()
+    heartbeat = await next_heartbeat(bench)
+    sent = {
+        "cordoned": heartbeat.cordoned_log_dirs,
+        "logs": read_tag(heartbeat, Tag.LOG_REPORTS),
+        "health": read_tag(heartbeat, Tag.HEALTH_REPORT),
+    }
+    assert [name for name, value in sent.items() if value is None] == [broken]
+    assert caplog.text.count("is left out because of an error") == 1
+    await bench.lifecycle.close()
+
+
+async def test_a_full_disk_stays_full_while_its_report_fails():
+    reports = [lambda: {uuid(101)}]
+    bench = Bench(full_directories=lambda: reports[-1]())
+    await bench.up()
+    reports.append(broken_report)
+    assert read_full_directories(await next_heartbeat(bench)) == {uuid(101)}
+    await bench.lifecycle.close()
+
+
+async def test_a_broker_registers_without_a_proof_that_cannot_be_encoded():
+    bench = Bench()
+    bench.lifecycle.start(IntactLogs(5, {uuid(1): object()}))
+    await until(lambda: bench.controller.heartbeats)
+    assert read_tag(bench.controller.requests[0], Tag.INTACT_LOGS) is None
+    await bench.lifecycle.close()
+
+
+async def test_an_unreadable_report_in_the_response_does_not_keep_the_broker_fenced():
+    bench = Bench()
+
+    def answer(request):
+        response = bench.controller.benevolent(request)
+        set_tag(response, Tag.IMPAIRMENT, b"\xc1")
+        return response
+
+    bench.controller.answer = answer
+    await bench.up()
+    assert bench.lifecycle.state is BrokerState.RUNNING and bench.lifecycle.impairment is None
+    await bench.lifecycle.close()
+
+
+async def test_the_health_report_escapes_a_path_that_is_not_utf8():
+    bench = Bench()
+    bench.lifecycle.health_report = lambda: HealthReport((DiskHealth("/d\udce4t\u00e4", pending_ms=5),))
+    await bench.up()
+    report = decode_tag(bench.controller.heartbeats[-1], Tag.HEALTH_REPORT, HealthReport)
+    assert report == HealthReport((DiskHealth("/d\\udce4t\u00e4", pending_ms=5),))
     await bench.lifecycle.close()
 
 

@@ -19,6 +19,7 @@ from broker.metadata.cache import MetadataCache
 from broker.metadata.loader import MetadataLoader
 from broker.metadata.unsupported import UnsupportedMetadataError
 from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.tags import Tag, set_tag
 from protocol.features import METADATA_VERSION
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest, BrokerHeartbeatResponse
 from protocol.messages.broker_registration import BrokerRegistrationRequest, BrokerRegistrationResponse
@@ -286,6 +287,17 @@ async def test_the_epoch_of_a_broker_is_the_offset_of_its_registration() -> None
     caught_up = await node.ask(heartbeat(1, expected, expected))
     assert caught_up == BrokerHeartbeatResponse(is_caught_up=True, is_fenced=False)
     assert node.cache.is_alive(1)
+
+
+@pytest.mark.parametrize("tag", [Tag.HEALTH_REPORT, Tag.LOG_REPORTS])
+async def test_a_report_that_cannot_be_read_does_not_keep_its_broker_fenced(tag, caplog):
+    node = Node()
+    node.quorum.elect()
+    epoch = (await node.ask(registration())).broker_epoch
+    request = heartbeat(1, epoch, epoch)
+    set_tag(request, tag, b"\xc1")
+    assert not (await node.ask(request)).is_fenced
+    assert "of broker 1 is left out because of an error" in caplog.text
 
 
 @pytest.mark.parametrize("broker_id", [1, 7])
