@@ -7,10 +7,10 @@ from enum import Enum
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
+from admin.diagnosis.kinds import Impact, Kind
 from common.listing import some_of
 
 NAMED_MAX: Final = 3
-NOT_CHECKED: Final = "not-looked-at"
 GROUP_PREFIX: Final = "group:"
 TOPIC_PREFIX: Final = "topic:"
 USER_PREFIX: Final = "user:"
@@ -28,8 +28,7 @@ class Severity(Enum):
 
 
 class Finding(NamedTuple):
-    kind: str
-    """A stable identifier for programs."""
+    kind: Kind
     severity: Severity
     text: str
     remedy: str
@@ -40,7 +39,7 @@ class Finding(NamedTuple):
     """The group that it is about."""
     topic: str | None = None
     """The topic that is less durable than the cluster's default."""
-    tracked_as: str = ""
+    tracked_as: Kind | None = None
     """Another kind of the same problem. If a stuck consumer dies, nothing has ended."""
     user: str | None = None
     """The user whose requests are refused."""
@@ -50,8 +49,12 @@ class Finding(NamedTuple):
         """Identifies a problem from one check to the next."""
         return self.tracked_as or self.kind, self.subject, self.group
 
+    @property
+    def is_application_problem(self) -> bool:
+        return self.kind.impact is Impact.APPLICATION
+
     def to_dict(self) -> dict[str, str]:
-        return {"kind": self.kind, "severity": self.severity.value, "text": self.text, "remedy": self.remedy}
+        return {"kind": str(self.kind), "severity": self.severity.value, "text": self.text, "remedy": self.remedy}
 
 
 def is_ignored(finding: Finding, patterns: Iterable[str]) -> bool:

@@ -3,19 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
-from admin.diagnosis.causes import is_application_problem
+from admin.diagnosis import kinds
 from admin.diagnosis.collector import reachable
-from admin.diagnosis.finding import NOT_CHECKED, Finding, FindingKey, Severity, is_ignored
+from admin.diagnosis.finding import Finding, FindingKey, Severity, is_ignored
 from admin.diagnosis.findings import disk_forecast, findings, lag
-from admin.diagnosis.findings.node_settings import RETENTION_HELD
+from admin.diagnosis.kinds import Urgency
 from admin.diagnosis.snapshot import Snapshot
 from admin.watch.effects import Situation, assess
-from protocol.extensions.refusals import RefusalKind
-
-URGENT_NOTES: Final = frozenset({disk_forecast.FILLING, RETENTION_HELD, RefusalKind.CRASH})
-"""These kinds are problems for the watcher. Plain `doctor` has them as notes, because scripts rely on its exit code."""
 
 
 class Check(NamedTuple):
@@ -29,11 +25,15 @@ class Check(NamedTuple):
 
 def is_urgent(finding: Finding) -> bool:
     """Whether the owner should act on a note. That includes each weak topic of a generated cluster."""
-    return finding.kind in URGENT_NOTES or finding.topic is not None or is_application_problem(finding)
+    return _is_sent(finding) and finding.kind is not kinds.NOT_LOOKED_AT
+
+
+def _is_sent(finding: Finding) -> bool:
+    return finding.kind.urgency is Urgency.SENT_NOTE or finding.topic is not None
 
 
 def _is_watched_note(finding: Finding) -> bool:
-    return finding.severity is Severity.NOTE and (is_urgent(finding) or finding.kind == NOT_CHECKED)
+    return finding.severity is Severity.NOTE and _is_sent(finding)
 
 
 def evaluate_snapshot(snapshot: Snapshot, ignored: Collection[str]) -> Check:
@@ -54,4 +54,6 @@ def evaluate_snapshot(snapshot: Snapshot, ignored: Collection[str]) -> Check:
 def report_failure(cause: str) -> Check:
     """Returns the result of a check that has raised an exception."""
     remedy = "run `barnabas doctor` with the watcher's options, and read the watcher's log"
-    return Check([Finding("check-failed", Severity.CRITICAL, f"the cluster cannot be checked: {cause}", remedy)], None)
+    return Check(
+        [Finding(kinds.CHECK_FAILED, Severity.CRITICAL, f"the cluster cannot be checked: {cause}", remedy)], None
+    )

@@ -7,8 +7,8 @@ from collections.abc import Mapping, Sequence
 from enum import StrEnum
 from typing import Final, NamedTuple
 
-from admin.diagnosis.causes import Impact, find_cause, is_application_problem
 from admin.diagnosis.finding import Finding, Severity
+from admin.diagnosis.kinds import Impact
 from admin.diagnosis.snapshot import Outcome, Partition, Snapshot, Topic
 
 HEADLINES_MAX: Final = 2
@@ -30,20 +30,20 @@ class Situation(NamedTuple):
 
     def summarize(self, findings: Sequence[Finding]) -> str:
         """Takes the findings of a message in their order. Only the first cause on each machine is named."""
-        has_faulty_node = any(find_cause(each).is_of_node for each in findings)
+        has_faulty_node = any(each.kind.is_of_node for each in findings)
         headlines: dict[int | str, str] = {}
         for each in findings:
-            cause = find_cause(each)
-            is_symptom = has_faulty_node and cause.impact in (Impact.RISK, Impact.UNKNOWN)
-            if cause.headline and not is_symptom:
-                node = _find_node(each) if "{host}" in cause.headline else None
-                template = "{host} is down" if node in self.down else cause.headline
+            kind = each.kind
+            is_symptom = has_faulty_node and kind.impact in (Impact.RISK, Impact.UNKNOWN)
+            if kind.headline and not is_symptom:
+                node = _find_node(each) if "{host}" in kind.headline else None
+                template = "{host} is down" if node in self.down else kind.headline
                 headline = template.format(host=self._name_host(each))
                 headlines.setdefault(headline if node is None else node, headline)
         causes = " and ".join(list(dict.fromkeys(headlines.values()))[:HEADLINES_MAX])
         if self.effect is not Effect.NONE:
             return ": ".join(filter(None, (self.effect, causes)))
-        is_known = has_faulty_node or all(find_cause(each).impact is Impact.RISK for each in findings)
+        is_known = has_faulty_node or all(each.kind.impact is Impact.RISK for each in findings)
         return f"{causes}; {self.effect}" if causes and is_known else causes
 
     def _name_host(self, finding: Finding) -> str:
@@ -86,13 +86,13 @@ def _find_effect(snapshot: Snapshot, findings: Sequence[Finding], down: frozense
     if not all(writable) or snapshot.unusable_logs:
         return Effect.SOME_WRITES_FAIL
     has_full_disk = any(each.usable_bytes == 0 for broker in snapshot.brokers for each in broker.log_dirs)
-    is_doubtful = snapshot.no_quorum or has_full_disk or any(map(is_application_problem, findings))
+    is_doubtful = snapshot.no_quorum or has_full_disk or any(each.is_application_problem for each in findings)
     return Effect.UNKNOWN if is_doubtful else Effect.NONE
 
 
 def _stops_writes(finding: Finding) -> bool:
     """A warning, such as that of a closed controller port, leaves the node's partitions writable."""
-    return find_cause(finding).impact is Impact.NODE_UNUSABLE and finding.severity is Severity.CRITICAL
+    return finding.kind.impact is Impact.NODE_UNUSABLE and finding.severity is Severity.CRITICAL
 
 
 def _find_node(finding: Finding) -> int | None:

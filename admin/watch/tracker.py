@@ -12,14 +12,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from admin.diagnosis.causes import find_cause, rank_kind
+from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, FindingKey, Severity
 from admin.watch.checks import Check
 from admin.watch.notification import Event, Notification
 
 REMINDER_S: Final = 86_400.0
-REBALANCES: Final = "group-rebalances"
-HOLD_FACTORS: Final = {REBALANCES: 5}
+HOLD_FACTORS: Final = {kinds.GROUP_REBALANCES: 5}
 """A rolling deployment of many consumers takes longer than the restart of a node."""
 CHECKS_PER_REBALANCE_READ: Final = 10
 
@@ -47,9 +46,9 @@ class _Problem:
     def order(self) -> tuple[bool, bool, int, bool]:
         """A node's fault can cause all the others. News come next, because chats cut a long message."""
         finding = self.finding
-        is_of_node = find_cause(finding).is_of_node
+        is_of_node = finding.kind.is_of_node
         is_old = not self.is_news and not is_of_node
-        return not is_of_node, is_old, rank_kind(finding.kind), finding.severity is not Severity.CRITICAL
+        return not is_of_node, is_old, finding.kind.rank, finding.severity is not Severity.CRITICAL
 
 
 class ProblemTracker:
@@ -74,7 +73,7 @@ class ProblemTracker:
     @property
     def needs_rebalances(self) -> bool:
         """Whether the next check must read past rebalances. Few do, until one finds a group that has many."""
-        is_suspected = any(each.finding.kind == REBALANCES for each in self._problems.values())
+        is_suspected = any(each.finding.kind == kinds.GROUP_REBALANCES for each in self._problems.values())
         return is_suspected or self._checks % CHECKS_PER_REBALANCE_READ == 0
 
     def update(self, check: Check, now_s: float) -> Notification | None:

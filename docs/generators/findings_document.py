@@ -6,9 +6,8 @@ import re
 from pathlib import Path
 from typing import Final
 
-from admin.diagnosis.findings.addresses import OUTCOME_TEXTS
 from admin.diagnosis.findings.safeguards import REMEDIES
-from docs.generators.finding_kinds import KINDS, Kind
+from admin.diagnosis.kinds import ADVERTISED, BOOTSTRAP, KINDS, SAFEGUARDS, Area, Kind
 
 DOCUMENT: Final = Path(__file__).resolve().parents[2] / "docs" / "findings-reference.md"
 
@@ -37,26 +36,27 @@ critical. `advertised-` is about an address that a broker gives its clients, and
 
 def findings_document() -> str:
     parts = [_HEAD, _ADDRESSES]
-    for outcome, text in OUTCOME_TEXTS.items():
-        parts.append(f"| `bootstrap-{outcome.value}`, `advertised-{outcome.value}` | {text} |\n")
-    for section, kinds in {**KINDS, "Safeguards": _list_safeguards()}.items():
-        parts.append(f"\n## {section}\n\n| kind | severity | meaning | alert |\n|---|---|---|---|\n")
-        parts.extend(map(_format_row, kinds))
+    parts += [f"| `{BOOTSTRAP[outcome]}`, `{kind}` | {kind.meaning} |\n" for outcome, kind in ADVERTISED.items()]
+    for area in Area:
+        if area is not Area.ADDRESSES:
+            parts.append(f"\n## {area.value}\n\n| kind | severity | meaning | alert |\n|---|---|---|---|\n")
+            parts += _format_safeguards() if area is Area.SAFEGUARDS else _format_area(area)
     return "".join(parts) + "\nAny [safeguard](safeguards.md) is critical while it blocks clients.\n"
 
 
-def _list_safeguards() -> list[Kind]:
+def _format_area(area: Area) -> list[str]:
+    return [_format_row(each, each.urgency.value, each.meaning) for each in KINDS.values() if each.area is area]
+
+
+def _format_safeguards() -> list[str]:
     rows = re.findall(r"^\| (`.+?`) \| (.+?) \|", DOCUMENT.with_name("safeguards.md").read_text(), re.MULTILINE)
     causes = {name.strip("`"): cause for names, cause in rows for name in names.split(", ")}
-    return [
-        Kind(reason, severity.value, causes[reason], "DataSafeguardActive")
-        for reason, (severity, _) in REMEDIES.items()
-    ]
+    return [_format_row(kind, REMEDIES[reason][0].value, causes[reason]) for reason, kind in SAFEGUARDS.items()]
 
 
-def _format_row(kind: Kind) -> str:
-    alerts = ", ".join(f"`{each}`" for each in kind.alerts.split())
-    return f"| `{kind.name}` | {kind.severity} | {kind.meaning} | {alerts} |\n"
+def _format_row(kind: Kind, severity: str, meaning: str) -> str:
+    alerts = ", ".join(f"`{each}`" for each in kind.alerts)
+    return f"| `{kind}` | {severity} | {meaning} | {alerts} |\n"
 
 
 if __name__ == "__main__":

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from admin.backup_status import OK, STARTING, BackupStatus, backup_status
+from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.findings.generated import CLUSTER_ID
@@ -52,7 +53,7 @@ def _find_shared_disk(snapshot: Snapshot) -> Iterator[Finding]:
     if sharing := [each for each in snapshot.brokers if SHARED_DISK_KEY in each.configs]:
         places = some(f"node {each.id} in {each.configs[SHARED_DISK_KEY]}" for each in sharing)
         yield Finding(
-            "backup-on-data-disk",
+            kinds.BACKUP_ON_DATA_DISK,
             Severity.NOTE,
             f"the backup at {sharing[0].configs.get(URL)} is on the same disk as the data of {places}: if that disk "
             "fails, both are lost",
@@ -67,7 +68,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
     if len(set(urls.values())) > 1:
         listed = "; ".join(f"node {node}: {url or 'none'}" for node, url in sorted(urls.items()))
         yield Finding(
-            "backup-urls-differ",
+            kinds.BACKUP_URLS_DIFFER,
             Severity.WARNING,
             f"the nodes have different backups, so none works reliably ({listed})",
             "on each node with a wrong URL, run: sudo barnabas init HOST --backup RIGHT_URL",
@@ -81,7 +82,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
     if status.state in (OK, STARTING) and not is_late:
         if status.unproven_ms is not None and status.unproven_ms / 1000 > UNPROVEN_S + 2 * interval_s:
             yield Finding(
-                "backup-not-proven",
+                kinds.BACKUP_NOT_PROVEN,
                 Severity.WARNING,
                 f"no check has found the backup restorable for {duration_text(round(status.unproven_ms / 1000))}",
                 "the brokers must be allowed to list and read the store; their logs name the reason",
@@ -93,10 +94,10 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
     reason = f": {status.reason}" if status.reason else ""
     if status.state in (OK, STARTING):
         remedy = f"uploads may be slower than the producers; watch it: {suggest_command(snapshot, 'backup', 'status')}"
-        yield Finding("backup-behind", Severity.WARNING, f"{age}{reason}", remedy)
+        yield Finding(kinds.BACKUP_BEHIND, Severity.WARNING, f"{age}{reason}", remedy)
     else:
         yield Finding(
-            f"backup-{status.state}",
+            kinds.find_kind(f"backup-{status.state}", like=kinds.BACKUP_FAILING),
             Severity.CRITICAL if is_late or status.state in ("fenced", "damaged") else Severity.WARNING,
             f"{age}, and its state is {status.state}{reason}",
             _REMEDIES.get(status.state, "check the brokers' logs"),

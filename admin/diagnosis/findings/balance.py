@@ -8,6 +8,7 @@ from typing import Final
 
 from admin.balance.layout import Broker, Layout, Load, LogDir, Partition, apply_moves, broker_loads
 from admin.balance.planner import plan_rebalance
+from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.snapshot import Snapshot
@@ -31,7 +32,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
     for broker, each in layout.brokers.items():
         if each.is_cordoned and not loads[broker].replicas:
             yield Finding(
-                "broker-cordoned",
+                kinds.BROKER_CORDONED,
                 Severity.NOTE,
                 f"broker {broker} is cordoned and has no replicas, as after a decommission",
                 "stop and unregister it, or use it again: "
@@ -44,7 +45,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
         remaining = _problems({broker: after[broker] for broker in usable})
         if solved := [text for key, (size, text) in before.items() if remaining.get(key, (0, ""))[0] < 0.9 * size]:
             yield Finding(
-                "cluster-unbalanced",
+                kinds.CLUSTER_UNBALANCED,
                 Severity.NOTE,
                 "; ".join(solved),
                 f"see which replicas would move: {suggest_command(snapshot, 'cluster', 'rebalance', '--dry-run')}",

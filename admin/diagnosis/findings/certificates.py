@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from typing import Final
 
+from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.snapshot import Snapshot
@@ -34,7 +35,7 @@ def _check(snapshot: Snapshot, expires_ms: int, owner: str, remedy: str, subject
     if left_ms < EXPIRES_SOON_MS:
         when = f"expires in {duration_text(left_ms / 1000)}" if left_ms > 0 else "has expired"
         yield Finding(
-            "certificate-expires" if left_ms > 0 else "certificate-expired",
+            kinds.CERTIFICATE_EXPIRES if left_ms > 0 else kinds.CERTIFICATE_EXPIRED,
             Severity.WARNING if left_ms > 0 else Severity.CRITICAL,
             f"the certificate of {owner} {when}",
             remedy,
@@ -82,7 +83,7 @@ def _of_controllers(snapshot: Snapshot) -> Iterator[Finding]:
     for voter in snapshot.quorum.voters if snapshot.quorum else ():
         if voter.is_certificate_expired:
             text = f"the certificate of controller {voter.id} has expired, so it cannot take part in the next election"
-            yield Finding("certificate-expired", Severity.CRITICAL, text, _RENEW_CONTROLLER, str(voter.id))
+            yield Finding(kinds.CERTIFICATE_EXPIRED, Severity.CRITICAL, text, _RENEW_CONTROLLER, str(voter.id))
         elif voter.is_certificate_expiring and voter.id not in brokers:
             text = f"the certificate of controller {voter.id}, or that of its CA, expires within 30 days"
-            yield Finding("certificate-expires", Severity.WARNING, text, _RENEW_CONTROLLER, str(voter.id))
+            yield Finding(kinds.CERTIFICATE_EXPIRES, Severity.WARNING, text, _RENEW_CONTROLLER, str(voter.id))

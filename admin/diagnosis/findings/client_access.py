@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.node_health import find_closed_ports
 from admin.diagnosis.snapshot import AccessOutcome, AccessProbe, Broker, Snapshot
@@ -12,8 +13,6 @@ from admin.revocation import ADMIN_USER, REGISTRY_USER
 from client.addresses import Address
 from protocol.extensions.client_access import CLIENTS_LISTENER
 
-UNCHECKED: Final = "access-not-checked"
-"""Unlike `not-looked-at`, this is no problem for the watcher: its causes can be intended, and last forever."""
 _READ_LOG: Final = "read the node's log on {host} (`sudo journalctl -u barnabas`, or node.log in the folder of --dir)"
 _WITHOUT_LOGIN: Final = {
     AccessOutcome.PASSWORD_REFUSED: f"the password of {ADMIN_USER} is refused",
@@ -31,7 +30,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
     for outcome, reason in _WITHOUT_LOGIN.items():
         if nodes := [node for node, each in outcomes.items() if each is outcome]:
             yield Finding(
-                UNCHECKED,
+                kinds.ACCESS_NOT_CHECKED,
                 Severity.NOTE,
                 f"logins at node {some(nodes)} are not checked, only the port and the certificate: {reason}",
                 f"put basic.auth.user.info={ADMIN_USER}:PASSWORD, with the present password, into admin.properties or "
@@ -44,14 +43,14 @@ def _of_listener(probe: AccessProbe, broker: Broker, snapshot: Snapshot) -> Iter
     subject = f"{broker.id}:{CLIENTS_LISTENER}"
     if probe.outcome is AccessOutcome.SKIPPED:
         text = f"the client listener of node {broker.id} is not checked: {probe.error}"
-        yield Finding(UNCHECKED, Severity.NOTE, text, "try it with an application's settings", subject)
+        yield Finding(kinds.ACCESS_NOT_CHECKED, Severity.NOTE, text, "try it with an application's settings", subject)
     elif probe.outcome is AccessOutcome.UNREACHABLE:
         yield from _of_closed_port(probe, broker, snapshot, name, subject)
     elif probe.has_failed and not probe.is_conclusive:
         yield _describe_unchecked(probe, name)
     elif probe.outcome is AccessOutcome.INVALID_CERTIFICATE:
         yield Finding(
-            "listener-certificate-invalid",
+            kinds.LISTENER_CERTIFICATE_INVALID,
             Severity.CRITICAL,
             f"applications cannot use {name}: {probe.error}",
             f"on {broker.host}, the file of listener.name.clients.ssl.keystore.location needs a valid certificate for "
@@ -61,7 +60,7 @@ def _of_listener(probe: AccessProbe, broker: Broker, snapshot: Snapshot) -> Iter
         )
     elif probe.has_failed:
         yield Finding(
-            "listener-login-fails",
+            kinds.LISTENER_LOGIN_FAILS,
             Severity.CRITICAL,
             f"a login fails at {name}: {probe.error}",
             f"{_READ_LOG.format(host=broker.host)}, and check its limits of connections and any proxy in front of it",
@@ -82,7 +81,7 @@ def _of_closed_port(
         return
     if probe.is_conclusive and not is_reached:
         yield Finding(
-            "listener-unreachable",
+            kinds.LISTENER_UNREACHABLE,
             Severity.CRITICAL,
             f"this machine cannot connect to {name}, so applications probably cannot either: {probe.error}",
             _advise_on_port(probe),
@@ -108,13 +107,13 @@ def _of_registry(probe: AccessProbe, broker: Broker) -> Finding:
             "private address. If you need no registry, set gateway.registry.port=-1 in server.properties, and restart"
         )
     text = f"applications cannot use {name}: {probe.error}"
-    return Finding("registry-failing", Severity.WARNING, text, remedy, str(broker.id))
+    return Finding(kinds.REGISTRY_FAILING, Severity.WARNING, text, remedy, str(broker.id))
 
 
 def _describe_unchecked(probe: AccessProbe, name: str) -> Finding:
     text = f"{name}, is not checked from this machine: {probe.error}"
     remedy = f"nothing, if only applications can use that address. Otherwise {_advise_on_port(probe)}"
-    return Finding(UNCHECKED, Severity.NOTE, text, remedy, name)
+    return Finding(kinds.ACCESS_NOT_CHECKED, Severity.NOTE, text, remedy, name)
 
 
 def _advise_on_port(probe: AccessProbe) -> str:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.snapshot import Snapshot
@@ -28,7 +29,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
     for (state, reason), statuses in alike.items():
         is_recent = state is ApplyState.PENDING and all(each.age_ms < PENDING_MS for each in statuses)
         yield Finding(
-            f"cluster-file-{state}",
+            kinds.find_kind(f"cluster-file-{state}", like=kinds.CLUSTER_FILE_FAILED),
             Severity.NOTE if is_recent or state is ApplyState.APPLIED else Severity.WARNING,
             f"the cluster file of broker {some(each.broker for each in statuses)} {state.phrase}: "
             f"{reason or 'its log has the reason'}",

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, FindingKey, Severity
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.snapshot import Broker, Snapshot
 from common.quantities import duration_text
 
-FILLING: Final = "disk-filling"
 SOON_S: Final = 3 * 86_400
 
 
@@ -19,7 +19,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
         for path, left_s in broker.forecast.full_in_s.items():
             if left_s is not None and left_s < SOON_S:
                 yield Finding(
-                    FILLING,
+                    kinds.DISK_FILLING,
                     Severity.NOTE,
                     f"the disk of {path} on broker {broker.id} will be full in {duration_text(round(left_s))}, if it "
                     "keeps filling as in the last day",
@@ -34,7 +34,7 @@ def find_undecided(snapshot: Snapshot) -> Iterator[FindingKey]:
     for broker in snapshot.brokers:
         for each in broker.log_dirs:
             if each.path not in broker.forecast.full_in_s:
-                yield FILLING, _subject(broker, each.path), None
+                yield kinds.DISK_FILLING, _subject(broker, each.path), None
 
 
 def _subject(broker: Broker, path: str) -> str:

@@ -4,19 +4,23 @@ from __future__ import annotations
 
 from typing import Final
 
+from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding
-from admin.diagnosis.snapshot import Snapshot
+from admin.diagnosis.snapshot import Outcome, Snapshot
 
 CLUSTER_ID: Final = "barnabas.cluster.id"
 _GROWN_VOTERS: Final = 3
 _SOLVED_BY_GROWING: Final = (
-    "controller-without-vote",
-    "min-isr-one",
-    "internal-topic-replicas",
-    "topic-replicas",
-    "cluster-unbalanced",
+    kinds.CONTROLLER_WITHOUT_VOTE,
+    kinds.MIN_ISR_ONE,
+    kinds.INTERNAL_TOPIC_REPLICAS,
+    kinds.TOPIC_REPLICAS,
+    kinds.CLUSTER_UNBALANCED,
 )
-_NOT_RUNNING: Final = ("advertised-refused", "advertised-timeout", "advertised-no-route", "bootstrap-refused")
+_NOT_RUNNING: Final = (
+    kinds.BOOTSTRAP_REFUSED,
+    *(kinds.ADVERTISED[each] for each in (Outcome.REFUSED, Outcome.TIMEOUT, Outcome.NO_ROUTE)),
+)
 
 
 def is_generated(snapshot: Snapshot) -> bool:
@@ -34,7 +38,7 @@ def adapt_remedy(finding: Finding, snapshot: Snapshot) -> Finding:
             "sudo barnabas service start"
         )
         return finding._replace(remedy=remedy)
-    if finding.kind == "broker-fenced" and is_generated(snapshot):
+    if finding.kind == kinds.BROKER_FENCED and is_generated(snapshot):
         host = next(each.host for each in snapshot.brokers if str(each.id) == finding.subject)
         start = f"run `sudo barnabas service start` on {host}"
         return finding._replace(remedy=finding.remedy.replace(f"start broker {finding.subject} again", start))

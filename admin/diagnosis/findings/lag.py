@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from admin.diagnosis.finding import NOT_CHECKED, Finding, FindingKey, Severity
+from admin.diagnosis import kinds
+from admin.diagnosis.finding import Finding, FindingKey, Severity
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.snapshot import Snapshot
 from client.time_lag import age_text
@@ -13,8 +14,6 @@ from common.quantities import duration_text
 from protocol.extensions.group_backlog import LIMIT_KEY, Backlog, BacklogKind
 from protocol.extensions.group_lag import Progress
 
-STUCK: Final = "group-stuck"
-NEAR_RETENTION: Final = "group-near-retention"
 RETENTION_USED: Final = 0.8
 
 _FIND_CONSUMER: Final = (
@@ -38,7 +37,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
     for each in snapshot.lags:
         if each.total.progress is Progress.STUCK and each.group not in backlogs:  # As from a node of release 0.4.
             yield Finding(
-                STUCK,
+                kinds.GROUP_STUCK,
                 Severity.NOTE,
                 f"the group {each.group} is stuck: it has members and unread records, and its offset in {each.slowest} "
                 f"has not moved for {age_text(each.total.moved)}",
@@ -48,7 +47,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
         if each.total.retention_used >= RETENTION_USED:
             topic = each.expiring.rpartition("-")[0]
             yield Finding(
-                NEAR_RETENTION,
+                kinds.GROUP_NEAR_RETENTION,
                 Severity.NOTE,
                 f"the group {each.group} may lose records: its unread ones in {each.expiring} have used "
                 f"{each.total.retention_used:.0%} of their retention",
@@ -58,7 +57,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
             )
         if each.unmeasured is not None:
             yield Finding(
-                NOT_CHECKED,
+                kinds.NOT_LOOKED_AT,
                 Severity.NOTE,
                 f"the progress of the group {each.group} could not be checked: its coordinator cannot read "
                 f"{each.unmeasured}",
@@ -79,24 +78,24 @@ def _describe_backlog(backlog: Backlog, snapshot: Snapshot) -> Finding:
         remedies.append(f"If it will never read {backlog.topic} again: {delete}")
     remedies.append(f"If the wait is intended, set a higher limit in milliseconds, or none: {turn_off}")
     return Finding(
-        backlog.kind.value,
+        kinds.find_kind(backlog.kind, like=kinds.GROUP_STUCK),
         Severity.NOTE,
         f"the {'queue' if backlog.kind in _OF_QUEUES else 'group'} {backlog.group} {state}: records in {partition} "
         f"have waited for {duration_text(int(backlog.waited_s))}, and its limit is {duration_text(backlog.limit_s)}",
         "\n".join(remedies),
         group=backlog.group,
-        tracked_as=STUCK,
+        tracked_as=kinds.GROUP_STUCK,
     )
 
 
 def find_undecided(snapshot: Snapshot) -> Iterator[FindingKey]:
     """Yields the problems that a coordinator cannot rule out, because it has only recently begun to sample."""
-    yield from ((STUCK, "", each.group) for each in snapshot.backlogs)
+    yield from ((kinds.GROUP_STUCK, "", each.group) for each in snapshot.backlogs)
     for each in snapshot.lags:
         lag = each.total
         if lag.waited is None or lag.waited.is_lower_bound:
             has_members = lag.progress is not Progress.NO_MEMBERS
             if has_members or not lag.moved.is_lower_bound:
-                yield NEAR_RETENTION, "", each.group
+                yield kinds.GROUP_NEAR_RETENTION, "", each.group
             if lag.progress in (Progress.UNKNOWN, Progress.FALLING_BEHIND):
-                yield STUCK, "", each.group
+                yield kinds.GROUP_STUCK, "", each.group

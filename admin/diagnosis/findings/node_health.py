@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.snapshot import Broker, Outcome, Snapshot
 from client.node_health import UnreachableListener, find_unreachable
@@ -43,7 +44,7 @@ def _of_disk(disk: DiskHealth, broker: Broker, snapshot: Snapshot) -> Iterator[F
     name, subject = f"the disk of {disk.path} on broker {broker.id} ({broker.host})", f"{broker.id}:{disk.path}"
     if disk.is_hung():
         yield Finding(
-            "disk-hangs",
+            kinds.DISK_HANGS,
             Severity.CRITICAL,
             f"{name} hangs: a write or sync has been running for {duration_text(disk.pending_ms // 1000)}"
             f"{_describe_handover(broker.id, snapshot)}",
@@ -53,7 +54,7 @@ def _of_disk(disk: DiskHealth, broker: Broker, snapshot: Snapshot) -> Iterator[F
         )
     elif disk.median_sync_ms >= SLOW_SYNC_MS:
         yield Finding(
-            "disk-slow",
+            kinds.DISK_SLOW,
             Severity.WARNING,
             f"{name} is slow: its syncs take {disk.median_sync_ms / 1000:.1f} s, and synced writes wait for them",
             f"see on {broker.host} whether another program uses the disk, or the volume has reached its limit: "
@@ -78,10 +79,10 @@ def _of_listener(found: UnreachableListener, snapshot: Snapshot) -> Finding:
     subject = f"{listener.node}:{listener.name}"
     if not listener.should_be_reachable:
         remedy = f"nothing, if only applications may use that port. Otherwise {remedy}"
-        return Finding("listener-never-reached", Severity.NOTE, text, remedy, subject)
+        return Finding(kinds.LISTENER_NEVER_REACHED, Severity.NOTE, text, remedy, subject)
     text += _CONSEQUENCES.get(listener.role, "") + _describe_handover(listener.node, snapshot)
     severity = Severity.WARNING if listener.role == ListenerRole.CONTROLLER else Severity.CRITICAL
-    return Finding("listener-unreachable", severity, text, remedy, subject)
+    return Finding(kinds.LISTENER_UNREACHABLE, severity, text, remedy, subject)
 
 
 def _is_reached_by_any(listener: ListenerHealth, snapshot: Snapshot) -> bool:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.snapshot import Broker, Snapshot
@@ -13,7 +14,6 @@ from config.keys import BROKER_KEYS
 from config.retention_hold import HELD, RETENTION_MS, is_held
 from config.safest_values import COMPARED_KEYS, DURABILITY_KEYS, RETENTION_KEYS, list_synonyms, read_value
 
-RETENTION_HELD: Final = "retention-held"
 CHECKED_KEYS: Final = (HELD, *COMPARED_KEYS)
 _MIN_ISR: Final = "min.insync.replicas"
 
@@ -21,15 +21,17 @@ _MIN_ISR: Final = "min.insync.replicas"
 def find(snapshot: Snapshot) -> Iterator[Finding]:
     yield from _find_hold(snapshot)
     for key in RETENTION_KEYS:
-        yield from _find_difference(snapshot, key, "retention-differs", "one can delete data that another would keep")
+        yield from _find_difference(
+            snapshot, key, kinds.RETENTION_DIFFERS, "one can delete data that another would keep"
+        )
     for key in (*DURABILITY_KEYS, _MIN_ISR):
-        yield from _find_difference(snapshot, key, "durability-differs", "a failure can lose more records on some")
+        yield from _find_difference(snapshot, key, kinds.DURABILITY_DIFFERS, "a failure can lose more records on some")
 
 
 def _find_hold(snapshot: Snapshot) -> Iterator[Finding]:
     if any(is_held(each.configs) for each in snapshot.brokers):
         yield Finding(
-            RETENTION_HELD,
+            kinds.RETENTION_HELD,
             Severity.NOTE,
             "retention is on hold, because the settings of the restored or adopted data are unknown: topics without a "
             "retention.ms of their own keep all records, and can fill the disk",
@@ -38,7 +40,7 @@ def _find_hold(snapshot: Snapshot) -> Iterator[Finding]:
         )
 
 
-def _find_difference(snapshot: Snapshot, key: str, kind: str, consequence: str) -> Iterator[Finding]:
+def _find_difference(snapshot: Snapshot, key: str, kind: kinds.Kind, consequence: str) -> Iterator[Finding]:
     # A node that is down, or whose release lacks the key, does not count as having the default.
     brokers = [each for each in snapshot.brokers if _format_setting(each, key)]
     if len({_read_comparable(each, key) for each in brokers}) <= 1:

@@ -10,6 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from admin.acl_syntax import operation_word
+from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.findings.generated import is_generated
@@ -21,8 +22,6 @@ from protocol.acls import Operation
 from protocol.errors import ErrorCode
 from protocol.extensions.refusals import Refusal, RefusalKey, RefusalKind
 
-RECENT_DENIAL: Final = "denied-recently"
-"""It is no problem, but helps someone whose application has just failed to start."""
 RECENT_S: Final = 600
 MEBIBYTE: Final = 2**20
 _INVALID_REQUESTS: Final = {
@@ -66,7 +65,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
     yield from describe_refusals(rows, partial(suggest_command, snapshot), has_client_folders=is_generated(snapshot))
     if any(each.refusals is None for each in snapshot.brokers):
         yield Finding(
-            "refusals-hidden",
+            kinds.REFUSALS_HIDDEN,
             Severity.NOTE,
             "refused requests, dropped records and crashes are not checked, because only administrators may see them",
             "ask as a user who may alter the cluster (--command-config)",
@@ -75,7 +74,7 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
 
 def _describe_crashes(broker: Broker, row: Refusal) -> Finding:
     return Finding(
-        row.key.kind.value,
+        kinds.NODE_CRASHES,
         Severity.NOTE,
         f"broker {broker.id} on {broker.host} keeps crashing: it has started {row.count} times within an hour without "
         f"a clean stop, last {duration_text(row.last_age_s)} ago",
@@ -102,7 +101,7 @@ def describe_refusals(
             text, remedy = _DESCRIPTIONS[kind](alike, command)
         is_only_recent = kind is RefusalKind.DENIAL and not any(each.is_problem for each in alike)
         yield Finding(
-            RECENT_DENIAL if is_only_recent else kind.value,
+            kinds.DENIED_RECENTLY if is_only_recent else kinds.find_kind(kind, like=kinds.REQUESTS_INVALID),
             Severity.NOTE,
             f"{text}, last {duration_text(min(each.last_age_s for each in alike))} ago",
             remedy,

@@ -13,6 +13,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from admin.backup_status import STATUS_KEYS
+from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.snapshot import Snapshot
@@ -238,4 +239,5 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
         if others := dict.fromkeys(each.subject for _, each in active if each.subject != first.subject):
             more = ", and further ones" if any(each.others for _, each in active) else ""
             text += f". The same applies to {some(others)}{more}"
-        yield Finding(reason, severity, text, remedy(Case(snapshot, broker_id, first.subject, first.blockage)))
+        kind = kinds.find_kind(reason, like=kinds.SAFEGUARDS[Reason.SETTING_UNUSABLE])
+        yield Finding(kind, severity, text, remedy(Case(snapshot, broker_id, first.subject, first.blockage)))

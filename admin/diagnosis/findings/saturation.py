@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.snapshot import Broker, Snapshot
@@ -16,12 +17,12 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
             yield Finding(kind, Severity.NOTE, f"broker {broker.id} on {broker.host} {text}", remedy, str(broker.id))
 
 
-def _describe(snapshot: Snapshot, broker: Broker) -> Iterator[tuple[str, str, str]]:
+def _describe(snapshot: Snapshot, broker: Broker) -> Iterator[tuple[kinds.Kind, str, str]]:
     """Yields the kind, text and remedy of each finding."""
     status = broker.saturation
     if cpu := status.cpu:
         yield (
-            "cpu-saturated",
+            kinds.CPU_SATURATED,
             f"has been running or waiting for a CPU {cpu.level:.0%} of the last minutes, so requests wait"
             + _name_users(cpu, "requests"),
             "look for other programs on that machine with `top`, let producers batch (linger.ms), or limit a user: "
@@ -29,14 +30,14 @@ def _describe(snapshot: Snapshot, broker: Broker) -> Iterator[tuple[str, str, st
         )
     if memory := status.memory:
         yield (
-            "memory-saturated",
+            kinds.MEMORY_SATURATED,
             f"uses {memory.level:.0%} of the memory of its machine or container, and may be killed"
             + _name_users(memory, "connections"),
             "give it more memory, or use fewer connections, partitions and producers",
         )
     if requests := status.request_memory:
         yield (
-            "request-memory-saturated",
+            kinds.REQUEST_MEMORY_SATURATED,
             "has been getting large requests faster than it can write them, so they wait"
             + _name_users(requests, "requests"),
             "if that is no temporary import, use a faster disk, or limit a user: "
@@ -44,7 +45,7 @@ def _describe(snapshot: Snapshot, broker: Broker) -> Iterator[tuple[str, str, st
         )
     if producers := status.new_producers:
         yield (
-            "short-lived-producers",
+            kinds.SHORT_LIVED_PRODUCERS,
             f"gets {producers.level:.0f} new idempotent producers per second, and each stays in memory for "
             "producer.id.expiration.ms (by default a day)" + _name_users(producers, "producers"),
             "let the application keep one producer; if it cannot, set enable.idempotence=false there",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.snapshot import Snapshot
@@ -18,16 +19,16 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
         reasons = {each.reason for each in broker.safeguards}
         if status.holes and reasons.isdisjoint((Reason.SEGMENT_DAMAGED, Reason.RECORDS_MISSING)):
             text = f"broker {broker.id} is repairing {pluralize(status.holes, 'hole')} in its logs"
-            yield Finding("repair-running", Severity.WARNING, text, "wait, and ask again")
+            yield Finding(kinds.REPAIR_RUNNING, Severity.WARNING, text, "wait, and ask again")
         if status.recent_repairs:
             text = f"broker {broker.id} has repaired {pluralize(status.recent_repairs, 'segment')} in the last day"
             remedy = "its log names them. Unless someone has changed the files, check its disk: dmesg, smartctl"
-            yield Finding("segments-repaired", Severity.NOTE, text, remedy)
+            yield Finding(kinds.SEGMENTS_REPAIRED, Severity.NOTE, text, remedy)
         if status.is_overdue:
             text = f"the scrubber of broker {broker.id} needs more than twice barnabas.scrub.interval.ms for a pass"
             setting = ("barnabas.scrub.max.bytes.per.second=20000000",)
             remedy = f"let it read faster: {suggest_command(snapshot, 'config', 'set', 'cluster', names=setting)}"
-            yield Finding("scrub-overdue", Severity.WARNING, text, remedy)
+            yield Finding(kinds.SCRUB_OVERDUE, Severity.WARNING, text, remedy)
 
 
 def last_pass_age_s(snapshot: Snapshot) -> float | None:

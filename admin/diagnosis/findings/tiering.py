@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from typing import Final
 
+from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.snapshot import Snapshot
 from common.quantities import duration_text, pluralize, size_text
@@ -36,7 +37,7 @@ def _unusable_stores(snapshot: Snapshot) -> Iterator[Finding]:
             by_error[error.replace(f"barnabas-check-{broker.id}", "barnabas-check")].append(broker.id)
     for error, brokers in by_error.items():
         yield Finding(
-            "tiered-store-unusable",
+            kinds.TIERED_STORE_UNUSABLE,
             Severity.CRITICAL,
             f"broker {some(brokers)} cannot use the store of tiered storage, so remote records cannot be read and the "
             f"disks fill up: {error}",
@@ -51,7 +52,7 @@ def _brokers_without_tiering(snapshot: Snapshot) -> Iterator[Finding]:
     without = [each.id for each in ours if STORE_ERROR_KEY not in each.configs]
     if without and len(without) < len(ours):
         yield Finding(
-            "tiered-storage-on-some-brokers",
+            kinds.TIERED_STORAGE_ON_SOME_BROKERS,
             Severity.WARNING,
             f"broker {some(without)} lacks the tiered storage that other brokers have: as the leader of a tiered "
             "partition it neither copies segments nor serves remote records",
@@ -63,7 +64,7 @@ def _topics_without_store(snapshot: Snapshot) -> Iterator[Finding]:
     names = [each.name for each in snapshot.topics if each.is_tiered]
     if names and is_store_missing_everywhere(snapshot):
         yield Finding(
-            "tiered-storage-on-no-broker",
+            kinds.TIERED_STORAGE_ON_NO_BROKER,
             Severity.CRITICAL,
             f"no broker has tiered storage, so readers miss the remote records of {pluralize(len(names), 'topic')}, "
             f"and the disks fill up: {some(names)}",
@@ -76,7 +77,7 @@ def _failing_reads(snapshot: Snapshot) -> Iterator[Finding]:
     if failing := [each for broker in usable for each in broker.tiered_with_read_errors]:
         names = [f"{each.topic}-{each.partition}" for each in failing]
         yield Finding(
-            "tiered-reads-fail",
+            kinds.TIERED_READS_FAIL,
             Severity.CRITICAL,
             f"reads from tiered storage have failed within the last minute in {some(names)}. "
             f"{names[0]}: {failing[0].read_error}",
@@ -100,7 +101,7 @@ def _stalled_copies(snapshot: Snapshot) -> Iterator[Finding]:
         names = [f"{each.topic}-{each.partition}" for each in stalled]
         cause = next((f". {name}: {each.cause}" for name, each in zip(names, stalled, strict=True) if each.cause), "")
         yield Finding(
-            "tiered-copy-stalled",
+            kinds.TIERED_COPY_STALLED,
             Severity.WARNING,
             f"{pluralize(len(stalled), 'partition')} copied nothing to tiered storage for up to "
             f"{duration_text(max(each.stalled_ms for each in stalled) // 1000)}, so "

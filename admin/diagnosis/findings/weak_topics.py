@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from fnmatch import fnmatchcase
 from typing import Final, NamedTuple
 
+from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity
 from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.findings.generated import is_generated
@@ -18,8 +19,6 @@ from common.quantities import pluralize
 from config.durability_keys import ACCEPTED_TOPICS, MIN_REPLICAS
 from protocol.internal_topics import INTERNAL_TOPICS
 
-FEW_REPLICAS: Final = "topic-replicas"
-WEAK_SETTINGS: Final = "topic-durability"
 _MIN_ISR: Final = "min.insync.replicas"
 _FLUSH: Final = "flush.messages"
 _UNCLEAN: Final = "unclean.leader.election.enable"
@@ -69,7 +68,7 @@ def _find_missing_minimum(snapshot: Snapshot, defaults: _Defaults) -> Iterator[F
     """An older release has grown such a cluster. An explicit 1 is the owner's choice."""
     if defaults.replicas >= _GROWN_REPLICAS and any(MIN_REPLICAS in each.default_keys for each in snapshot.brokers):
         yield Finding(
-            "min-replicas-unset",
+            kinds.MIN_REPLICAS_UNSET,
             Severity.NOTE,
             "applications can create topics with a single replica, as several frameworks do by default",
             suggest_command(snapshot, "config", "set", "cluster", f"{MIN_REPLICAS}={_GROWN_REPLICAS}"),
@@ -88,7 +87,7 @@ def _find_few_replicas(snapshot: Snapshot, topic: Topic, defaults: _Defaults) ->
             "the loss of a broker"
         )
         fix = suggest_command(snapshot, "cluster", "reassign", f"--replicas={defaults.replicas}", names=[topic.name])
-        yield _build_finding(snapshot, FEW_REPLICAS, topic, text, fix)
+        yield _build_finding(snapshot, kinds.TOPIC_REPLICAS, topic, text, fix)
 
 
 def _find_weak_settings(snapshot: Snapshot, topic: Topic, defaults: _Defaults) -> Iterator[Finding]:
@@ -109,10 +108,10 @@ def _find_weak_settings(snapshot: Snapshot, topic: Topic, defaults: _Defaults) -
             "acknowledged records"
         )
         fix = suggest_command(snapshot, "config", "unset", "topic", names=[topic.name, *risks])
-        yield _build_finding(snapshot, WEAK_SETTINGS, topic, text, fix)
+        yield _build_finding(snapshot, kinds.TOPIC_DURABILITY, topic, text, fix)
 
 
-def _build_finding(snapshot: Snapshot, kind: str, topic: Topic, text: str, fix: str) -> Finding:
+def _build_finding(snapshot: Snapshot, kind: kinds.Kind, topic: Topic, text: str, fix: str) -> Finding:
     accept = suggest_command(snapshot, "topic", "accept", names=[topic.name])
     remedy = f"if that is intended, run `{accept}`. Otherwise: {fix}"
     return Finding(kind, Severity.NOTE, text, remedy, topic.name, topic=topic.name)

@@ -8,6 +8,7 @@ from functools import partial
 import pytest
 
 from admin.diagnosis.finding import Finding, Severity
+from admin.diagnosis.kinds import GROUP_STUCK
 from admin.watch.notification import Event, Notification
 from admin.watch.outbox import QUEUED_MAX, Outbox
 from admin.watch.receivers import DeliveryError, HttpReceiver, run_command
@@ -15,7 +16,7 @@ from tests.support.waiting import wait_until
 from tests.support.watcher import SECRET, running_receiver
 
 NAME = "<!channel> ``` @all\n~!date \x1b[2J $(date) é"
-MESSAGE = Notification(Event.PROBLEM, [Finding("group-stuck", Severity.WARNING, NAME, "restart it", group=NAME)])
+MESSAGE = Notification(Event.PROBLEM, [Finding(GROUP_STUCK, Severity.WARNING, NAME, "restart it", group=NAME)])
 
 
 @pytest.fixture(autouse=True)

@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 import pytest
 
 from admin.diagnosis.finding import Finding, Severity
+from admin.diagnosis.kinds import GROUP_STUCK
 from admin.watch.notification import Event, Notification
 from admin.watch.payloads import build_payload, choose_format
 from admin.watch.receivers import HttpReceiver
@@ -15,7 +16,7 @@ from common import tcp
 from tests.support.watcher import SECRET, running_receiver
 
 NAME = "<users/all> ``` @everyone [a](b) " + "\N{PACKAGE}" * 20
-FINDING = Finding("group-stuck", Severity.WARNING, NAME, "restart it")
+FINDING = Finding(GROUP_STUCK, Severity.WARNING, NAME, "restart it")
 
 
 @pytest.mark.parametrize(

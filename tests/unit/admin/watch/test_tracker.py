@@ -2,13 +2,14 @@
 
 import pytest
 
+from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, is_ignored
 from admin.watch.checks import Check
 from admin.watch.tracker import REMINDER_S, ProblemTracker
 
 
 def problem(letter):
-    kind = "group-rebalances" if letter == "r" else "any"
+    kind = kinds.GROUP_REBALANCES if letter == "r" else kinds.CLOCKS_DIFFER
     return Finding(kind, Severity.CRITICAL if letter.isupper() else Severity.WARNING, "", "", letter.lower())
 
 
@@ -69,7 +70,7 @@ def test_a_hidden_problem_has_not_ended(word):
 
 
 def test_ignoring():
-    finding = Finding("group-stuck", Severity.NOTE, "", "", group="etl[1]")
+    finding = Finding(kinds.GROUP_STUCK, Severity.NOTE, "", "", group="etl[1]")
     assert all(is_ignored(finding, [each]) for each in ("group-stuck", "group-*", "group:etl[1]", "group:etl*"))
     assert not is_ignored(finding, ["group", "etl*", "group:etl", "group:group-stuck"])
     assert not is_ignored(problem("a"), ["group:*"])
