@@ -1,4 +1,4 @@
-"""`sh barnabas-VERSION.run`: installs the unpacked release from which this process runs."""
+"""`sh barnabas-VERSION.run`: installs the release from which this process runs, which is unpacked or stored."""
 
 from __future__ import annotations
 
@@ -11,7 +11,15 @@ from broker.environment.child_process import ENTRY
 from commands.installer.file_edits import record_edit
 from commands.installer.local_node import EXEC_START, LocalNode
 from commands.installer.releases import LINK_FOLDER, VENV_MARKER, Releases
-from commands.installer.rules import VENV, FileEdit, Phase, choose_command_line, choose_installation, find_python
+from commands.installer.rules import (
+    VENV,
+    FileEdit,
+    Phase,
+    choose_command_line,
+    choose_installation,
+    find_python,
+    is_older,
+)
 from commands.installer.switch import Switch
 from commands.setup.default_changes import has_header
 from commands.setup.file_changes import read_settings
@@ -35,12 +43,16 @@ def run(options: argparse.Namespace) -> None:
     edits, description = _plan_edits(releases, node)
     upgrade = choose_installation(releases.read_upgrade(), VENV if environment else active, release, edits)
     plan = Plan()
-    if not releases.has_copy(release, unpacked):
+    if is_older(release, active) and not upgrade.is_going_back:
+        plan.question = f"This package has {release}, which is older than the installed {active}. Install it?"
+    is_stored = releases.has_copy(release, unpacked)
+    if not is_stored:
         plan.add(f"Put release {release} into {releases.folder}", lambda: releases.store(release, unpacked))
     if environment is not None and upgrade.phase is Phase.PREPARED:
         text = f"Take over from the virtual environment in {environment}"
         plan.add(text, lambda: releases.store_environment(environment, ENTRY.parent))
-    if any((environment or releases.current / "python").glob("lib/*/site-packages/duckdb")):
+    keeps_libraries = is_stored and release == active
+    if not keeps_libraries and any((environment or releases.current / "python").glob("lib/*/site-packages/duckdb")):
         warn("the package does not include the libraries of `barnabas sql`; that command says how to add them")
     Switch(releases, node, upgrade).run(plan, options, description)
 

@@ -13,7 +13,6 @@ The folder may be a virtual environment too. Of that, only `bin/barnabas` is rep
 from __future__ import annotations
 
 import errno
-import filecmp
 import os
 import shlex
 import shutil
@@ -23,8 +22,9 @@ from typing import Final
 
 import msgspec
 
+from commands.installer.file_trees import list_differences, repair_copy
 from commands.installer.processes import find_processes
-from commands.installer.rules import VENV, Upgrade
+from commands.installer.rules import NO_PREVIOUS_RELEASE, VENV, Upgrade
 from commands.setup.installation import PRIVATE, PUBLIC, make_folder, rename_durably, write_file
 from commands.setup.plan import SetupError
 from commands.setup.services import run_tool
@@ -35,6 +35,7 @@ LINK_FOLDER: Final = Path("/usr/local/bin")
 VENV_MARKER: Final = "pyvenv.cfg"
 EXECUTABLE: Final = 0o755
 _TEMPORARY: Final = ".barnabas-temporary"
+"""Only the holder of the prefix's lock uses this folder. The package's script knows both names."""
 _UNPACKED: Final = ".barnabas-unpacked-"
 """A package unpacks itself into a folder with this prefix and its process id, and keeps it open as descriptor 9."""
 
@@ -73,32 +74,25 @@ class Releases:
             ) from None
 
     def write_upgrade(self, upgrade: Upgrade) -> None:
-        write_file(self.upgrade_file, msgspec.json.format(msgspec.json.encode(upgrade)), PRIVATE)
+        _write_if_changed(self.upgrade_file, msgspec.json.format(msgspec.json.encode(upgrade)), PRIVATE)
 
     def locate_python(self, release: str) -> Path:
         return (self.folder / release / "python").resolve() / "bin" / "python3"
 
     def has_copy(self, release: str, unpacked: Path) -> bool:
-        for file in filter(Path.is_file, unpacked.rglob("*")):
-            copy = self.folder / release / file.relative_to(unpacked)
-            if not (copy.is_file() and copy.stat().st_mode == file.stat().st_mode):
-                return False
-            if not filecmp.cmp(file, copy, shallow=False):
-                return False
-        return True
+        stored = self.folder / release
+        return stored.resolve() == unpacked.resolve() or next(list_differences(unpacked, stored), None) is None
 
     def store(self, release: str, unpacked: Path) -> None:
         """This process runs from `unpacked`, so the files get a second name instead of moving."""
         if found := find_node_folders(self.folder / release):
             raise SetupError(f"{found[0]} has a node's files, and lies in a damaged release: move it away first")
-        self.remove(self.folder / release)
         temporary = self._clear_temporary()
         shutil.copytree(unpacked, temporary, symlinks=True, copy_function=os.link)
         self._publish(temporary, release)
 
     def store_environment(self, environment: Path, code: Path) -> None:
         """The environment's release may have no installer, so its Python gets a copy of this one's `code`."""
-        self.remove(self.folder / VENV)
         temporary = self._clear_temporary()
         shutil.copytree(code, temporary / "installer", ignore=shutil.ignore_patterns("__pycache__"))
         (temporary / "python").symlink_to(environment)
@@ -108,13 +102,21 @@ class Releases:
         self._publish(temporary, VENV)
 
     def _publish(self, temporary: Path, release: str) -> None:
+        """A release that exists may be the active one, or the way back. So it is repaired, and never removed."""
         make_folder(self.folder, EXECUTABLE)
         run_tool("sync", "-f", str(temporary))
-        rename_durably(temporary, self.folder / release)
+        target = self.folder / release
+        if target.is_dir() and not target.is_symlink():
+            repair_copy(temporary, target)
+            run_tool("sync", "-f", str(target))
+            self._clear_temporary()
+        else:
+            target.unlink(missing_ok=True)
+            rename_durably(temporary, target)
 
     def write_rollback_command(self, previous: str | None) -> None:
         if previous is None:
-            lines = ["echo 'barnabas: this machine has no previous release to go back to' >&2", "exit 1"]
+            lines = [f"echo {shlex.quote(f'barnabas: {NO_PREVIOUS_RELEASE}')} >&2", "exit 1"]
         else:
             entry = [str(self.folder / VENV / "installer" / "__main__.py")] if previous == VENV else ["-m", "barnabas"]
             program = shlex.join([str(self.locate_python(previous)), "-I", *entry])
@@ -138,8 +140,9 @@ class Releases:
         self._put_on_path(self.command)
 
     def restore_links(self) -> None:
-        for command in filter(Path.exists, self.links.values()):
-            self._put_on_path(command)
+        for link, command in self.links.items():
+            if command.exists() and not (link.is_symlink() and link.readlink() == command):
+                _set_link(link, command)
 
     def _put_on_path(self, command: Path) -> None:
         if self.is_system:
@@ -188,6 +191,12 @@ def _is_held_by_package(unpacked: Path) -> bool:
     """The process id alone may be another program's by now."""
     descriptor = Path("/proc", unpacked.name.removeprefix(_UNPACKED), "fd", "9")
     return os.path.exists(descriptor) and descriptor.samefile(unpacked)
+
+
+def _write_if_changed(file: Path, content: bytes, mode: int) -> None:
+    """Repeating a finished command then works on a full disk."""
+    if not (file.exists() and file.read_bytes() == content):
+        write_file(file, content, mode)
 
 
 def _set_link(link: Path, target: Path) -> None:

@@ -18,6 +18,12 @@ from common.listing import some_of
 
 VENV: Final = "venv"
 """The name of a virtual environment among the releases."""
+NO_PREVIOUS_RELEASE: Final = (
+    "this machine has no previous release to go back to. Run the older release's package instead. That of 0.5.0 "
+    "refuses, so for it first run `sudo barnabas uninstall`, which keeps all data, and afterwards repeat this node's "
+    "`init` or `join`; see upgrade.md in the manual"
+)
+RESTORE_ADVICE: Final = 'see "Going back by a restore" in upgrade.md of the manual'
 _PYTHON_COMMAND: Final = re.compile(r'("[^"]+"|\S+) -P -m barnabas(?= )')
 
 
@@ -60,6 +66,12 @@ class Upgrade(Struct, frozen=True):
     def target(self) -> str:
         return self.previous if self.is_going_back and self.previous else self.release
 
+    @property
+    def may_be_downgrade(self) -> bool:
+        if self.is_going_back:
+            return not is_older(self.release, self.previous)
+        return is_older(self.release, self.previous)
+
 
 class NodeState(Enum):
     ABSENT = auto()
@@ -84,12 +96,10 @@ def choose_installation(stored: Upgrade | None, active: str | None, release: str
     """`active` is the release that the command runs now. `edits` are those that the files still lack."""
     last = _unless_outdated(stored, active)
     if last is not None and release == last.previous:
-        return choose_rollback(last, active)
-    if active not in (None, VENV) and _parse_version(release) < _parse_version(active or ""):
-        raise SetupError(
-            f"this package has {release}, which is older than the installed {active}. `sudo barnabas-rollback` goes "
-            "back to the previous release"
-        )
+        # After an older package, the newer one is an ordinary upgrade, which applies its defaults.
+        is_upgrade = last.phase is Phase.DONE and is_older(active, release)
+        if not is_upgrade:
+            return choose_rollback(last, active)
     if last is not None and last.target == release and last.phase in (Phase.RESTARTED, Phase.DONE):
         return last
     if last is None or last.phase in (Phase.PREPARED, Phase.DONE):
@@ -102,7 +112,7 @@ def choose_installation(stored: Upgrade | None, active: str | None, release: str
 def choose_rollback(stored: Upgrade | None, active: str | None) -> Upgrade:
     last = _unless_outdated(stored, active)
     if last is None or last.previous is None:
-        raise SetupError("this machine has no previous release to go back to")
+        raise SetupError(NO_PREVIOUS_RELEASE)
     if last.is_going_back:
         return last
     return replace(last, is_going_back=True, phase=Phase.DONE if last.phase is Phase.PREPARED else Phase.SWITCHING)
@@ -116,8 +126,13 @@ def _unless_outdated(stored: Upgrade | None, active: str | None) -> Upgrade | No
     return stored if active == expected else None
 
 
+def is_older(release: str | None, other: str | None) -> bool:
+    """Builds of the same version have no order, and the version of a virtual environment is unknown."""
+    versions = _parse_version(release or ""), _parse_version(other or "")
+    return all(versions) and versions[0] < versions[1]
+
+
 def _parse_version(release: str) -> list[int]:
-    """Builds of the same version have no order."""
     return [int(each) for each in re.findall(r"\d+", release)[:3]]
 
 
@@ -163,8 +178,16 @@ def check_features(release: str, levels: Mapping[str, int], supported: Mapping[s
         if not lowest <= level <= highest:
             raise SetupError(
                 f"the cluster has {name}={level}, and {describe_release(release)} supports only {lowest} to {highest}, "
-                "so the node would not start. See upgrade.md in the manual"
+                f"so the node would not start. Stay on the installed release, or {RESTORE_ADVICE}"
             )
+
+
+def describe_unchecked_features(release: str) -> str:
+    return (
+        f"the cluster's feature levels cannot be checked, because no node of this installation serves. If `barnabas "
+        f"cluster upgrade` has raised one that {release} does not support, the node will not start: then run the newer "
+        f"package again, or {RESTORE_ADVICE}"
+    )
 
 
 def describe_release(release: str) -> str:

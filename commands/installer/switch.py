@@ -12,9 +12,19 @@ from msgspec.structs import replace
 from commands.installer.file_edits import apply_edit
 from commands.installer.local_node import LocalNode
 from commands.installer.releases import Releases
-from commands.installer.rules import Action, NodeState, Phase, Upgrade, check_features, describe_release, list_actions
+from commands.installer.rules import (
+    Action,
+    NodeState,
+    Phase,
+    Upgrade,
+    check_features,
+    describe_release,
+    describe_unchecked_features,
+    list_actions,
+)
 from commands.setup.plan import Plan, SetupError, say
 from commands.setup.services import WATCH_UNIT, run_tool
+from commands.terminal.rows import warn
 from protocol.features import supported_features
 
 _PRINT_FEATURES: Final = """\
@@ -44,9 +54,12 @@ class Switch:
                     plan.add(f"Keep {describe_release(upgrade.previous)} for going back", self._prepare)
                 case Action.AWAIT_CAN_STOP:
                     if pause := self._node.plan_stop_check(plan, options.timeout):
-                        plan.question = f"{pause} Applications will wait while it restarts. Continue?"
+                        first = f"{pause} Applications will wait while it restarts."
+                        plan.question = f"{first} {plan.question or 'Continue?'}"
                     check_features(upgrade.target, self._node.read_feature_levels(), self._read_supported_features())
                 case Action.SWITCH:
+                    if upgrade.may_be_downgrade and self._node.state is not NodeState.SERVING:
+                        warn(describe_unchecked_features(describe_release(upgrade.target)))
                     plan.add(f"Switch to {describe_release(upgrade.target)}", self._switch, file_changes)
                 case Action.RESTART if self._node.units:
                     plan.add("Restart the node, unless you have stopped it", self._restart)

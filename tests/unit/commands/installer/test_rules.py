@@ -31,15 +31,23 @@ def back(phase):
         (back(DONE), A, B, Upgrade(A, B, PREPARED)),
         (back(SWITCHING), B, B, Upgrade(A, B, SWITCHING)),
         (Upgrade(VENV, A, DONE), VENV, A, Upgrade(VENV, A, PREPARED)),
+        (Upgrade(None, C, DONE), C, A, Upgrade(C, A, PREPARED)),
+        (Upgrade(B, C, DONE), C, A, Upgrade(C, A, PREPARED)),
+        (Upgrade(C, A, DONE), A, C, Upgrade(A, C, PREPARED)),
+        (Upgrade(C, A, SWITCHING), A, C, Upgrade(C, A, SWITCHING, is_going_back=True)),
     ],
 )
 def test_installation(stored, active, release, expected):
     assert rules.choose_installation(stored, active, release, []) == expected
 
 
-def test_an_older_package_is_refused():
-    with pytest.raises(SetupError, match="older than"):
-        rules.choose_installation(Upgrade(B, C, DONE), C, A, [])
+@pytest.mark.parametrize(
+    ("previous", "release", "forward", "backward"),
+    [(VENV, A, False, True), (B, C, False, True), (C, B, True, False), (A, "0.5.0-00", False, True)],
+)
+def test_which_switch_may_be_a_downgrade(previous, release, forward, backward):
+    assert Upgrade(previous, release, SWITCHING).may_be_downgrade == forward
+    assert Upgrade(previous, release, SWITCHING, is_going_back=True).may_be_downgrade == backward
 
 
 @pytest.mark.parametrize(("stored", "active"), [(None, A), (Upgrade(None, A, DONE), A), (Upgrade(A, B, DONE), VENV)])

@@ -1,141 +1,17 @@
 """The installer on real folders, with small releases and a simulated node."""
 
 import itertools
-import os
-from argparse import Namespace
-from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
 
-from commands.installer import install, main, releases, switch, uninstall
-from commands.installer.releases import Releases
+from commands.installer import releases, uninstall
+from commands.installer.file_trees import list_differences
 from commands.installer.rules import VENV, NodeState, Phase
-from commands.setup import installation
-from commands.setup.file_changes import plan_settings
-from commands.setup.plan import Plan, SetupError
+from commands.setup.plan import SetupError
+from commands.terminal.questions import NotConfirmedError
 from common.packages import RELEASE_FILE
-from storage.files import DiskFiles
-
-A, B, C = "1.0.0-a", "2.0.0-b", "3.0.0-c"
-ADD = Plan.add
-KEY = "barnabas.sasl.revocation.enable"
-SETTINGS = b"# Written by barnabas. Keep this line.\r\nbroker.rack=K\xf6ln\r\n"
-
-
-class KilledError(BaseException):
-    pass
-
-
-def write(file, text=""):
-    file.parent.mkdir(parents=True, exist_ok=True)
-    file.write_text(text)
-
-
-class Machine:
-    """It stands in for `LocalNode`. A release's command is a file with the release's name."""
-
-    state = NodeState.SERVING
-    has_key = True
-
-    def __init__(self, folder, patch, first):
-        self.folder = folder
-        self.patch = patch
-        self.releases = Releases(folder / "opt")
-        self.options = Namespace(prefix=self.releases.prefix, dry_run=False, yes=False, timeout=1)
-        self.units = dict.fromkeys(("barnabas.service", "barnabas-watch.service"), str(self.releases.command))
-        self.setup = SimpleNamespace(node=SimpleNamespace(id=1), list_new_defaults=list)
-        self.changes_left = -1
-        self.running = self.watcher = first
-        self.is_in_sync = True
-        self.levels = {}
-        self.settings = folder / "server.properties"
-        for unit in self.units:
-            write(folder / unit)
-        write(folder / "code/__main__.py")
-        self.settings.write_bytes(SETTINGS)
-        self._patch()
-        if first == VENV:
-            write(self.releases.command, VENV)
-            write(self.releases.prefix / "pyvenv.cfg")
-            write(self.releases.prefix / "lib/module.py")
-        else:
-            self.install(first)
-        defaults = {KEY: "true"}
-        self.setup.list_new_defaults = lambda: plan_settings(self.settings, defaults, defaults, 0, is_upgrade=True)
-
-    def _patch(self):
-        patch = self.patch.setattr
-        for module in (install, main):
-            patch(module, "LocalNode", self._open)
-        for module in (installation, releases):
-            patch(module, "rename_durably", self._interruptible(os.replace))
-        patch(Plan, "add", lambda plan, text, run, details=(): ADD(plan, text, self._interruptible(run), details))
-        patch(install, "UNIT_FOLDER", self.folder)
-        patch(install, "ENTRY", self.folder / "code/__main__.py")
-        patch(switch, "run_tool", lambda *_: "{}")
-        for owner, name in (
-            (install, "_check_program"),
-            (releases, "run_tool"),
-            (installation, "sync_all"),
-            (DiskFiles, "sync_dir"),
-        ):
-            patch(owner, name, lambda *_: None)
-
-    def _interruptible(self, change):
-        def run(*arguments):
-            self.changes_left -= 1
-            if self.changes_left == -1:
-                raise KilledError
-            change(*arguments)
-
-        return run
-
-    def _open(self, _):
-        self.may_stop = False
-        return self
-
-    def plan_stop_check(self, plan, timeout_s):
-        plan.add("can-stop", lambda: setattr(self, "may_stop", True))
-
-    def read_feature_levels(self):
-        return self.levels
-
-    def restart(self):
-        assert self.may_stop
-        self.boot()
-
-    def restart_watcher(self):
-        self.watcher = self.releases.command.read_text() if self.is_in_sync else "reports the node"
-
-    def boot(self):
-        self.running = self.releases.command.read_text()
-        self.loaded = self.settings.read_bytes()
-        self.is_in_sync = False
-
-    def await_sync(self):
-        self.is_in_sync = True
-
-    def install(self, release=B):
-        unpacked = self.folder / release
-        for file in (unpacked / RELEASE_FILE, unpacked / "bin/barnabas"):
-            write(file, release)
-        self.patch.setattr(install, "sys", SimpleNamespace(prefix=unpacked / "python"))
-        install.run(self.options)
-
-    def roll_back(self):
-        main.roll_back(self.options)
-
-    def kill(self, command, changes):
-        """Returns False if the command ends first."""
-        self.changes_left = changes
-        try:
-            command(self)
-        except KilledError:
-            return True
-        finally:
-            self.changes_left = -1
-        return False
+from tests.unit.commands.installer.machine import KEY, SETTINGS, A, B, C, KilledError, Machine, write
 
 
 @pytest.mark.parametrize("first", [VENV, A])
@@ -203,6 +79,82 @@ def test_installing_again_repairs_a_release(machine):
     machine.releases.command.resolve().unlink()
     machine.install(A)
     assert machine.releases.command.read_text() == A
+
+
+@pytest.mark.parametrize("first", [VENV, A])
+def test_a_release_stays_usable_while_it_is_stored_again(tmp_path, monkeypatch, first):
+    """The active release is repaired; a virtual environment is stored again after a rollback."""
+    for syncs in itertools.count():
+        machine = Machine(tmp_path / str(syncs), monkeypatch, first)
+        machine.install(A)
+        if first == VENV:
+            machine.roll_back()
+        stored = machine.releases.folder / first
+        (stored / RELEASE_FILE).unlink()
+        monkeypatch.setattr(releases, "run_tool", Mock(side_effect=[*[""] * syncs, KilledError]))
+        was_killed = machine.kill(lambda each: each.install(A), -1)
+        assert (stored / "bin/barnabas").read_text() == first and machine.releases.command.exists()
+        assert (stored / RELEASE_FILE).exists() == (syncs > 0)
+        if not was_killed:
+            break
+    assert syncs == 2
+
+
+def test_a_repair_replaces_only_damage_and_leaves_a_true_copy(machine):
+    original, stored = machine.folder / A, machine.releases.folder / A
+    for name in ("lib/changed", "lib/mode", "lib/now-a-folder", "now-a-link/file", "lost/file"):
+        write(original / name, "right")
+    (original / "link").symlink_to("lib/changed")
+    for name in ("lib/changed", "lib/now-a-folder/file", "added/file", "../../elsewhere/file"):
+        write(stored / name, "other")
+    write(stored / "lib/mode", "right")
+    (stored / "lib/mode").chmod(0o600)
+    (stored / "lib").chmod(0o700)
+    (stored / "now-a-link").symlink_to("../../elsewhere")
+    (stored / "link").symlink_to("lib/mode")
+    folder = stored.stat().st_ino
+    machine.install(A)
+    assert [*list_differences(original, stored), *list_differences(stored, original)] == []
+    assert (stored / "link").read_text() == (stored / "now-a-link/file").read_text() == "right"
+    assert (machine.releases.prefix / "elsewhere/file").read_text() == "other" and stored.stat().st_ino == folder
+
+
+def test_repeating_a_finished_installation_writes_nothing(machine, monkeypatch):
+    monkeypatch.setattr(releases, "write_file", Mock(side_effect=OSError("No space left on device")))
+    machine.install(A)
+    assert machine.running == A
+
+
+def test_an_older_package_is_installed_after_a_question_and_can_be_undone(tmp_path, monkeypatch, capsys):
+    machine = Machine(tmp_path, monkeypatch, C)
+    with pytest.raises(NotConfirmedError, match=f"older than the installed {C}"):
+        machine.install(A)
+    assert machine.releases.read_active() == C
+    machine.options.yes = True
+    machine.install(A)
+    assert machine.running == machine.watcher == A
+    machine.roll_back()
+    assert machine.running == C and "cannot be checked" not in capsys.readouterr().err
+
+
+def test_an_older_package_needs_the_feature_levels(tmp_path, monkeypatch):
+    machine = Machine(tmp_path, monkeypatch, C)
+    machine.options.yes = True
+    machine.levels = {"new.version": 1}
+    with pytest.raises(SetupError, match=r"new\.version=1.*Going back by a restore"):
+        machine.install(A)
+    assert [each.name for each in machine.releases.list_stored()] == [C]
+
+
+@pytest.mark.parametrize("state", [each for each in NodeState if each is not NodeState.SERVING])
+@pytest.mark.parametrize("go_back", [Machine.roll_back, lambda machine: machine.install(A)])
+def test_going_back_without_a_serving_node_warns_of_the_levels(tmp_path, monkeypatch, capsys, state, go_back):
+    machine = Machine(tmp_path, monkeypatch, B)
+    machine.state, machine.options.yes = state, True
+    machine.install(C)
+    assert capsys.readouterr().err == ""
+    go_back(machine)
+    assert "feature levels cannot be checked" in capsys.readouterr().err and machine.releases.read_active() != C
 
 
 def test_an_old_release_stays_while_a_process_uses_it(machine, monkeypatch):

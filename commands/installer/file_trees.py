@@ -1,0 +1,57 @@
+"""Compares two folders, and repairs one from the other while processes run from it. It follows no link inside them."""
+
+from __future__ import annotations
+
+import filecmp
+import os
+import shutil
+import stat
+from collections.abc import Iterator
+from pathlib import Path
+
+
+def list_differences(original: Path, copy: Path) -> Iterator[Path]:
+    """Yields the relative paths that the copy lacks or has otherwise, each folder before its contents."""
+    return (each for each in _list_paths(original) if not _is_equal(original / each, copy / each))
+
+
+def repair_copy(original: Path, copy: Path) -> None:
+    """Moves the files that differ into the copy, each with one rename. So no intact file is ever missing from it.
+
+    The original must be synced, and on the same file system.
+    """
+    for path in _list_paths(copy)[1:]:
+        if not os.path.lexists(original / path) or _is_folder(original / path) != _is_folder(copy / path):
+            if _is_folder(copy / path):
+                shutil.rmtree(copy / path)
+            else:
+                (copy / path).unlink(missing_ok=True)
+    for path in list(list_differences(original, copy)):
+        if _is_folder(original / path):
+            (copy / path).mkdir(exist_ok=True)
+            shutil.copymode(original / path, copy / path)
+        else:
+            (original / path).replace(copy / path)
+
+
+def _list_paths(folder: Path) -> list[Path]:
+    """The first one is the folder itself."""
+    paths = [Path()]
+    for parent, folders, files in os.walk(folder):
+        paths += [Path(parent, name).relative_to(folder) for name in (*folders, *files)]
+    return paths
+
+
+def _is_folder(path: Path) -> bool:
+    return path.is_dir() and not path.is_symlink()
+
+
+def _is_equal(original: Path, copy: Path) -> bool:
+    try:
+        if (original.lstat().st_mode ^ copy.lstat().st_mode) & ~stat.S_ISGID:  # A new folder inherits that bit.
+            return False
+        if original.is_symlink():
+            return original.readlink() == copy.readlink()
+        return original.is_dir() or filecmp.cmp(original, copy, shallow=False)
+    except OSError:  # It is missing, or the disk cannot read it.
+        return False
