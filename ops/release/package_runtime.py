@@ -8,11 +8,10 @@ import json
 import os
 import platform
 import shutil
-from importlib.metadata import distributions
 from pathlib import Path
 from typing import Any
 
-from ops.release import ReleaseError
+from ops.release import ReleaseError, package_licenses
 from ops.release.commands import run
 from ops.release.lock import LOCK_FILE
 
@@ -55,7 +54,8 @@ def build_runtime(folder: Path) -> None:
     )
     packages = [json.loads(each.read_text()) for each in sorted(folder.glob("python/conda-meta/*.json"))]
     unused = [each for each in packages if each["name"].startswith(_UNUSED_PACKAGES)]
-    _collect_licenses(folder, [each for each in packages if each not in unused])
+    used = [each for each in packages if each not in unused]
+    package_licenses.collect_licenses(folder / "licenses", folder / SITE_PACKAGES, used)
     _remove_unused(folder, unused)
     compile_sources(folder, STANDARD_LIBRARY)
 
@@ -66,7 +66,8 @@ def copy_cached_runtime(folder: Path) -> None:
     cache.mkdir(parents=True, exist_ok=True)
     runtime = cache / "runtime"
     stamp = cache / "stamp"
-    wanted = hashlib.sha256(LOCK_FILE.read_bytes() + Path(__file__).read_bytes()).hexdigest()
+    inputs = (LOCK_FILE, Path(__file__), Path(package_licenses.__file__))
+    wanted = hashlib.sha256(b"".join(each.read_bytes() for each in inputs)).hexdigest()
     with (cache / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not stamp.exists() or stamp.read_text() != wanted:
@@ -80,30 +81,6 @@ def copy_cached_runtime(folder: Path) -> None:
 def compile_sources(folder: Path, part: Path) -> None:
     """The service's user cannot write bytecode, and root must not change a release by writing it."""
     run(folder / PYTHON, "-I", "-m", "compileall", "-qf", "-s", folder, folder / part)
-
-
-def _collect_licenses(folder: Path, packages: list[dict[str, Any]]) -> None:
-    licenses = folder / "licenses"
-    rows = []
-    for each in packages:
-        texts = Path(each["extracted_package_dir"], "info", "licenses")
-        if texts.is_dir():
-            shutil.copytree(texts, licenses / each["name"])
-        rows.append((each["name"], each["version"], each["license"]))
-    for library in distributions(path=[str(folder / SITE_PACKAGES)]):
-        if library.name in {each["name"] for each in packages}:
-            continue
-        for file in library.files or ():
-            is_license = "licenses" in file.parts or file.name.upper().startswith(("LICEN", "COPYING", "NOTICE"))
-            if is_license or file.name == "METADATA":
-                copy = licenses.joinpath(library.name, *file.parts[1:])
-                copy.parent.mkdir(parents=True, exist_ok=True)
-                shutil.copy(file.locate(), copy)
-        name = library.metadata.get("License-Expression") or library.metadata.get("License") or "see its folder"
-        rows.append((library.name, library.version, name.splitlines()[0]))
-    lines = ["# Software in this package", "", "The folders beside this file have the texts of the licenses.", ""]
-    lines += ["| name | version | license |", "|---|---|---|", *(f"| {' | '.join(row)} |" for row in sorted(rows))]
-    (licenses / "README.md").write_text("\n".join([*lines, ""]))
 
 
 def _remove_unused(folder: Path, packages: list[dict[str, Any]]) -> None:

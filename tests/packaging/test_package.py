@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import subprocess
 
 import pytest
@@ -39,6 +40,15 @@ def test_a_running_node_keeps_its_files_through_an_upgrade(tmp_path):
         *(f"licenses/{each}/**/LICENSE*" for each in ("python", "openssl", "uvloop", "obstore")),
     ):
         assert any(release.glob(pattern)), pattern
+    libraries = (release / "licenses/README.md").read_text()
+    for row in (
+        r"libgcc .*<https://\S+/gcc-[\d.]+\.tar",
+        r"crc32c .*LGPL.*<https://",
+        r"uvloop \| libuv .*<https://",
+        r"obstore \| tokio \| \d.*MIT.*<https://",
+        *(rf"{each}openssl \| [3-9]\.\d" for each in ("", r"confluent-kafka \| ", r"cryptography \| ")),
+    ):
+        assert re.search(rf"^\| {row}", libraries, re.M), row
     assert "no previous release" in run(prefix / "bin/barnabas-rollback", code=1)
     with folder_nodes(tmp_path, 1) as [node]:
         node.run("init", *node.place, program=[command])
