@@ -17,6 +17,8 @@ From e9c24e5 on, the full archives and the backups have the cluster file that th
 `installations/` has a folder of `init --dir` with its backup, a client's settings and a profile. Its keys and passwords
 protect nothing else. `python -m tests.features.upgrades.installation CHECKOUT` adds one, after `make setup` there.
 
+`tests/unit/commands/installer/layouts.py` keeps the links and records of the package's installer.
+
 `clusters/` has directories of several nodes, with metadata that a bug left behind (`stale_elr.py`), and with the files
 and tags of recovery and repair (`recovery.py`).
 """
