@@ -6,7 +6,7 @@ Kafka treats these as plug-in settings, so they are not in the key table. Counte
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
@@ -30,11 +30,19 @@ def has_authorizer(config: NodeConfig) -> bool:
 
 def super_users(config: NodeConfig) -> frozenset[str]:
     """Returns the principals that bypass ACLs, such as `User:admin`."""
-    return frozenset(filter(None, map(str.strip, config.original.get(SUPER_USERS, "").split(";"))))
+    return frozenset(split_super_users(config.original.get(SUPER_USERS, "")))
+
+
+def split_super_users(text: str) -> list[str]:
+    return list(filter(None, map(str.strip, text.split(";"))))
 
 
 def allows_without_acl(config: NodeConfig) -> bool:
-    return config.original.get(ALLOW_EVERYONE, "").strip().lower() == "true"
+    return is_everyone_allowed(config.original)
+
+
+def is_everyone_allowed(settings: Mapping[str, str | None]) -> bool:
+    return (settings.get(ALLOW_EVERYONE) or "").strip().lower() == "true"
 
 
 def refusal(config: NodeConfig) -> str | None:

@@ -1,4 +1,7 @@
-"""Gives a node the settings of its cluster, and those of `--settings`. `rules/settings.py` decides which."""
+"""Gives a node the settings of its cluster, and those of `--settings`.
+
+`rules/settings.py` and `rules/security.py` decide which.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +21,10 @@ from commands.setup.members import read_broker_settings
 from commands.setup.node_settings import CLIENTS, CONTROLLER, NODES, build_server_settings
 from commands.setup.node_setup import NodeSetup
 from commands.setup.plan import SetupError
+from commands.setup.rules import security
 from commands.setup.rules import settings as rules
 from commands.terminal.rows import warn
+from config.authorizer import ALLOW_EVERYONE, SUPER_USERS, is_everyone_allowed
 from config.broker_changes import alternatives
 from config.checks import refusals, relation_problems
 from config.cluster_settings import (
@@ -52,6 +57,20 @@ def ask_for_settings(client: Client, broker: int) -> ClusterSettings:
     return select_cluster_settings({name: each for name, each in static.items() if name not in replaced} | dynamic)
 
 
+def _read_given(file: Path) -> dict[str, str]:
+    try:
+        entries = list(read_properties(file))
+    except ConfigError as error:
+        raise SetupError(str(error)) from None
+    given = {each.key: each.value.strip() for each in entries}
+    if not given:
+        raise SetupError(f"{file} has no line KEY=VALUE")
+    # The message does not quote them: a secret in a line of its own reads as a key.
+    if unknown := [each.line for each in entries if find_table_name(each.key, given) is None]:
+        raise SetupError(f"line {unknown[0]} of {file} sets no key of server.properties")
+    return given
+
+
 class SettingsPlanner:
     """One of its `plan_` methods runs before `NodeSetup.plan_files`, whose plan then shows the settings."""
 
@@ -60,7 +79,13 @@ class SettingsPlanner:
         self._file = setup.installation.server_settings
         self._generated = build_server_settings(setup.installation, setup.node, setup.key)
         self._present = dict(read_settings(self._file))
-        self._given = {} if given_file is None else self._read_given(given_file)
+        self._given_file = given_file
+        entries = {} if given_file is None else _read_given(given_file)
+        self._is_node_file = security.is_node_file(entries)
+        reserved = rules.find_reserved(entries, self._generated)
+        if reserved:
+            warn(f"this command chooses these keys itself, and ignores them in {given_file}: {', '.join(reserved)}")
+        self._given = {name: value for name, value in entries.items() if name not in reserved}
 
     def plan_new_member(self, reported: Mapping[int, ClusterSettings]) -> None:
         """`reported` has the settings of the running nodes, or of those in the backup. Without any, only
@@ -103,31 +128,44 @@ class SettingsPlanner:
         listeners = [CLIENTS, NODES, *([CONTROLLER] if self._setup.node.is_controller else [])]
         return {node: rules.adapt_settings(each, self._generated, listeners) for node, each in reported.items()}
 
-    def _read_given(self, file: Path) -> dict[str, str]:
-        try:
-            entries = list(read_properties(file))
-        except ConfigError as error:
-            raise SetupError(str(error)) from None
-        given = {each.key: each.value.strip() for each in entries}
-        if not given:
-            raise SetupError(f"{file} has no line KEY=VALUE")
-        # The message does not quote them: a secret in a line of its own reads as a key.
-        if unknown := [each.line for each in entries if find_table_name(each.key, given) is None]:
-            raise SetupError(f"line {unknown[0]} of {file} sets no key of server.properties")
-        reserved = rules.find_reserved(given, self._generated)
-        if reserved:
-            warn(f"this command chooses these keys itself, and ignores them in {file}: {', '.join(reserved)}")
-        return {name: value for name, value in given.items() if name not in reserved}
-
     def _apply(self, settings: ClusterSettings) -> dict[str, str]:
         """Returns the contents of the file with `--settings`. If it raises SetupError, it has planned nothing."""
         before = self._present or self._generated
-        after = rules.apply_given(settings, self._given)
+        given, warnings = self._select_given(settings)
+        after = rules.apply_given(settings, given)
         if after != before:
             self._check(after)
         changed = [name for name in sorted({*before, *after}) if after.get(name) != before.get(name)]
-        self._setup.override_settings({name: after.get(name) for name in (*changed, *self._given)})
+        self._setup.override_settings({name: after.get(name) for name in (*changed, *given)})
+        warn(*warnings)
+        if is_everyone_allowed(after):
+            warn(
+                f"with {ALLOW_EVERYONE}=true, every user can use and delete all topics and groups that have no ACL. "
+                f"To require ACLs, remove that line from {self._file} on each node, and restart it"
+            )
         return after
+
+    def _select_given(self, settings: ClusterSettings) -> tuple[dict[str, str], list[str]]:
+        """Returns the part of `--settings` that applies to a node with these settings, and the warnings about it."""
+        given, file, warnings = dict(self._given), self._given_file, []
+        if overriding := security.find_overriding_keys(settings, given):
+            names = ", ".join(overriding)
+            if self._is_node_file:
+                given = {name: value for name, value in given.items() if name not in overriding}
+                warnings.append(
+                    f"{file} is a former node's file, so these keys are ignored, and the generated security and "
+                    f"quorum stay: {names}. To apply one, give it in a file without a node's id, listeners and folders"
+                )
+            else:
+                warnings.append(f"these keys of {file} change the generated security or quorum: {names}")
+        if SUPER_USERS in given:
+            # Without the generated super users, the nodes and the administrator would be locked out.
+            kept = [self._generated, settings] if self._is_node_file else [self._generated]
+            users = security.list_super_users(*kept, given)
+            given[SUPER_USERS] = ";".join(users)
+            if added := [each for each in users if each not in security.list_super_users(self._generated, settings)]:
+                warnings.append(f"{file} adds these {SUPER_USERS}, which no ACL limits: {'; '.join(added)}")
+        return given, warnings
 
     def _check(self, settings: Mapping[str, str]) -> None:
         for name, value in settings.items():

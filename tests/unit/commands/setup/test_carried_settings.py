@@ -23,6 +23,13 @@ AN_HOUR = {"log.retention.ms": "3600000"}
 UNSYNCED = {"log.flush.interval.messages": None}
 SECRET = {"delegation.token.secret.key": "hush"}
 TWO, FIVE = {"num.partitions": "2"}, {"num.partitions": "5"}
+OPEN = {"allow.everyone.if.no.acl.found": "true"}
+SUPER_USERS = "User:CN=barnabas-node;User:CN=barnabas-admin;User:barnabas-admin"
+PLAIN_LOGIN = {
+    "listener.name.clients.plain.sasl.jaas.config": "org.apache.kafka.common.security.plain.PlainLoginModule required "
+    'user_a="hush";'
+}
+WITH_PLAIN = {"sasl.enabled.mechanisms": "SCRAM-SHA-512,PLAIN"} | PLAIN_LOGIN
 
 
 @pytest.fixture
@@ -123,7 +130,7 @@ def test_what_only_some_nodes_need_does_not_block_a_rejoin(generate, capsys, nee
         ),
         ({"java.security.auth.login.config": "absent"}, {"java.security.auth.login.config": ""}, {}),
         (AN_HOUR, FOREVER, FOREVER),
-        ({}, {"log.cleanup.policy": "", "super.users": "User:a"}, {"log.cleanup.policy": "", "super.users": "User:a"}),
+        ({}, {"log.cleanup.policy": ""}, {"log.cleanup.policy": ""}),
         (
             {},
             {"node.id": "1", "barnabas.cluster.id": "a", "barnabas.backup.url": "b", "broker.rack": "c"},
@@ -134,6 +141,59 @@ def test_what_only_some_nodes_need_does_not_block_a_rejoin(generate, capsys, nee
 def test_given_settings(generate, capsys, other, given, expected):
     assert generate([other], given=given) == expected
     assert "hush" not in str(capsys.readouterr())
+
+
+@pytest.mark.parametrize(
+    "keys",
+    [
+        OPEN,
+        WITH_PLAIN,
+        {"barnabas.sasl.revocation.enable": "false"},
+        {"controller.quorum.auto.join.enable": "true"},
+        {"controller.quorum.fetch.timeout.ms": "9000"},
+        {"listener.name.controller.ssl.client.auth": "none"},
+        {"listener.name.NODES.ssl.truststore.location": "other.pem"},
+        {"ssl.endpoint.identification.algorithm": ""},
+        {"ssl.principal.mapping.rules": "RULE:^CN=(.*)$/$1/"},
+    ],
+    ids=lambda keys: next(iter(keys)),
+)
+def test_only_chosen_settings_change_the_generated_security(generate, capsys, keys):
+    assert generate([], given={"node.id": "7"} | keys | TWO) == TWO
+    warnings = capsys.readouterr().err
+    assert f"are ignored, and the generated security and quorum stay: {', '.join(sorted(keys))}." in warnings
+    assert generate([], given=keys | TWO) == keys | TWO
+    warnings += capsys.readouterr().err
+    assert f"change the generated security or quorum: {', '.join(sorted(keys))}\n" in warnings and "hush" not in warnings
+
+
+@pytest.mark.parametrize("name", ["broker.id", "listeners", "advertised.listeners", "log.dir", "log.dirs"])
+def test_a_former_file_cannot_change_an_existing_node(generate, name):
+    former = {name: "3", "controller.quorum.voters": "1@localhost:1", "security.inter.broker.protocol": "PLAINTEXT"}
+    former |= {"authorizer.class.name": "", "ssl.keystore.password": "hush"}
+    changed = generate([{}], file={}, given=former | OPEN, is_rejoin=True)
+    assert changed.keys() <= {name}
+
+
+@pytest.mark.parametrize("identity", [{}, {"node.id": "7"}])
+def test_withheld_logins_and_harmless_keys_pass_without_a_warning(generate, capsys, identity):
+    harmless = {"allow.everyone.if.no.acl.found": "false", "listener.name.clients.ssl.keystore.location": "own.pem"}
+    assert generate([WITH_PLAIN], given=identity | WITH_PLAIN | harmless) == WITH_PLAIN | harmless
+    assert "security" not in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(("identity", "users"), [({}, "User:new"), ({"node.id": "7"}, "User:old;User:new")])
+def test_super_users_are_added_to_the_generated_ones(generate, capsys, identity, users):
+    given = identity | {"super.users": " User:new ; User:barnabas-admin;"}
+    assert generate([{"super.users": f"{SUPER_USERS};User:old"}], given=given) == {
+        "super.users": f"{SUPER_USERS};{users}"
+    }
+    assert "which no ACL limits: User:new\n" in capsys.readouterr().err
+
+
+def test_open_access_is_copied_with_a_warning(generate, capsys):
+    assert generate([OPEN]) == OPEN
+    assert "every user can use and delete all topics" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(

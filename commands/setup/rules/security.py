@@ -1,0 +1,77 @@
+"""Decides which keys of `--settings` may change the security that `init` and `join` generate.
+
+A former node's file describes the security of that node, which the command is about to replace. Any other file holds
+settings that the owner has chosen for this node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import Final
+
+from admin.revocation import REVOCATION_KEY
+from commands.setup.node_settings import CLIENTS, CONTROLLER, NODES
+from config import authorizer
+from config.cluster_settings import ClusterSettings
+from config.key_scopes import find_table_name
+
+_NODE_KEYS: Final = frozenset(
+    {"node.id", "broker.id", "listeners", "advertised.listeners", "log.dir", "log.dirs", "metadata.log.dir"}
+)
+_LISTENER_PREFIX: Final = "listener.name."
+_LOGIN_KEYS: Final = ("principal.builder.class", "sasl.enabled.mechanisms", REVOCATION_KEY)
+_CERTIFICATE_KEYS: Final = (
+    "ssl.client.auth",
+    "ssl.endpoint.identification.algorithm",
+    "ssl.key.password",
+    "ssl.keystore.",
+    "ssl.principal.mapping.rules",
+    "ssl.truststore.",
+)
+"""Nodes and the administrator log in with certificates."""
+_PROTECTED_PREFIXES: Final = (
+    authorizer.ALLOW_EVERYONE,
+    authorizer.CLASS,
+    "controller.quorum.",
+    "sasl.mechanism.",
+    "security.inter.broker.protocol",
+    *_LOGIN_KEYS,
+    *_CERTIFICATE_KEYS,
+)
+_PROTECTED_BY_LISTENER: Final = {
+    # Clients log in with passwords, so their listener may have a certificate of the owner's.
+    CLIENTS: (*_LOGIN_KEYS, "sasl."),
+    NODES: (*_LOGIN_KEYS, *_CERTIFICATE_KEYS),
+    CONTROLLER: (*_LOGIN_KEYS, *_CERTIFICATE_KEYS),
+}
+
+
+def is_node_file(names: Collection[str]) -> bool:
+    return not _NODE_KEYS.isdisjoint(names)
+
+
+def find_overriding_keys(settings: ClusterSettings, given: Mapping[str, str]) -> list[str]:
+    """Returns the given keys that would change the node's authorizer, logins or quorum.
+
+    `settings` are the node's without them. A value that is withheld there can come only from the given file.
+    """
+    return [
+        name
+        for name, value in given.items()
+        if _is_protected(name)
+        and not (name in settings and settings[name] in (None, value))
+        and not (name == authorizer.ALLOW_EVERYONE and not authorizer.is_everyone_allowed(given))
+    ]
+
+
+def _is_protected(name: str) -> bool:
+    if not name.startswith(_LISTENER_PREFIX):
+        return name.startswith(_PROTECTED_PREFIXES)
+    listener = name.split(".")[2].upper()
+    return (find_table_name(name, {}) or name).startswith(_PROTECTED_BY_LISTENER.get(listener, ()))
+
+
+def list_super_users(*layers: ClusterSettings) -> list[str]:
+    """Returns the super users of all these settings, each once."""
+    names = (name for each in layers for name in authorizer.split_super_users(each.get(authorizer.SUPER_USERS) or ""))
+    return list(dict.fromkeys(names))
