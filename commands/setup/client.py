@@ -27,6 +27,7 @@ from commands.setup.node_settings import load_config
 from commands.setup.plan import Plan, SetupError, say
 from commands.terminal.rows import warn
 from common.listing import some_of
+from config.authorizer import super_users
 from protocol.acls import Permission
 
 
@@ -54,9 +55,11 @@ def _set_up_client(installation: Installation, client: Client, options: argparse
     # A deleted user gets a new password too, because a leak may be why it was deleted.
     password = saved if keeps_password and saved else users.generate_password()
     plan = Plan()
-    # The files come first, so that no user exists whose password is lost.
+    # The ACLs come before the files, whose version says whether an interrupted update still has to add one.
+    updates_folder = options.update_settings and read_version(folder) < VERSION
+    rules = _plan_acls(plan, client, options, is_new=not exists, updates_folder=updates_folder)
+    # The files come before the user, so that no user exists whose password is lost.
     files = plan_client_files(plan, folder, access, name, password, updates_settings=options.update_settings)
-    rules = _plan_acls(plan, client, options, is_new=not exists)
     if not keeps_password:
         text = f"Replace the password of {name}" if exists else f"Create the user {name}"
         plan.add(text, lambda: users.set_password(client, name, password))
@@ -72,7 +75,9 @@ def _set_up_client(installation: Installation, client: Client, options: argparse
             warn(*describe_open_sessions(client))
 
 
-def _plan_acls(plan: Plan, client: Client, options: argparse.Namespace, *, is_new: bool) -> set[Rule]:
+def _plan_acls(
+    plan: Plan, client: Client, options: argparse.Namespace, *, is_new: bool, updates_folder: bool
+) -> set[Rule]:
     """Returns the rules that the user has afterwards."""
     name: str = options.name
     acls = describe_acls(client, EVERYTHING)
@@ -87,7 +92,12 @@ def _plan_acls(plan: Plan, client: Client, options: argparse.Namespace, *, is_ne
     if is_new and name == DEAD_LETTERS and not is_prefix_taken:
         raise SetupError(f"the prefix `{name}.` is for the dead letter topics of all clients: choose another name")
     requested = RequestedAccess(
-        copied, options.all_topics, options.monitor, options.register_schemas, dead_letters=not is_prefix_taken
+        copied,
+        options.all_topics,
+        options.monitor,
+        options.register_schemas,
+        dead_letters=not is_prefix_taken,
+        updates_folder=updates_folder,
     )
     rules = client_acls.choose_rules(name, present, requested, is_new=is_new)
     details = client_acls.describe_rules(rules - present)
@@ -118,8 +128,7 @@ def _check_name(installation: Installation, client: Client, name: str) -> bool:
     passwords = describe_passwords(client, [name]).get(name)
     if passwords and users.is_generated(passwords):
         return True
-    super_users = load_config(installation).original.get("super.users", "").split(";")
-    if passwords or f"User:{name}" in map(str.strip, super_users):
+    if passwords or f"User:{name}" in super_users(load_config(installation)):
         raise SetupError(f"the user {name} exists, and `barnabas client` has not set its password: choose another name")
     return False
 
@@ -141,6 +150,8 @@ def _print_permissions(rules: Set[Rule]) -> None:
             f"Its topics, groups, transactional ids and Streams application ids must begin with {choices}, as in "
             f"{prefixes[0]}orders."
         )
+    else:
+        say("Its ACLs give it no prefix of its own: `barnabas acl list` shows them, and `barnabas acl allow` adds one.")
     if rules >= client_acls.MONITORING:
         say("It can see the offsets of all topics and groups.")
     if client_acls.READ_SCHEMAS in rules and client_acls.WRITE_SCHEMAS not in rules:

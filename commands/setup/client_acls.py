@@ -48,18 +48,24 @@ class RequestedAccess(NamedTuple):
     monitors: bool = False
     registers_schemas: bool = False
     dead_letters: bool = True
+    """Whether the prefix of dead letter topics is free for all clients."""
+    updates_folder: bool = False
+    """Whether `--update-settings` updates a folder from the time before clients had dead letter topics."""
 
 
 def choose_rules(name: str, present: Set[Rule], requested: RequestedAccess, *, is_new: bool) -> set[Rule]:
-    """Returns all rules that the user is to have."""
+    """Returns all rules that the user is to have.
+
+    An existing user gets only the rules that an option asks for, because the owner may have revoked the others.
+    """
     rules = {*present, *requested.copied}
-    prefixes = find_prefixes(present)
-    has_replaced_another = not is_new and bool(prefixes) and f"{name}." not in prefixes
-    if not requested.copied and not has_replaced_another:
+    gets_own_prefix = is_new and not requested.copied
+    if gets_own_prefix:
         # A name has no dot, so no client's prefix covers that of another.
         rules |= {*_allow_prefix(f"{name}."), READ_SCHEMAS}
-        if requested.dead_letters:
-            rules.add(Rule(Pattern(ResourceType.TOPIC, f"{DEAD_LETTERS}.{name}.", PatternType.PREFIXED), Operation.ALL))
+    lacks_only_dead_letters = requested.updates_folder and _allow_prefix(f"{name}.") <= present
+    if requested.dead_letters and (gets_own_prefix or lacks_only_dead_letters):
+        rules.add(Rule(Pattern(ResourceType.TOPIC, f"{DEAD_LETTERS}.{name}.", PatternType.PREFIXED), Operation.ALL))
     if requested.monitors:
         rules |= MONITORING
     if requested.all_topics:

@@ -70,6 +70,14 @@ def test_an_existing_folder_changes_only_on_request(node):
     assert read_folder(folder)["go.json"] == before["go.json"]
 
 
+def test_repeating_the_command_does_not_undo_a_revocation(node):
+    node.run("client", "narrow")
+    node.run("acl", "remove", "User:narrow", "all", "topic", "narrow.*", "topic", "dlq.narrow.*", "--yes")
+    before = node.rows("acl", "list")
+    assert "no prefix of its own" in node.run("client", "narrow", "--update-settings", "--new-password").stdout
+    assert node.rows("acl", "list") == before
+
+
 def test_existing_acls_are_shown_and_kept_after_a_confirmation(node):
     node.run("acl", "allow", "User:reports", "read", "topic", "shop.orders")
     asked = node.run("client", "reports", code=1)

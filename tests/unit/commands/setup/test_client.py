@@ -68,6 +68,23 @@ def test_a_new_user_with_acls_for_another_prefix_gets_its_own_too():
     assert choose_rules("reports", shop, PLAIN, is_new=True) == shop | choose_in_turn("reports", PLAIN)
 
 
+@pytest.mark.parametrize(
+    "requested", [PLAIN, SCHEMAS, RequestedAccess(monitors=True), RequestedAccess(updates_folder=True)]
+)
+def test_a_revoked_permission_does_not_return(requested):
+    granted = choose_in_turn("shop", PLAIN)
+    for kept in (set(), *(granted - {each} for each in granted if each.pattern.name == "shop.")):
+        assert choose_rules("shop", kept, requested, is_new=False) & granted == kept
+
+
+def test_only_updating_an_old_folder_adds_the_dead_letter_topics():
+    granted = choose_in_turn("shop", PLAIN)
+    old = {each for each in granted if each.pattern.name == "shop."}
+    assert choose_rules("shop", old, PLAIN, is_new=False) == old
+    added = choose_rules("shop", old, RequestedAccess(updates_folder=True), is_new=False) - old
+    assert describe_rules(added) == ["allow all topic dlq.shop.*"]
+
+
 def test_a_new_password_reaches_every_file(tmp_path):
     before = {name: text.count("first-secret") for name, text in write(tmp_path).items()}
     after = {name: text.count("second-secret") for name, text in write(tmp_path, "second-secret").items()}
