@@ -3,21 +3,14 @@
 from __future__ import annotations
 
 import time
-from contextlib import suppress
-from typing import Final
 
-from client.client import Client
-from client.configs import TOPIC, Resource, describe_configs
-from client.errors import ClientError
+from commands.records.topic_settings import EXPIRY_KEYS, TopicSettings
 from commands.terminal.rows import warn
-
-_KEYS: Final = ("retention.ms", "cleanup.policy", "message.timestamp.type")
-TIMEOUT_S: Final = 3.0
 
 
 class ExpiryWarning:
-    def __init__(self, client: Client) -> None:
-        self._client = client
+    def __init__(self, settings: TopicSettings) -> None:
+        self._settings = settings
         self._oldest_kept_ms: dict[str, float] = {}
         """For each topic; 0 if it needs no warning, or has had it."""
 
@@ -32,10 +25,7 @@ class ExpiryWarning:
             )
 
     def _read_oldest_kept_ms(self, topic: str) -> float:
-        resource = Resource(TOPIC, topic)
-        with suppress(ClientError), self._client.timeout(TIMEOUT_S):  # A producer need not be allowed to read settings.
-            found = {each.name: each.value for each in describe_configs(self._client, [resource], keys=_KEYS)[resource]}
-            retention_ms, policy, timestamp_type = (found.get(key) or "" for key in _KEYS)
-            if retention_ms.isdecimal() and "delete" in policy and timestamp_type != "LogAppendTime":
-                return time.time() * 1000 - int(retention_ms)
+        retention_ms, policy, timestamp_type = (self._settings.get(topic).get(key, "") for key in EXPIRY_KEYS)
+        if retention_ms.isdecimal() and "delete" in policy and timestamp_type != "LogAppendTime":
+            return time.time() * 1000 - int(retention_ms)
         return 0

@@ -22,6 +22,8 @@ EXPLAIN_AFTER_WAITS: Final = 5
 METADATA_TIMEOUT_S: Final = 5
 ANY_PARTITION: Final = -1
 NOW: Final = 0
+_BATCH_BYTES: Final = "batch.size"
+_DEFAULT_BATCH_BYTES: Final = 1_000_000
 
 
 class RecordRejectedError(ClientError):
@@ -42,8 +44,26 @@ class Writer:
         """Where the last record goes."""
         self.stopped_by: int | None = None
         """The signal that discarded the pending records."""
+        self._settings = {_BATCH_BYTES: _DEFAULT_BATCH_BYTES, **settings, "error_cb": self._on_error}
+        self._producer = self._create_producer()
+
+    def _create_producer(self) -> Any:
         with as_client_errors():
-            self._producer = library().Producer({**settings, "error_cb": self._on_error})
+            return library().Producer(self._settings)
+
+    def limit_batches(self, size_bytes: int) -> None:
+        """librdkafka's settings are fixed, so this may take a new producer. The old one finishes first, which keeps
+        the records in order."""
+        if size_bytes < self._settings[_BATCH_BYTES]:
+            self.wait_for_outcomes()
+            self._settings[_BATCH_BYTES] = size_bytes
+            self._producer = self._create_producer()
+
+    def wait_for_outcomes(self) -> None:
+        """Unlike `flush`, it leaves the signal handlers alone, because more records follow."""
+        with self._translate_errors():
+            while self._pending and self._producer.flush(SLICE_S):
+                self._drop_refused()
 
     def write(self, topic: str, record: ProducerRecord) -> None:
         self._topic = topic

@@ -164,7 +164,9 @@ def test_only_chosen_settings_change_the_generated_security(generate, capsys, ke
     assert f"are ignored, and the generated security and quorum stay: {', '.join(sorted(keys))}." in warnings
     assert generate([], given=keys | TWO) == keys | TWO
     warnings += capsys.readouterr().err
-    assert f"change the generated security or quorum: {', '.join(sorted(keys))}\n" in warnings and "hush" not in warnings
+    assert (
+        f"change the generated security or quorum: {', '.join(sorted(keys))}\n" in warnings and "hush" not in warnings
+    )
 
 
 @pytest.mark.parametrize("name", ["broker.id", "listeners", "advertised.listeners", "log.dir", "log.dirs"])

@@ -1,0 +1,60 @@
+"""Lets the topic's max.message.bytes decide which records `produce` writes, instead of librdkafka's own limit.
+
+That setting limits a whole batch, and librdkafka, unlike Java's producer, never splits a batch that is refused.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from admin.records import ProducerRecord
+from client.advice import command
+from client.errors import ClientError
+from commands.records.topic_settings import MAX_MESSAGE_BYTES, TopicSettings
+from common.escaping import escape
+
+REQUEST_BYTES_MAX: Final = 1_000_000_000
+"""The highest limit that librdkafka allows."""
+_JAVA_BATCH_BYTES: Final = 16_384
+_DEFAULT_LIMIT_BYTES: Final = 1_048_588
+_MIN_OVERHEAD_BYTES: Final = 68
+"""A batch's header, and the other fields of a record. Those have variable lengths."""
+_MAX_OVERHEAD_BYTES: Final = 100
+_MAX_HEADER_OVERHEAD_BYTES: Final = 10
+
+
+class SizeLimits:
+    def __init__(self, settings: TopicSettings, *, is_compressed: bool) -> None:
+        self._settings = settings
+        self._is_compressed = is_compressed
+
+    def choose_batch_bytes(self, topic: str) -> int:
+        """Without the topic's limit, it is Java's default, with which every topic in use has to cope."""
+        limit = self._read_limit(topic)
+        return _JAVA_BATCH_BYTES if limit is None else max(limit, 1)
+
+    def check(self, topic: str, record: ProducerRecord) -> bool:
+        """Raises ClientError if the record is too large. Returns whether it may be, which only the broker knows."""
+        size = len(record.value or b"") + len(record.key or b"")
+        for name, value in record.headers:
+            size += len(name) + len(value or b"")
+        most = size + _MAX_OVERHEAD_BYTES + _MAX_HEADER_OVERHEAD_BYTES * len(record.headers)
+        if most <= (self._read_limit(topic) or _DEFAULT_LIMIT_BYTES):
+            return False
+        if not self._is_compressed and self._exceeds_limit(topic, size):
+            self._settings.refresh(topic)  # The limit may have been raised while a pipe was open.
+            if self._exceeds_limit(topic, size):
+                raise ClientError(
+                    f"Message size too large: it needs at least {size + _MIN_OVERHEAD_BYTES} bytes, and the "
+                    f"{MAX_MESSAGE_BYTES} of {escape(topic)} is {self._read_limit(topic)}. Raise that with "
+                    f"`{command('config', 'set', 'topic', topic, f'{MAX_MESSAGE_BYTES}=BYTES')}`, or compress with -z"
+                )
+        return True
+
+    def _exceeds_limit(self, topic: str, size: int) -> bool:
+        limit = self._read_limit(topic)
+        return limit is not None and size + _MIN_OVERHEAD_BYTES > limit
+
+    def _read_limit(self, topic: str) -> int | None:
+        text = self._settings.get(topic).get(MAX_MESSAGE_BYTES, "")
+        return int(text) if text.isdecimal() else None

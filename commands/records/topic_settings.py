@@ -1,0 +1,48 @@
+"""Reads the settings of the topics that `produce` writes to. A producer need not be allowed to see them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+from typing import Final
+
+from client.client import Client
+from client.configs import TOPIC, Resource, describe_configs
+from client.errors import ClientError
+from protocol.acls import Operation
+from protocol.messages.metadata import MetadataRequest, MetadataResponse
+
+MAX_MESSAGE_BYTES: Final = "max.message.bytes"
+EXPIRY_KEYS: Final = ("retention.ms", "cleanup.policy", "message.timestamp.type")
+TIMEOUT_S: Final = 3.0
+
+
+class TopicSettings:
+    def __init__(self, client: Client) -> None:
+        self._client = client
+        self._settings: dict[str, Mapping[str, str]] = {}
+
+    def get(self, topic: str) -> Mapping[str, str]:
+        """Returns no settings if they cannot be read."""
+        if topic not in self._settings:
+            self.refresh(topic)
+        return self._settings[topic]
+
+    def refresh(self, topic: str) -> None:
+        self._settings[topic] = {}
+        resource = Resource(TOPIC, topic)
+        with suppress(ClientError), self._client.timeout(TIMEOUT_S):
+            if self._may_describe(topic):
+                entries = describe_configs(self._client, [resource], keys=(MAX_MESSAGE_BYTES, *EXPIRY_KEYS))[resource]
+                self._settings[topic] = {each.name: each.value or "" for each in entries}
+
+    def _may_describe(self, topic: str) -> bool:
+        """A denied request would appear in the audit log and in `doctor`, for each run of the command."""
+        request = MetadataRequest(
+            topics=[MetadataRequest.MetadataRequestTopic(name=topic)],
+            allow_auto_topic_creation=False,
+            include_topic_authorized_operations=True,
+        )
+        (found,) = self._client.retry(lambda: self._client.ask(request, MetadataResponse)).topics
+        operations = found.topic_authorized_operations
+        return operations < 0 or bool(operations & 1 << Operation.DESCRIBE_CONFIGS)  # It is negative if unknown.
