@@ -14,6 +14,7 @@ from client.addresses import parse_addresses
 from client.client import Client
 from client.errors import ClientError
 from client.settings import Settings, settings_of
+from commands.connecting.other_formats import check_java_format
 from common.escaping import escape
 
 if TYPE_CHECKING:
@@ -64,8 +65,12 @@ def client_properties(*files: str, servers: str | None = None, of_controllers: b
 
 
 def node_file(file: str) -> NodeFile | None:
-    """Returns the file as a node's configuration; None if it has client connection settings."""
+    """Returns the file as a node's configuration; None if it has client connection settings.
+
+    Raises ClientError for a generated file of another format.
+    """
     properties = read_properties(file)
+    check_java_format(file, properties.keys())
     if "process.roles" not in properties or "security.protocol" in properties:
         return None
     from admin.node_file import NodeFile  # Few commands need the node's configuration keys.

@@ -2,17 +2,23 @@
 
 import json
 import shlex
+import socket
 from pathlib import Path
 
 import pytest
 
+from client.addresses import Address
 from client.errors import ClientError
 from client.schemas.access import access_of
 from commands.clusters.arguments import target_of
 from commands.clusters.main import build_parser, main
 from commands.connecting import profiles, target
+from commands.connecting.connection import read_properties
 from commands.connecting.target import Target, resolve_target, with_default_port
 from commands.kafka.default_cluster import with_default_cluster
+from commands.setup.client_files import plan_client_files
+from commands.setup.client_settings import ClusterAccess
+from commands.setup.plan import Plan
 from config.variables import read_environment
 
 LOGIN = {"schema.registry.url": "https://saved:8081", "basic.auth.user.info": "me:hunter2"}
@@ -171,3 +177,36 @@ def test_a_command_without_the_dir_option_names_the_variable(capsys):
     with pytest.raises(SystemExit):
         main(["doctor", "--dir", "node1"])
     assert "export BARNABAS_DIR" in capsys.readouterr().err
+
+
+@pytest.fixture
+def client_folder(tmp_path, monkeypatch):
+    plan = Plan()
+    access = ClusterAccess(
+        "id", "-----BEGIN CERTIFICATE-----\n-----END CERTIFICATE-----\n", [Address("a.invalid", 1)], []
+    )
+    plan_client_files(plan, tmp_path / "shop", access, "shop", "hunter2")
+    plan.execute(is_dry_run=False)
+    for name in ("connect", "connect_ex"):
+        monkeypatch.setattr(socket.socket, name, lambda *_: pytest.fail("the command connects"))
+
+
+@pytest.mark.usefixtures("client_folder")
+@pytest.mark.parametrize("name", ["kafka.env", "spring.properties", "login.properties", "ca.pem"])
+def test_a_generated_file_of_another_format_is_refused(name, capsys):
+    for line in ("topic list", "topic list -b a.invalid", "consume a", "schema list", "doctor", "profile create a"):
+        assert main([*line.split(), "--command-config", f"shop/{name}"]) != 0, line
+        output = "".join(capsys.readouterr())
+        assert f"shop/{name} has " in output and "use shop/java.properties" in output and "hunter2" not in output
+    Path("shop", name).rename("renamed")
+    with pytest.raises(ClientError, match=r"use java\.properties from the folder"):
+        resolve_target(config="renamed").properties()
+
+
+@pytest.mark.usefixtures("client_folder")
+def test_other_files_are_accepted():
+    extended = Path("shop/spring.properties").read_text() + Path("shop/java.properties").read_text()
+    for text in ("", "client.id=a", "spring.application.name=a", "username=a\npassword=b", extended):
+        Path("own").write_text(text)
+        assert resolve_target("a.invalid", "own").properties() == read_properties("own")
+    assert resolve_target(config="shop/connect.properties").bootstrap() == "a.invalid:1"
