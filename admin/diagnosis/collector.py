@@ -24,6 +24,7 @@ from admin.diagnosis.findings.tiering import is_store_missing_everywhere
 from admin.diagnosis.listeners import collect_listeners
 from admin.diagnosis.local_processes import descriptors_by_port
 from admin.diagnosis.node_pages import NodePage, is_local_host, node_page, own_page
+from admin.diagnosis.open_access import collect_open_access
 from admin.diagnosis.open_transactions import collect_open_transactions
 from admin.diagnosis.probes import probe_all
 from admin.diagnosis.snapshot import (
@@ -255,6 +256,7 @@ class SnapshotCollector:
             except msgspec.DecodeError as error:
                 self.snapshot.unknown[f"safeguards of broker {broker.id}"] = str(error)
             self._ask_status(client, broker)
+            collect_open_access(client, self.snapshot, broker, entries)
 
     def _ask_status(self, client: Client, broker: Broker) -> None:
         """A broker leaves out the keys that it does not know."""

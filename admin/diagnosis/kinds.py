@@ -772,6 +772,14 @@ MIN_REPLICAS_UNSET: Final = _declare(
     "Applications can create topics with a single replica.",
     why_no_alert="It depends on the defaults in the files of all nodes.",
 )
+ACCESS_OPEN: Final = _declare(
+    "access-open",
+    Area.SETTINGS,
+    Urgency.SENT_NOTE,
+    "A node of `init` lets everyone in, as with `allow.everyone.if.no.acl.found=true`.",
+    impact=Impact.RISK,
+    why_no_alert="Only an administrator may see the authorizer's settings.",
+)
 RETENTION_HELD: Final = _declare(
     "retention-held",
     Area.SETTINGS,

@@ -154,6 +154,12 @@ class Uncleanable(Struct):
     why: str
 
 
+class OpenAccess(Enum):
+    WITHOUT_ACL = "without-acl"
+    NO_AUTHORIZER = "no-authorizer"
+    ANONYMOUS_SUPER_USER = "anonymous-super-user"
+
+
 class Broker(Struct):
     id: int
     host: str
@@ -165,7 +171,8 @@ class Broker(Struct):
     """Only for the broker at the bootstrap address, and only if some advertised address is wrong."""
     client_listener: AccessProbe | None = None
     registry: AccessProbe | None = None
-    """These two are checked only on a generated cluster."""
+    open_access: list[OpenAccess] = []
+    """These three are checked only on a generated cluster."""
     supported: dict[str, int] = {}
     """The highest level of each feature that it supports."""
     configs: dict[str, str] = {}

@@ -6,6 +6,7 @@ import pytest
 
 from tests.support.kafka_commands import Commands, command
 from tests.support.node import running_node
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.extended
 
@@ -65,4 +66,7 @@ def test_a_user_needs_no_permission_to_see_the_limit(tmp_path):
         done = produce(node, "hidden", ["x" * 3_000_000, "x" * 6_000_000, "last"])
         assert done.code == 1 and "size too large" in done.errors
         assert read_values(node, "hidden") == ["x" * 3_000_000]
-        assert "describe-configs" not in command(f"doctor -b {node.bootstrap}").output
+        before = node.log_text()
+        command(f"config get topic hidden -b {node.bootstrap}")
+        wait_until(lambda: "DescribeConfigs" in node.log_text(), "the log has this denial")
+        assert "DescribeConfigs" not in before

@@ -69,3 +69,24 @@ def test_settings_survive_a_join_and_a_restore(nodes, tmp_path, monkeypatch):
     generate(restored, "init", *restored.place, "--restore", "-y")
     assert restored.settings["default.replication.factor"] == "1"
     assert restored.read_values("ledger") == ["old"]
+
+
+@pytest.mark.extended
+def test_only_a_chosen_setting_lets_everyone_in_and_doctor_names_it(nodes, tmp_path):
+    node = nodes[0]
+    chosen = "allow.everyone.if.no.acl.found=true\n"
+    (tmp_path / "chosen").write_text(chosen)
+    (tmp_path / "former").write_text(f"{chosen}node.id=1\nsuper.users=User:owner\nsasl.enabled.mechanisms=PLAIN\n")
+    as_shop = ("--command-config", "shop/java.properties")
+
+    assert "are ignored" in node.run("init", *node.place, "--settings", "former").stderr
+    node.run("produce", "payroll", "salaries")
+    node.run("client", "shop")
+    node.run("acl", "allow", "User:shop", "describe,describe-configs", "cluster")
+    assert "No right" in node.refuse("consume", "payroll", "-e", *as_shop)
+    assert "requires ACLs" not in node.run("doctor", *as_shop, code=None).stdout
+
+    assert "change the generated security" in node.run("init", *node.place, "--settings", "chosen").stderr
+    assert node.read_values("payroll", *as_shop) == ["salaries"]
+    assert "node 1 has allow.everyone.if.no.acl.found=true" in node.run("doctor", code=None).stdout
+    assert "requires ACLs could not be checked" in node.run("doctor", *as_shop, code=None).stdout

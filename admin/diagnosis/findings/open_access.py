@@ -1,0 +1,40 @@
+"""Reports the nodes of `barnabas init` whose settings let everyone in."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from admin.diagnosis import kinds
+from admin.diagnosis.finding import Finding, Severity
+from admin.diagnosis.snapshot import OpenAccess, Snapshot
+from common.listing import some_of
+from config import authorizer
+
+_TEXTS: Final = {
+    OpenAccess.WITHOUT_ACL: (
+        f"has {authorizer.ALLOW_EVERYONE}=true, so every user can use and delete all topics and groups without an ACL",
+        "give the applications their ACLs with `barnabas acl allow`. Then remove that line",
+    ),
+    OpenAccess.NO_AUTHORIZER: (
+        f"has no {authorizer.CLASS}, so every user can do everything",
+        f"restore the lines {authorizer.CLASS} and {authorizer.SUPER_USERS}",
+    ),
+    OpenAccess.ANONYMOUS_SUPER_USER: (
+        f"has a listener without logins, and User:ANONYMOUS in {authorizer.SUPER_USERS}, so anyone who reaches that "
+        "port can do everything",
+        "remove that user or that listener",
+    ),
+}
+
+
+def find(snapshot: Snapshot) -> Iterator[Finding]:
+    for cause, (text, remedy) in _TEXTS.items():
+        if nodes := [each.id for each in snapshot.brokers if cause in each.open_access]:
+            yield Finding(
+                kinds.ACCESS_OPEN,
+                Severity.NOTE,
+                f"node {some_of(nodes)} {text}",
+                f"{remedy} in server.properties of each such node, and run there: sudo barnabas service restart",
+                cause.value,
+            )
