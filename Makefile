@@ -212,6 +212,7 @@ docs: setup
 	$(BIN)/python -m ops.release.versions
 	$(BIN)/python -m docs.generators.config_document
 	$(BIN)/python -m docs.generators.acl_document
+	$(BIN)/python -m docs.generators.extensions_document
 	$(BIN)/python -m docs.generators.metrics_document
 	$(BIN)/python -m docs.generators.commands_document
 	$(BIN)/python -m docs.generators.findings_document

@@ -22,7 +22,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Coroutine
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import AsyncExitStack
 from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
@@ -51,6 +51,7 @@ from broker.node.node_listeners import NodeListeners, server_limits
 from broker.node.node_logs import NodeLogs, is_disk_failure
 from broker.node.node_security import NodeSecurity
 from broker.node.quorum_member import QuorumMember
+from broker.node.status_sources import broker_sources, controller_sources
 from broker.node.wait_reporter import A_LEADER, WaitReporter
 from broker.repair.single_replicas import accept_lost_ends, find_lost_ends, select_acceptable
 from common.host_name import own_host_name
@@ -58,6 +59,7 @@ from config.authorizer import allows_without_acl, has_authorizer, super_users
 from config.listeners import SECURITY_PROTOCOLS, Endpoint
 from config.node_config import NodeConfig
 from protocol.errors import DecodeError, StorageError
+from protocol.extensions.client_access import RegistryStatus
 from protocol.extensions.forecast_status import ForecastStatus
 from protocol.extensions.log_recovery import LOG_RECOVERY_FEATURE
 from protocol.extensions.node_health import HEALTH_FEATURE
@@ -89,6 +91,15 @@ class StatusServer(Protocol):
     def close(self) -> None: ...
 
 
+class Gateway(Protocol):
+    """The launcher of the console, the schema registry and the REST proxy."""
+
+    @property
+    def problems(self) -> Sequence[str]: ...
+
+    def describe_registry(self) -> RegistryStatus | None: ...
+
+
 class Node:
     def __init__(
         self,
@@ -96,8 +107,11 @@ class Node:
         environment: Environment,
         new_page: Callable[[Node], StatusServer] | None = None,
         security: NodeSecurity | None = None,
+        *,
+        gateway: Gateway | None,
     ) -> None:
         """`security` is passed in if it was created earlier to report configuration errors."""
+        self.gateway = gateway
         self._config = config
         self._environment = environment
         self.failed = asyncio.Event()
@@ -276,6 +290,7 @@ class Node:
             metadata=self.quorum.cache,
             quotas=self.quorum.quotas,
             cluster_id=self._logs.cluster_id,
+            statuses=controller_sources(self),
             authorizer=self.quorum.authorizer,
             quorum_leader=lambda: requests.leader_id,
             requests=requests,
@@ -473,9 +488,8 @@ class Node:
             self._on_fault,
             self.security.to_brokers,
             self.cluster_file,
+            broker_sources(self),
         )
-        self.broker.services.forecast = self.forecast
-        self.broker.services.client_listener = self.security.describe_client_listener
         self._make_health_monitor()
         self._start_saturation_monitor()
         self.broker.follow_configuration()
@@ -488,20 +502,21 @@ class Node:
         self.health = HealthMonitor(broker, self.quorum.raft, self._logs.timers, self.loop_monitor)
         broker.replicas.disk_timers = self._logs.timers
         broker.lifecycle.health_report = self.health.report_for_controller
-        broker.services.health = self.health.status
         broker.services.metadata_delay_s = self.health.redirect.find_metadata_delay_s
         broker.services.should_ask_elsewhere = self.health.should_ask_elsewhere
         broker.server.probe_filter.expects_probes = self.health.has_peers
 
     def _start_saturation_monitor(self) -> None:
-        monitor = saturation.SaturationMonitor(self.broker.server, self.broker.services.new_producers)
-        self.broker.services.saturation = monitor.status
+        self.saturation = saturation.SaturationMonitor(self.broker.server, self.broker.services.new_producers)
         jobs = PeriodicJobs()
-        jobs.start("saturation", saturation.INTERVAL_S, monitor.sample)
+        jobs.start("saturation", saturation.INTERVAL_S, self.saturation.sample)
         self._down.push_async_callback(jobs.stop)
 
     def forecast(self) -> ForecastStatus:
         return ForecastStatus(self.security.find_expiries(), self._disk_monitor.predict_full_in_s())
+
+    def describe_registry(self) -> RegistryStatus | None:
+        return None if self.gateway is None else self.gateway.describe_registry()
 
     def _install_publishers(self) -> None:
         config, quorum = self._config, self.quorum

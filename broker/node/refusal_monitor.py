@@ -11,12 +11,10 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from broker.environment.safeguards import STRING_BYTES_MAX
 from broker.security import denials
 from protocol.acls import Operation, PatternType, ResourceType
 from protocol.errors import ErrorCode
 from protocol.extensions.refusals import DenyAcl, Refusal, RefusalKey, RefusalKind
-from protocol.extensions.serialization import to_json
 
 if TYPE_CHECKING:
     from broker.api.handlers.context import NodeServices
@@ -39,7 +37,6 @@ class RefusalMonitor:
         self._server = server
 
     def attach(self) -> None:
-        self._node.report_refusals = self.report
         self._node.transactions.counters.on_timeout = self._add_timeout
         self._node.transactions.counters.on_invalid_timeout = self._add_invalid_transaction_timeout
         self._node.groups.classic.on_invalid_timeout = self._add_invalid_session_timeout
@@ -105,16 +102,9 @@ class RefusalMonitor:
         return [each for each in rows if not self._is_solved(each, session_ages_s)]
 
     def report(self) -> list[Refusal]:
-        """Returns as many rows as fit into one string of Kafka's protocol, with the problems first."""
-        rows = []
-        size = len("[]")
-        for each in sorted(self.find_unsolved(), key=lambda each: not each.is_problem):
-            row = msgspec.structs.replace(each, deny_acls=self._find_deny_acls(each))
-            size += len(to_json(row)) + len(",")
-            if size > STRING_BYTES_MAX:
-                break
-            rows.append(row)
-        return rows
+        """The problems come first, because a response drops the last rows if they do not fit."""
+        rows = sorted(self.find_unsolved(), key=lambda each: not each.is_problem)
+        return [msgspec.structs.replace(each, deny_acls=self._find_deny_acls(each)) for each in rows]
 
     def _find_session_ages_s(self) -> dict[tuple[str, str], float]:
         """Returns the age of the newest connection's login, by principal and address."""

@@ -15,12 +15,11 @@ if TYPE_CHECKING:
 
 
 def finding_samples(node: Node, samples: Samples) -> None:
-    services = node.broker.services
-    for resource, saturation in msgspec.structs.asdict(services.saturation(False)).items():
+    for resource, saturation in msgspec.structs.asdict(node.saturation.status(with_users=False)).items():
         samples.add("barnabas_saturated", saturation is not None, resource)
     report = node.security.inspect_client_listener()
     samples.add("barnabas_listener_certificate_invalid", report is not None and report.is_certificate_invalid)
-    registry = services.registry_status()
+    registry = node.describe_registry()
     samples.add("barnabas_registry_failing", registry is not None and registry.is_failing)
     settings = node.dynamic_config.config.original
     samples.add("barnabas_retention_held", is_held(settings))

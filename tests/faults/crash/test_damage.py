@@ -143,7 +143,7 @@ async def _run_node(data: Path, work: Callable[[Client], Awaitable[T]]) -> T:
     config = load_node_config(overrides=[listeners, f"log.dirs={data}", "metrics.port=0", *settings]).config
     environment = real_environment(2)
     format_new_directories(config, environment, None)
-    node = Node(config, environment)
+    node = Node(config, environment, gateway=None)
     await node.start()
     try:
         # Records that are no longer known to be synced are served after their sync, shortly after the start.

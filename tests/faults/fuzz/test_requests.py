@@ -62,7 +62,7 @@ class Fuzzed:
         config = load_node_config(overrides=overrides, data_dir=directory).config
         environment = virtual_time.new_environment()
         format_new_directories(config, environment, None)
-        node = Node(config, environment)
+        node = Node(config, environment, gateway=None)
         await node.start()
         return node
 

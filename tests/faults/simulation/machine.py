@@ -193,7 +193,7 @@ class Machine:
         environment = Environment(clock, self._random, self.disk, executor)
         if self.store is not None:
             environment = environment._replace(new_store_client=partial(self.store.new_client, host=self.host))
-        node = Node(self._config, environment)
+        node = Node(self._config, environment, gateway=None)
         self._stopping = stopping = asyncio.Event()
         self.node = node
         try:

@@ -5,9 +5,11 @@ import pkgutil
 import re
 from pathlib import Path
 
+from docs.generators.extensions_document import DOCUMENT, extensions_document
 from protocol import extensions
 from protocol.apis import BARNABAS_BACKUP
 from protocol.extensions.full_directories import set_full_directories
+from protocol.extensions.node_status import REMOTE_CALLS, STATUSES
 from protocol.extensions.tags import Tag
 from protocol.extensions.voter_conditions import set_conditions
 from protocol.messages.broker_heartbeat import BrokerHeartbeatRequest
@@ -22,8 +24,15 @@ def test_the_table_has_exactly_the_names_of_the_package():
         module = importlib.import_module(f"{extensions.__name__}.{each.name}")
         own = (getattr(module, name) for name in module.__annotations__ if not name.startswith("_"))
         names |= {value for value in own if isinstance(value, str)}
-    rows = [line.split("|") for line in (ROOT / "docs/extensions.md").read_text().splitlines() if line[:2] == "| "]
-    assert {name.partition("*")[0] for row in rows for name in re.findall("`(.*?)`", row[2])} == names
+    written_by_hand = DOCUMENT.read_text().partition("## Statuses")[0]
+    rows = [line.split("|") for line in written_by_hand.splitlines() if line[:2] == "| "]
+    listed = {name.partition("*")[0] for row in rows for name in re.findall("`(.*?)`", row[2])}
+    assert listed == names - {each.key for each in (*STATUSES, *REMOTE_CALLS)}
+
+
+def test_the_table_of_statuses_is_current():
+    assert DOCUMENT.read_text() == extensions_document(), "run `make docs`"
+    assert all(f"| `{each.key}" in DOCUMENT.read_text() for each in STATUSES)
 
 
 def test_no_other_package_defines_tagged_fields():

@@ -61,6 +61,7 @@ class RemoteController:
             metadata=self.node.cache,
             quotas=self.quotas,
             cluster_id="cluster",
+            statuses={},
             requests=self.requests,
         )
         dispatcher = Dispatcher(services, ListenerKind.CONTROLLER)

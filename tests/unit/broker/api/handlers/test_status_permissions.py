@@ -1,6 +1,7 @@
 """Who may read each status of a node, and which requests return it."""
 
 import json
+from types import SimpleNamespace
 from unittest.mock import patch
 
 import pytest
@@ -97,7 +98,7 @@ async def fill_statuses(cluster):
     node.broker.refusals.add(RefusalKey(RefusalKind.JOBS_DROPPED, group=DETAIL))
     node.broker.replicas.safeguards.update(Reason.STRAY_LOG, "folder", "why")
     node.broker.backup.shared_disk.directory = "/data"
-    node.broker.services.gateway_problems = ["there is no console"]
+    node.gateway = SimpleNamespace(problems=["there is no console"], describe_registry=lambda: None)
 
 
 async def permit(cluster, operations):

@@ -1,0 +1,93 @@
+"""Where each status of `protocol/extensions/node_status.py` comes from.
+
+A source returns None while the node has nothing to report. Sources are called only for requests, so they may name
+components that the node creates later.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, TypeVar
+
+from broker.api.handlers.context import StatusSources
+from config.cluster_settings import report_settings
+from protocol.extensions import node_status
+from protocol.extensions.client_access import ClientAccess
+from protocol.extensions.log_recovery import RecoveryStatus
+from protocol.extensions.node_status import Status
+
+if TYPE_CHECKING:
+    from broker.node.node import Node
+
+T = TypeVar("T")
+
+
+def controller_sources(node: Node) -> StatusSources:
+    return dict(
+        (
+            _source(node_status.SETTINGS, lambda: _report_settings(node)),
+            _source(node_status.CONTROLLERS, lambda: sorted(node.quorum.cache.image.cluster.controllers)),
+        )
+    )
+
+
+def broker_sources(node: Node) -> StatusSources:
+    sources = dict(
+        (
+            *controller_sources(node).items(),
+            _source(node_status.BACKUP, lambda: _describe_backup(node)),
+            _source(node_status.SHARED_DISK, lambda: _find_shared_disk(node)),
+            _source(node_status.STORE_ERROR, lambda: _find_store_error(node)),
+            _source(node_status.SAFEGUARDS, lambda: node.broker.replicas.safeguards.listed() or None),
+            _source(node_status.RECOVERY, lambda: _describe_recovery(node)),
+            _source(node_status.GATEWAY_ERROR, lambda: _find_gateway_error(node)),
+            _source(node_status.HEALTH, lambda: node.health.status()),
+            _source(node_status.SCRUB, lambda: node.broker.scrubber.status()),
+            _source(node_status.FORECAST, node.forecast),
+            _source(node_status.SATURATION, lambda: node.saturation.status(with_users=True)),
+            _source(node_status.REFUSALS, lambda: node.broker.refusal_monitor.report()),
+            _source(node_status.CLUSTER_FILE, node.cluster_file.status),
+            _source(node_status.CLIENT_ACCESS, lambda: _describe_client_access(node)),
+        )
+    )
+    unmatched = [each.key for each in sources.keys() ^ set(node_status.STATUSES)]
+    assert not unmatched, f"each status needs a place in STATUSES and a source: {unmatched}"
+    return sources
+
+
+def _source(status: Status[T], read: Callable[[], T | None]) -> tuple[Status[T], Callable[[], object]]:
+    """Lets the type checker compare a source with the type of its status."""
+    return status, read
+
+
+def _report_settings(node: Node) -> dict[str, str | None]:
+    layers = node.dynamic_config.layers
+    return report_settings(layers.static.original, layers.broker)
+
+
+def _describe_backup(node: Node) -> dict[str, str] | None:
+    backup = node.broker.backup
+    return backup.status.as_entries() if backup is not None and backup.is_started else None
+
+
+def _find_shared_disk(node: Node) -> str | None:
+    backup = node.broker.backup
+    return None if backup is None else backup.shared_disk.directory or None
+
+
+def _find_store_error(node: Node) -> str | None:
+    tiering = node.broker.tiering
+    return None if tiering is None else tiering.status.store_error
+
+
+def _describe_recovery(node: Node) -> RecoveryStatus | None:
+    status = node.broker.services.log_reporter.status()
+    return None if status == RecoveryStatus() else status
+
+
+def _find_gateway_error(node: Node) -> str | None:
+    return None if node.gateway is None else "; ".join(node.gateway.problems) or None
+
+
+def _describe_client_access(node: Node) -> ClientAccess:
+    return ClientAccess(node.security.describe_client_listener(), node.describe_registry())

@@ -1,0 +1,274 @@
+"""The table of a node's statuses: the private keys of DescribeConfigs for a broker.
+
+The handler (`broker/api/handlers/node_status.py`), the collector of `doctor` and docs/extensions.md read this table.
+`broker/node/status_sources.py` says where each value comes from. A text is sent as it is, and any other type as JSON.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import KW_ONLY, dataclass
+from enum import Enum
+from typing import Any, Final, Generic, TypeVar
+
+from msgspec.structs import asdict, replace
+
+from protocol.extensions.apply_status import APPLY_STATUS_KEY, ApplyStatus
+from protocol.extensions.backup_status import BACKUP_STATUS_PREFIX, SHARED_DISK_KEY
+from protocol.extensions.client_access import CLIENT_ACCESS_KEY, ClientAccess
+from protocol.extensions.controllers_status import CONTROLLERS_KEY
+from protocol.extensions.dead_letter_rules import DEAD_LETTER_RULES_KEY
+from protocol.extensions.forecast_status import FORECAST_STATUS_KEY, ForecastStatus
+from protocol.extensions.gateway_status import GATEWAY_ERROR_KEY
+from protocol.extensions.log_recovery import RECOVERY_STATUS_KEY, RecoveryStatus
+from protocol.extensions.node_health import HEALTH_STATUS_KEY, HealthStatus
+from protocol.extensions.refusals import REFUSALS_KEY, Refusal
+from protocol.extensions.safeguards import SAFEGUARDS_KEY, Safeguard
+from protocol.extensions.saturation_status import SATURATION_STATUS_KEY, SaturationStatus
+from protocol.extensions.scrub_status import SCRUB_START_KEY, SCRUB_STATUS_KEY, ScrubStatus
+from protocol.extensions.settings_status import SETTINGS_STATUS_KEY
+from protocol.extensions.tiering_status import (
+    PARTITIONS_KEY,
+    STORE_ERROR_KEY,
+    VERIFY_KEY,
+    TieredPartition,
+    VerifiedPart,
+)
+
+T = TypeVar("T")
+
+
+class Selection(Enum):
+    """Which requests return a status. The values of this and the next two classes are the words of the manual."""
+
+    LISTED = "also without keys"
+    NAMED = "if named"
+    ALONE = "as the only key"
+
+
+class Access(Enum):
+    """The permissions on the cluster that a caller needs."""
+
+    ANYONE = "none"
+    DESCRIBE = "DescribeConfigs, or Describe as the only key"
+    DESCRIBE_CONFIGS = "DescribeConfigs"
+    ALTER = "DescribeConfigs and Alter"
+
+
+class Overflow(Enum):
+    """What happens to a value that does not fit into one string of Kafka's protocol."""
+
+    CUT_TEXT = "is cut"
+    DROP_LAST_ROWS = "loses its last rows"
+    REFUSE = "is refused"
+
+
+@dataclass(frozen=True)
+class Details(Generic[T]):
+    """A part of a status that needs a further permission."""
+
+    description: str
+    access: Access
+    remove: Callable[[T], T] | None
+    """Returns the status for all other callers. With None, they get `null`."""
+
+
+@dataclass(frozen=True, eq=False)
+class Status(Generic[T]):
+    key: str
+    """A key that ends with a dot is the prefix of several."""
+    type: type[T]
+    purpose: str
+    _: KW_ONLY
+    access: Access
+    overflow: Overflow
+    selection: Selection = Selection.NAMED
+    details: Details[T] | None = None
+    is_for_doctor: bool = True
+
+    @property
+    def is_prefix(self) -> bool:
+        return self.key.endswith(".")
+
+    def matches(self, key: str) -> bool:
+        return key.startswith(self.key) if self.is_prefix else key == self.key
+
+
+def _remove_users(status: SaturationStatus) -> SaturationStatus:
+    return SaturationStatus(**{name: each and replace(each, users={}) for name, each in asdict(status).items()})
+
+
+BACKUP: Final = Status(
+    BACKUP_STATUS_PREFIX,
+    dict[str, str],
+    "the state of the [backup](backup.md), as a text for each key",
+    access=Access.DESCRIBE_CONFIGS,
+    overflow=Overflow.CUT_TEXT,
+    selection=Selection.LISTED,
+)
+SHARED_DISK: Final = Status(
+    SHARED_DISK_KEY,
+    str,
+    "a log directory on the backup's disk",
+    access=Access.DESCRIBE_CONFIGS,
+    overflow=Overflow.CUT_TEXT,
+    selection=Selection.LISTED,
+)
+STORE_ERROR: Final = Status(
+    STORE_ERROR_KEY,
+    str,
+    "why the tiered store is unusable, or empty",
+    access=Access.DESCRIBE_CONFIGS,
+    overflow=Overflow.CUT_TEXT,
+    selection=Selection.LISTED,
+)
+SAFEGUARDS: Final = Status(
+    SAFEGUARDS_KEY,
+    list[Safeguard],
+    "the active [safeguards](safeguards.md)",
+    access=Access.DESCRIBE_CONFIGS,
+    overflow=Overflow.DROP_LAST_ROWS,
+    selection=Selection.LISTED,
+)
+RECOVERY: Final = Status(
+    RECOVERY_STATUS_KEY,
+    RecoveryStatus,
+    "adjustments after a loss, and the ends of leaderless logs",
+    access=Access.DESCRIBE_CONFIGS,
+    overflow=Overflow.REFUSE,
+    selection=Selection.LISTED,
+)
+GATEWAY_ERROR: Final = Status(
+    GATEWAY_ERROR_KEY,
+    str,
+    "why an HTTP service is not served",
+    access=Access.DESCRIBE_CONFIGS,
+    overflow=Overflow.CUT_TEXT,
+    selection=Selection.LISTED,
+)
+HEALTH: Final = Status(
+    HEALTH_STATUS_KEY,
+    HealthStatus,
+    "evidence about disks and listeners",
+    access=Access.DESCRIBE,  # `can-stop` needs no more for DescribeLogDirs.
+    overflow=Overflow.REFUSE,
+)
+SCRUB: Final = Status(
+    SCRUB_STATUS_KEY,
+    ScrubStatus,
+    "the scrubber's progress and repairs",
+    access=Access.DESCRIBE_CONFIGS,
+    overflow=Overflow.REFUSE,
+)
+FORECAST: Final = Status(
+    FORECAST_STATUS_KEY,
+    ForecastStatus,
+    "when certificates expire and disks fill",
+    access=Access.DESCRIBE_CONFIGS,
+    overflow=Overflow.REFUSE,
+)
+SATURATION: Final = Status(
+    SATURATION_STATUS_KEY,
+    SaturationStatus,
+    "lasting shortages of CPU time or memory",
+    access=Access.DESCRIBE_CONFIGS,
+    overflow=Overflow.REFUSE,
+    details=Details("the users' names", Access.ALTER, _remove_users),
+)
+REFUSALS: Final = Status(
+    REFUSALS_KEY,
+    list[Refusal],
+    "recent [refusals](refusals.md), with the problems first",
+    access=Access.DESCRIBE_CONFIGS,
+    overflow=Overflow.DROP_LAST_ROWS,
+    details=Details("anything but `null`", Access.ALTER, None),
+)
+CONTROLLERS: Final = Status(
+    CONTROLLERS_KEY,
+    list[int],
+    "the ids of the registered controllers",
+    access=Access.DESCRIBE_CONFIGS,
+    overflow=Overflow.REFUSE,
+)
+CLUSTER_FILE: Final = Status(
+    APPLY_STATUS_KEY,
+    ApplyStatus,
+    "the state of the cluster file",
+    access=Access.ANYONE,  # `cluster health` waits for it, and the metrics page shows it too.
+    overflow=Overflow.REFUSE,
+    selection=Selection.ALONE,
+    details=Details("the path and the reason", Access.DESCRIBE_CONFIGS, lambda each: replace(each, file="", reason="")),
+)
+CLIENT_ACCESS: Final = Status(
+    CLIENT_ACCESS_KEY,
+    ClientAccess,
+    "how applications reach the listener and the registry",
+    access=Access.DESCRIBE_CONFIGS,
+    overflow=Overflow.REFUSE,
+    is_for_doctor=False,  # `AccessChecker` asks for it, and only on a generated cluster.
+)
+SETTINGS: Final = Status(
+    SETTINGS_STATUS_KEY,
+    dict[str, str | None],
+    "the settings that `join` takes over",
+    access=Access.ALTER,
+    overflow=Overflow.REFUSE,
+    is_for_doctor=False,
+)
+STATUSES: Final[tuple[Status[Any], ...]] = (
+    BACKUP,
+    SHARED_DISK,
+    STORE_ERROR,
+    SAFEGUARDS,
+    RECOVERY,
+    GATEWAY_ERROR,
+    HEALTH,
+    SCRUB,
+    FORECAST,
+    SATURATION,
+    REFUSALS,
+    CONTROLLERS,
+    CLUSTER_FILE,
+    CLIENT_ACCESS,
+    SETTINGS,
+)
+
+DEAD_LETTER_RULES: Final = Status(
+    DEAD_LETTER_RULES_KEY,
+    str,
+    "returns the two broker settings for dead letter topics",
+    access=Access.ANYONE,
+    overflow=Overflow.REFUSE,
+    selection=Selection.ALONE,
+)
+TIERED_PARTITIONS: Final = Status(
+    PARTITIONS_KEY,
+    TieredPartition,
+    "returns an entry for each tiered partition that the broker leads",
+    access=Access.DESCRIBE_CONFIGS,
+    overflow=Overflow.REFUSE,
+    selection=Selection.ALONE,
+)
+VERIFY_TIERED: Final = Status(
+    VERIFY_KEY,
+    VerifiedPart,
+    "checks remote segments from `TOPIC:PARTITION:OFFSET` on",
+    access=Access.DESCRIBE_CONFIGS,
+    overflow=Overflow.REFUSE,
+    selection=Selection.ALONE,
+)
+START_SCRUB: Final = Status(
+    SCRUB_START_KEY,
+    ScrubStatus,
+    "starts a scrub with that many bytes per second",
+    access=Access.ALTER,
+    overflow=Overflow.REFUSE,
+)
+REMOTE_CALLS: Final[tuple[Status[Any], ...]] = (DEAD_LETTER_RULES, TIERED_PARTITIONS, VERIFY_TIERED, START_SCRUB)
+"""These have their own code in the handler instead of a source. They stay because they are released; a new remote call
+belongs in the private API (`backup_api.py`)."""
+
+
+def find_status(key: str) -> Status[Any] | None:
+    matching = (each for each in (*STATUSES, *REMOTE_CALLS) if each.matches(key))
+    return max(matching, key=lambda each: len(each.key), default=None)
