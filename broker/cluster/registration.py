@@ -96,9 +96,10 @@ class BrokerLifecycle:
         directory_failure_timeout_s: float,
         on_directory_unreported: Callable[[Uuid], None],
         cordoned_directories: Callable[[], Sequence[Uuid]] | None = None,
-        full_directories: Callable[[], Set[Uuid]] = frozenset,
-        log_reports: Callable[[], LogReports | None] = lambda: None,
-        stored_registration: Callable[[], BrokerRegistration | None] = lambda: None,
+        full_directories: Callable[[], Set[Uuid]],
+        log_reports: Callable[[], LogReports | None],
+        health_report: Callable[[], HealthReport | None],
+        stored_registration: Callable[[], BrokerRegistration | None],
     ) -> None:
         """`metadata_offset` returns the last metadata offset that this node has published. `on_directory_unreported` is
         called if a failed directory cannot be reported to the controller in time. `cordoned_directories` is reported
@@ -115,7 +116,7 @@ class BrokerLifecycle:
         self._full_directories = full_directories
         self._log_reports = log_reports
         self._stored_registration = stored_registration
-        self.health_report: Callable[[], HealthReport | None] = lambda: None
+        self._health_report = health_report
         self.impairment: Impairment | None = None
         """The verdict in the controller's last response, which may concern another broker."""
         self._intact_logs: IntactLogs | None = None
@@ -385,7 +386,7 @@ class BrokerLifecycle:
             if self._is_ready and (reports := self._log_reports()) is not None:
                 encode_tag(request, Tag.LOG_REPORTS, reports)
         with self._reports.optional("The health report"):
-            if (health := self.health_report()) is not None:
+            if (health := self._health_report()) is not None:
                 encode_tag(request, Tag.HEALTH_REPORT, health)
 
     def _on_heartbeat_response(self, response: BrokerHeartbeatResponse) -> float:

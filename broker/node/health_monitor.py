@@ -68,6 +68,9 @@ class HealthMonitor:
         """Unlike one that is only cut off, an impaired broker knows that others run and have newer metadata."""
         return self.redirect.applies_to(connection) and self.is_impaired
 
+    def find_metadata_delay_s(self, connection: Connection) -> float:
+        return self.redirect.find_metadata_delay_s(connection)
+
     def status(self) -> HealthStatus:
         return HealthStatus(self._build_report(), self._broker.lifecycle.impairment)
 

@@ -74,7 +74,9 @@ from storage.failures import explain
 from storage.log import Log
 
 if TYPE_CHECKING:
-    from broker.security.authorizer import Authorizer
+    from broker.security.authorizer import Authorizer, DenialListener
+    from broker.security.origin import Origin
+    from protocol.acls import Operation, ResourceType
 
 T = TypeVar("T")
 
@@ -203,7 +205,7 @@ class Node:
             self._environment,
             self._on_fault,
             self.security.to_controllers,
-            new_authorizer(self._config),
+            new_authorizer(self._config, self._add_denial if self.is_broker else None),
             self._logs.spaces[self._config.metadata_log_dir],
             self.security.voter_conditions,
         )
@@ -244,6 +246,9 @@ class Node:
             kept = MigratedIdentity(self._environment, [*self._config.log_dirs, self._config.metadata_log_dir])
             self.dynamic_config.add_listener(kept.settle)
             kept.settle(self.dynamic_config.layers)
+
+    def _add_denial(self, origin: Origin, operation: Operation, resource: ResourceType, name: str) -> None:
+        self.broker.refusal_monitor.add_denial(origin, operation, resource, name)
 
     async def _follow_kept_history(self, choice: HistoryChoice) -> None:
         from broker.node.discarded_logs import set_logs_aside  # Most nodes never need this.
@@ -304,9 +309,9 @@ class Node:
             environment.clock,
             environment.executor,
             self.quorum.address_quota,
+            on_login_failed=None,
+            expects_probes=self.health.has_peers if self.is_broker else None,
         )
-        if self.is_broker:
-            self.controller_server.probe_filter.expects_probes = self.health.has_peers
         await self.listeners.open_of_controller(self.controller_server)
 
     async def _start_broker(self, incarnation: Uuid) -> None:
@@ -489,22 +494,18 @@ class Node:
             self.security.to_brokers,
             self.cluster_file,
             broker_sources(self),
+            self._logs.timers,
+            self._make_health_monitor,
         )
-        self._make_health_monitor()
         self._start_saturation_monitor()
         self.broker.follow_configuration()
         self.dynamic_config.add_listener(self.security.reconfigure)
         self.dynamic_config.add_listener(self.listeners.reconfigure)
         self.broker.stop_with(self._down, lambda: self._fault is None)
 
-    def _make_health_monitor(self) -> None:
-        broker = self.broker
+    def _make_health_monitor(self, broker: BrokerRole) -> HealthMonitor:
         self.health = HealthMonitor(broker, self.quorum.raft, self._logs.timers, self.loop_monitor)
-        broker.replicas.disk_timers = self._logs.timers
-        broker.lifecycle.health_report = self.health.report_for_controller
-        broker.services.metadata_delay_s = self.health.redirect.find_metadata_delay_s
-        broker.services.should_ask_elsewhere = self.health.should_ask_elsewhere
-        broker.server.probe_filter.expects_probes = self.health.has_peers
+        return self.health
 
     def _start_saturation_monitor(self) -> None:
         self.saturation = saturation.SaturationMonitor(self.broker.server, self.broker.services.new_producers)
@@ -514,6 +515,10 @@ class Node:
 
     def forecast(self) -> ForecastStatus:
         return ForecastStatus(self.security.find_expiries(), self._disk_monitor.predict_full_in_s())
+
+    def add_registry_denial(self, user: str, operation: Operation, topic: str) -> None:
+        if self.is_broker:
+            self.broker.refusal_monitor.add_registry_denial(user, operation, topic)
 
     def describe_registry(self) -> RegistryStatus | None:
         return None if self.gateway is None else self.gateway.describe_registry()
@@ -699,7 +704,7 @@ _REFUSALS = (
 """Expected startup errors, which are reported without a traceback."""
 
 
-def new_authorizer(config: NodeConfig) -> Authorizer | None:
+def new_authorizer(config: NodeConfig, on_denied: DenialListener | None) -> Authorizer | None:
     """Returns None if authorization is disabled."""
     if not has_authorizer(config):
         return None
@@ -707,4 +712,4 @@ def new_authorizer(config: NodeConfig) -> Authorizer | None:
     from broker.security.mechanisms import as_java_reads
 
     names = super_users(config)
-    return Authorizer(names.union(map(as_java_reads, names)), allows_without_acl=allows_without_acl(config))
+    return Authorizer(names.union(map(as_java_reads, names)), on_denied, allows_without_acl=allows_without_acl(config))

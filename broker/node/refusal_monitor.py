@@ -1,4 +1,4 @@
-"""Puts logins, denials, timeouts and crashes into the table of refusals, and reports the rows whose cause remains.
+"""Puts logins, denials and crashes into the table of refusals, and reports the rows whose cause remains.
 
 Successful requests never reach the table. Instead, each report compares its rows with the current ACLs, limits and
 sessions.
@@ -36,17 +36,9 @@ class RefusalMonitor:
         self._table = node.refusals
         self._server = server
 
-    def attach(self) -> None:
-        self._node.transactions.counters.on_timeout = self._add_timeout
-        self._node.transactions.counters.on_invalid_timeout = self._add_invalid_transaction_timeout
-        self._node.groups.classic.on_invalid_timeout = self._add_invalid_session_timeout
-        self._server.on_login_failed = self._add_login
-        if self._node.authorizer is not None:
-            self._node.authorizer.on_denied = self._add_denial
-
     # Recording.
 
-    def _add_login(self, connection: Connection) -> None:
+    def add_login(self, connection: Connection) -> None:
         """An unknown name is not stored, because it may be a password in the wrong field."""
         login = connection.authentication
         if login is None:
@@ -58,7 +50,7 @@ class RefusalMonitor:
         elif user := login.find_existing_user(self._node.metadata.image.scram.credentials):
             self._table.add(RefusalKey(RefusalKind.LOGIN, f"User:{user}"), address=connection.client_host)
 
-    def _add_denial(self, origin: Origin, operation: Operation, resource: ResourceType, name: str) -> None:
+    def add_denial(self, origin: Origin, operation: Operation, resource: ResourceType, name: str) -> None:
         if not denials.is_relevant(origin.api_key, operation, resource, name):
             return
         key = RefusalKey(
@@ -75,17 +67,6 @@ class RefusalMonitor:
     def add_registry_denial(self, user: str, operation: Operation, topic: str) -> None:
         key = RefusalKey(RefusalKind.DENIAL, f"User:{user}", topic, operation=operation)
         self._table.add(key, address=_REGISTRY_ADDRESS)
-
-    def _add_timeout(self, transactional_id: str) -> None:
-        kind = RefusalKind.TRANSACTION_TIMEOUT
-        self._table.add(RefusalKey(kind, name=transactional_id, resource=ResourceType.TRANSACTIONAL_ID))
-
-    def _add_invalid_transaction_timeout(self, transactional_id: str) -> None:
-        error = ErrorCode.INVALID_TRANSACTION_TIMEOUT
-        self._table.add(RefusalKey(RefusalKind.INVALID, name=transactional_id, error=error))
-
-    def _add_invalid_session_timeout(self, group_id: str) -> None:
-        self._table.add(RefusalKey(RefusalKind.INVALID, group=group_id, error=ErrorCode.INVALID_SESSION_TIMEOUT))
 
     def add_crashes(self, times_ms: Iterable[int]) -> None:
         now_ms = self._node.clock.wall_ms()

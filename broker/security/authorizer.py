@@ -41,11 +41,15 @@ UNLOGGED_MAX: Final = 50_000
 
 ANY_NAME: Final = "hardcode"
 """The name that Kafka uses to check whether an operation is allowed on any resource of a type."""
+DenialListener = Callable[[Origin, Operation, ResourceType, str], None]
 
 
 class Authorizer:
-    def __init__(self, super_users: Iterable[str], *, allows_without_acl: bool = False) -> None:
-        """`allows_without_acl` is the decision for resources without ACLs."""
+    def __init__(
+        self, super_users: Iterable[str], on_denied: DenialListener | None, *, allows_without_acl: bool = False
+    ) -> None:
+        """`on_denied` gets the denials of resources that a request names. `allows_without_acl` is the decision for
+        resources without ACLs."""
         self._super_users = frozenset(super_users)
         self._allows_without_acl = allows_without_acl
         self._acls = AclStore()
@@ -57,8 +61,7 @@ class Authorizer:
         self._unwritten = 0
         self.generation = 0
         """Increases with every ACL change, which invalidates earlier decisions."""
-        self.on_denied: Callable[[Origin, Operation, ResourceType, str], None] = lambda *denial: None
-        """Gets the denials of resources that a request names."""
+        self._on_denied = on_denied
 
     def authorize(
         self,
@@ -91,8 +94,8 @@ class Authorizer:
             self.allowed += 1
         else:
             self.denied += 1
-            if log:
-                self.on_denied(origin, operation, resource, name)
+            if log and self._on_denied is not None:
+                self._on_denied(origin, operation, resource, name)
         if (log or is_allowed) and audit_logger.isEnabledFor(logging.DEBUG if is_allowed else logging.INFO):
             text = _audit_message(
                 origin, operation, resource, name, references, self._rule(verdict), is_allowed=is_allowed
@@ -143,7 +146,8 @@ class Authorizer:
                 self.denied += len(refused)
                 if log and refused:
                     for name in nsmallest(FEW, refused):
-                        self.on_denied(origin, operation, resource, name)
+                        if self._on_denied is not None:
+                            self._on_denied(origin, operation, resource, name)
                     if audit_logger.isEnabledFor(logging.INFO):
                         self._log_denials(origin, operation, resource, {name: counts[name] for name in refused})
                 return frozenset(refused)

@@ -61,7 +61,7 @@ class InFlightRecords:
         start_offset: int,
         stored: Iterable[StateBatch],
         counters: ShareCounters,
-        on_failed: Callable[[FailedJobs], None] = lambda jobs: None,
+        on_failed: Callable[[FailedJobs], None],
     ) -> None:
         """`stored` is sorted. Records between its batches were delivered by an earlier leader, and never came back."""
         self._counters = counters

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import astuple, dataclass, field
+from typing import Protocol
 
 from broker.cluster.channel import ForwardingChannel
 from broker.environment.environment import Clock, Executor, Random
@@ -20,18 +21,20 @@ from storage.remote.partition_state import Lineage
 from storage.remote.segment_metadata import RemoteSegment
 
 
-@dataclass(eq=False, repr=False)
-class Guards:
+class Guards(Protocol):
     """The conditions that other features put on changes to the object store. They are checked again every round."""
 
-    may_write: Callable[[], bool] = lambda: True
-    """Whether this broker may copy, expire and delete remote segments at all."""
-    may_delete: Callable[[RemoteSegment], bool] = lambda segment: True
-    """Whether the objects of a segment may be removed now. It entered DELETE_STARTED at its `event_timestamp_ms`."""
-    earliest_ms: Callable[[], int] = lambda: 0
-    """No deletion is dated before this time, so that a clock which is behind does not shorten that wait."""
-    damaged_segments: Callable[[], Iterable[Uuid]] = tuple
-    """The remote segments that a check of the backup could not read."""
+    def may_write(self) -> bool:
+        """Whether this broker may copy, expire and delete remote segments at all."""
+
+    def may_delete(self, segment: RemoteSegment) -> bool:
+        """Whether the objects of a segment may be removed now. It entered DELETE_STARTED at `event_timestamp_ms`."""
+
+    def earliest_ms(self) -> int:
+        """No deletion is dated before this time, so that a clock which is behind does not shorten that wait."""
+
+    def damaged_segments(self) -> Iterable[Uuid]:
+        """Returns the remote segments that a check of the backup could not read."""
 
 
 @dataclass(slots=True)
@@ -61,7 +64,7 @@ class TieringContext:
     is_metadata_current: Callable[[], Awaitable[bool]]
     """Waits until `image` has everything that the controller has committed. Returns False after a timeout."""
     new_connections: Callable[[], BrokerConnections]
-    guards: Guards = field(default_factory=Guards)
+    guards: Guards
     counters: defaultdict[str, TopicCounters] = field(default_factory=lambda: defaultdict(TopicCounters))
     """By topic. The counts of deleted topics are kept under the empty name, so that the totals never decrease."""
 

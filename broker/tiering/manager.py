@@ -66,8 +66,8 @@ class RemoteLogManager:
         storage.on_usable = self._is_round_due.set
         self._task: asyncio.Task[None] | None = None
 
-    def start(self) -> None:
-        self.storage.start(may_write=self.guards.may_write())
+    def start(self, *, is_read_only: bool) -> None:
+        self.storage.start(may_write=not is_read_only)
         self._task = asyncio.get_running_loop().create_task(self._run(), name="tiered storage")
 
     async def close(self) -> None:

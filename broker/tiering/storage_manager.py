@@ -91,7 +91,7 @@ class RemoteStorageManager:
         self._is_checking_enabled = False
         self._may_write = True
 
-    def start(self, *, may_write: bool = True) -> None:
+    def start(self, *, may_write: bool) -> None:
         """Checks the store in the background; without `may_write` by listing instead of writing."""
         self._is_checking_enabled, self._may_write = True, may_write
         self._start_check(0)

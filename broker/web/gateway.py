@@ -58,11 +58,16 @@ RESTART_PAUSE_MAX_S: Final = 30.0
 LEAVE_S: Final = 3.0
 """The time for the registry and the REST proxy's consumers to leave their groups."""
 
+RegistryDenialListener = Callable[[str, Operation, str], None]
+"""Gets the user, the operation and the topic."""
 _LogRecord = tuple[str, int, str, tuple[str, Operation, str] | None]
 
 
 class GatewayLauncher:
-    def __init__(self, config: NodeConfig, environment: Environment) -> None:
+    def __init__(
+        self, config: NodeConfig, environment: Environment, on_registry_denial: RegistryDenialListener
+    ) -> None:
+        self._on_registry_denial = on_registry_denial
         self._config = config
         self._environment = environment
         self._bound: dict[socket.socket, ServiceBinding] = {}
@@ -82,7 +87,6 @@ class GatewayLauncher:
         """By service name."""
         self.problems: list[str] = []
         """The configured services that are not served, each with the reason."""
-        self.on_registry_denial: Callable[[str, Operation, str], None] = lambda user, operation, topic: None
 
     async def bind(self) -> None:
         """Binds the ports of the node's services. Raises StartupError or ConfigError."""
@@ -282,7 +286,7 @@ class GatewayLauncher:
         name, level, text, denial = message
         logging.getLogger(name).log(level, "%s", text)
         if denial is not None:
-            self.on_registry_denial(*denial)
+            self._on_registry_denial(*denial)
 
 
 def _refuse(bound: socket.socket) -> None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from broker.api.handlers import cluster_view
-from broker.api.handlers.context import AnyContext
+from broker.api.handlers.context import AnyContext, ControllerServices
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, ErrorCode
 from protocol.messages.describe_cluster import DescribeClusterRequest, DescribeClusterResponse
@@ -60,6 +60,7 @@ def _brokers(request: DescribeClusterRequest, context: AnyContext) -> DescribeCl
 
 def _controllers(context: AnyContext) -> DescribeClusterResponse:
     controllers = context.node.metadata.image.cluster.controllers
+    assert isinstance(context.node, ControllerServices)
     leader_id = context.node.quorum_leader()
     return DescribeClusterResponse(
         cluster_id=context.node.cluster_id,

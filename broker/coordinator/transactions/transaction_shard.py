@@ -47,10 +47,13 @@ from broker.coordinator.transactions.transaction import (
     identity_when_complete,
 )
 from broker.coordinator.transactions.transaction_records import record_of, tombstone, transaction_of
+from broker.environment.refusals import RefusalTable
 from broker.metadata.losses import Adjustment
+from protocol.acls import ResourceType
 from protocol.coordinator.serde import TRANSACTION_RECORDS, CoordinatorRecord
 from protocol.coordinator.transaction import TransactionLogKey, TransactionLogValue
 from protocol.errors import ErrorCode
+from protocol.extensions.refusals import RefusalKey, RefusalKind
 from protocol.extensions.transaction_calls import CheckResult, Commit, OpenTransaction
 from protocol.ids import TopicPartition, by_topic
 from protocol.messages.describe_transactions import DescribeTransactionsResponse
@@ -72,15 +75,13 @@ RETRY_MS: Final = 500
 class TransactionCounters:
     """The counters of the transaction coordinator, for the metrics page."""
 
-    __slots__ = ("aborted", "committed", "completions_retried", "on_invalid_timeout", "on_timeout", "timed_out")
+    __slots__ = ("aborted", "committed", "completions_retried", "timed_out")
 
     def __init__(self) -> None:
         self.aborted = 0
         self.committed = 0
         self.completions_retried = 0
         self.timed_out = 0
-        self.on_invalid_timeout: Callable[[str], None] = lambda transactional_id: None
-        self.on_timeout: Callable[[str], None] = lambda transactional_id: None
 
     def count_completed(self, is_commit: bool) -> None:
         if is_commit:
@@ -121,6 +122,7 @@ class TransactionShard:
         transaction_version: Callable[[], int],
         coordinator_epoch: Callable[[], int | None],
         counters: TransactionCounters,
+        refusals: RefusalTable,
     ) -> None:
         """`transaction_version` returns the finalized level, and `coordinator_epoch` the leader epoch of this
         partition."""
@@ -138,6 +140,7 @@ class TransactionShard:
         self._transaction_version = transaction_version
         self._coordinator_epoch = coordinator_epoch
         self._counters = counters
+        self._refusals = refusals
         self._announced: dict[int, tuple[object, Transaction]] = {}
         """The transactions whose records the last operation has returned, by id() of the value. They are replayed next,
         or never."""
@@ -492,7 +495,9 @@ class TransactionShard:
         logger.info("%s: %d transactions have timed out: %.200s", self.topic_partition, len(ids), ", ".join(ids))
         self._counters.timed_out += len(ids)
         for each in ids:
-            self._counters.on_timeout(each)
+            self._refusals.add(
+                RefusalKey(RefusalKind.TRANSACTION_TIMEOUT, name=each, resource=ResourceType.TRANSACTIONAL_ID)
+            )
 
         def on_done(error: ErrorCode, now_ms: int) -> None:
             for transactional_id in ids:

@@ -18,13 +18,13 @@ ProtocolFactory = Callable[[], asyncio.BufferedProtocol]
 
 
 class ProbeFilter:
-    def __init__(self) -> None:
-        self.expects_probes: Callable[[], bool] = lambda: False
+    def __init__(self, expects_probes: Callable[[], bool] | None) -> None:
+        self._expects_probes = expects_probes
         self._waiting: dict[_SilentConnection, None] = {}
 
     def accept(self, make: ProtocolFactory) -> asyncio.BaseProtocol:
         """Returns the protocol for a new connection. `make` is called once it has turned out to be no probe."""
-        if len(self._waiting) >= WAITING_MAX or not self.expects_probes():
+        if len(self._waiting) >= WAITING_MAX or self._expects_probes is None or not self._expects_probes():
             return make()
         return _SilentConnection(make, self._waiting)
 

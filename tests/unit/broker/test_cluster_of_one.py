@@ -100,6 +100,10 @@ class Node:
             directory_failure_timeout_s=60.0,
             on_directory_unreported=lambda _: None,
             cordoned_directories=list,
+            full_directories=frozenset,
+            log_reports=lambda: None,
+            health_report=lambda: None,
+            stored_registration=lambda: None,
         )
         self.registrar = ControllerRegistrar(
             ControllerIdentity(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Final
 
 from broker.coordinator.groups.errors import operation_error
@@ -10,7 +9,9 @@ from broker.coordinator.groups.group import ClientInfo
 from broker.coordinator.groups.group_shards import GroupShards
 from broker.coordinator.runtime.results import ResultOrFuture, result_or_future
 from broker.environment.deferred import Deferred
+from broker.environment.refusals import RefusalTable
 from protocol.errors import ErrorCode
+from protocol.extensions.refusals import RefusalKey, RefusalKind
 from protocol.messages.heartbeat import HeartbeatRequest, HeartbeatResponse
 from protocol.messages.join_group import JoinGroupRequest, JoinGroupResponse
 from protocol.messages.leave_group import LeaveGroupRequest, LeaveGroupResponse
@@ -20,9 +21,9 @@ NULLABLE_PROTOCOL_NAME_VERSION: Final = 7
 
 
 class ClassicRequests:
-    def __init__(self, shards: GroupShards) -> None:
+    def __init__(self, shards: GroupShards, refusals: RefusalTable) -> None:
         self._shards = shards
-        self.on_invalid_timeout: Callable[[str], None] = lambda group_id: None
+        self._refusals = refusals
 
     def join(self, client: ClientInfo, request: JoinGroupRequest) -> ResultOrFuture[JoinGroupResponse]:
         settings = self._shards.settings
@@ -31,7 +32,7 @@ class ClassicRequests:
             settings.min_session_timeout_ms <= request.session_timeout_ms <= settings.max_session_timeout_ms
         ):
             refusal = ErrorCode.INVALID_SESSION_TIMEOUT
-            self.on_invalid_timeout(request.group_id)
+            self._refusals.add(RefusalKey(RefusalKind.INVALID, group=request.group_id, error=refusal))
         deferred = Deferred[JoinGroupResponse]()
 
         def reply(response: JoinGroupResponse) -> None:

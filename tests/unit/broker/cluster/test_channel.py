@@ -62,10 +62,14 @@ class RemoteController:
             quotas=self.quotas,
             cluster_id="cluster",
             statuses={},
+            authorizer=None,
+            quorum_leader=lambda: None,
+            generation=str,
+            check_generation=lambda connection: None,
             requests=self.requests,
         )
         dispatcher = Dispatcher(services, ListenerKind.CONTROLLER)
-        self.server = Server(dispatcher.start, ServerLimits(), SystemClock(), executor)
+        self.server = Server(dispatcher.start, ServerLimits(), SystemClock(), executor, on_login_failed=None)
         bound = bind("127.0.0.1", 0)
         self.port = bound.getsockname()[1]
         await self.server.listen("CONTROLLER", bound)

@@ -86,7 +86,12 @@ class Bench:
             registration_timeout_s=10.0,
             directory_failure_timeout_s=30.0,
             on_directory_unreported=self.untold.append,
-            **{"cordoned_directories": lambda: self.cordoned, **reports},
+            **{
+                "cordoned_directories": lambda: self.cordoned,
+                "full_directories": frozenset,
+                **dict.fromkeys(("log_reports", "health_report", "stored_registration"), lambda: None),
+                **reports,
+            },
         )
 
     async def up(self) -> None:
@@ -230,8 +235,9 @@ async def next_heartbeat(bench):
 @pytest.mark.parametrize("broken", ["cordoned", "logs", "health"])
 async def test_a_failing_report_is_left_out_alone_and_logged_once(broken, build, caplog):
     reports = {"cordoned": list, "logs": lambda: LogReports(1, []), "health": HealthReport, broken: build}
-    bench = Bench(cordoned_directories=reports["cordoned"], log_reports=reports["logs"])
-    bench.lifecycle.health_report = reports["health"]
+    bench = Bench(
+        cordoned_directories=reports["cordoned"], log_reports=reports["logs"], health_report=reports["health"]
+    )
     bench.publish()
     await bench.up()
     heartbeat = await next_heartbeat(bench)
@@ -277,8 +283,7 @@ async def test_an_unreadable_report_in_the_response_does_not_keep_the_broker_fen
 
 
 async def test_the_health_report_escapes_a_path_that_is_not_utf8():
-    bench = Bench()
-    bench.lifecycle.health_report = lambda: HealthReport((DiskHealth("/d\udce4t\u00e4", pending_ms=5),))
+    bench = Bench(health_report=lambda: HealthReport((DiskHealth("/d\udce4t\u00e4", pending_ms=5),)))
     await bench.up()
     report = decode_tag(bench.controller.heartbeats[-1], Tag.HEALTH_REPORT, HealthReport)
     assert report == HealthReport((DiskHealth("/d\\udce4t\u00e4", pending_ms=5),))

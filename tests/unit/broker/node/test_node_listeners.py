@@ -55,7 +55,10 @@ async def opened(settings: Mapping[str, str] | None = None) -> AsyncIterator[Ben
     """`settings` take effect before the listeners open, like those in the metadata at startup."""
     layers = ConfigLayers(load_node_config(overrides=STATIC).config)
     listeners, executor = NodeListeners(layers.static), ThreadExecutor()
-    servers = [Server(Toy().start, server_limits(layers.static), SystemClock(), executor) for _ in range(2)]
+    servers = [
+        Server(Toy().start, server_limits(layers.static), SystemClock(), executor, on_login_failed=None)
+        for _ in range(2)
+    ]
     bench = Bench(listeners, layers, servers)
     try:
         listeners.bind()
@@ -190,7 +193,7 @@ async def test_a_port_that_another_takes_during_the_start_names_the_key() -> Non
     needs_linux("other systems bind no address twice")
     layers = ConfigLayers(load_node_config(overrides=STATIC).config)
     listeners, executor = NodeListeners(layers.static), ThreadExecutor()
-    server = Server(Toy().start, server_limits(layers.static), SystemClock(), executor)
+    server = Server(Toy().start, server_limits(layers.static), SystemClock(), executor, on_login_failed=None)
     listeners.bind()
     port = next(each.port for each in listeners.endpoints if each.listener_name == "PLAINTEXT")
     other = bind("127.0.0.1", port)

@@ -113,7 +113,7 @@ class Cluster:
 
     def __init__(self, default: bool) -> None:
         self.image = EMPTY_IMAGE
-        self.authorizer = Authorizer([], allows_without_acl=default)
+        self.authorizer = Authorizer([], None, allows_without_acl=default)
         self.ids = 0
         self.publish(MetadataDelta(self.image))
 

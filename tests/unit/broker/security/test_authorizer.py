@@ -53,13 +53,13 @@ def publish(authorizer: Authorizer, image: MetadataImage, *records: Message) -> 
 
 
 def loaded(*records: Message, super_users: tuple[str, ...] = (), default: bool = False) -> Authorizer:
-    authorizer = Authorizer(super_users, allows_without_acl=default)
+    authorizer = Authorizer(super_users, None, allows_without_acl=default)
     publish(authorizer, EMPTY_IMAGE, *records)
     return authorizer
 
 
 def test_super_users_and_the_node_itself_may_do_everything_before_acls_are_known() -> None:
-    authorizer = Authorizer(["User:admin"])
+    authorizer = Authorizer(["User:admin"], None)
     for asker in (origin("admin"), origin("ANONYMOUS", listener="")):
         assert authorizer.authorize(asker, Operation.CLUSTER_ACTION, ResourceType.CLUSTER, CLUSTER_NAME)
         assert authorizer.operations(asker, TOPIC, "t") == ALL_OPERATIONS[TOPIC]
@@ -69,7 +69,7 @@ def test_super_users_and_the_node_itself_may_do_everything_before_acls_are_known
 
 
 def test_a_removed_acl_stops_applying_at_once() -> None:
-    authorizer = Authorizer([])
+    authorizer = Authorizer([], None)
     image = publish(authorizer, EMPTY_IMAGE, record())
     assert authorizer.authorize(origin(), Operation.READ, TOPIC, "orders")
     assert authorizer.authorize(origin(), Operation.READ, TOPIC, "orders")

@@ -44,7 +44,7 @@ def acl(number: int) -> AccessControlEntryRecord:
             lambda: AddressQuota(Windows(), CLOCK),
             lambda number: quota_record("connection_creation_rate", 1.0, ip=f"10.1.{number // 200}.{number % 200}"),
         ),
-        (lambda: Authorizer([]), acl),
+        (lambda: Authorizer([], None), acl),
     ],
     ids=["quotas", "addresses", "acls"],
 )

@@ -387,7 +387,7 @@ async def test_an_unusable_store_is_logged_once_and_so_is_its_return(setup, capl
     caplog.set_level(logging.INFO)
     setup.files.remove_tree("/objects")
     manager = setup.manager()
-    manager.start()
+    manager.start(may_write=True)
     await until(lambda: manager.last_error)
     for _ in range(3):
         with pytest.raises(StoreAccessError):

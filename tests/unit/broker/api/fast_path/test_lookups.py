@@ -66,7 +66,7 @@ async def change_cluster(node, random):
 
 @pytest.mark.virtual_time
 async def test_cached_metadata_follows_topics_brokers_and_acls(node, monkeypatch):
-    node.services.authorizer = Authorizer(())
+    node.services.authorizer = Authorizer((), None)
     node._quorum.loader.install(node.services.authorizer)
     await node.publish(acl(9, Permission.ALLOW, "*"))
     random, errors = Random(1), node.dispatcher.served[METADATA].stats.errors

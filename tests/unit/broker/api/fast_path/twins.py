@@ -276,7 +276,7 @@ async def twins(
 
 async def _secure(node: MiniNode) -> None:
     """Sets ACLs, and quotas that clients occasionally exceed."""
-    node.services.authorizer = authorizer = Authorizer(())
+    node.services.authorizer = authorizer = Authorizer((), None)
     node._quorum.loader.install(authorizer)
     await node.publish(
         *(

@@ -94,7 +94,7 @@ async def test_a_client_authenticated_by_token_cannot_request_tokens(is_by_token
 async def test_tokens_for_others_need_an_acl_at_the_controller() -> None:
     request = CreateDelegationTokenRequest(owner_principal_type="User", owner_principal_name="bob")
     envelope = wrap(request, 3, Origin(1, "client", "User:alice", "127.0.0.1", "CLIENTS"))
-    authorizer = Authorizer(["User:admin"])
+    authorizer = Authorizer(["User:admin"], None)
     authorizer.on_metadata(MetadataDelta(EMPTY_IMAGE), EMPTY_IMAGE, LoaderManifest(True))
     result = await answered(CreateDelegationTokenResponse(), envelope, authorizer)
     response = run_to_completion(read_response(result, request, 3))

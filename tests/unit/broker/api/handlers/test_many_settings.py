@@ -63,7 +63,7 @@ async def test_many_users_are_described_in_parts(node: MiniNode, client: WireCli
 
 
 async def test_many_acls_are_described_in_parts(node: MiniNode, client: WireClient) -> None:
-    node.services.authorizer = Authorizer(["User:ANONYMOUS"])
+    node.services.authorizer = Authorizer(["User:ANONYMOUS"], None)
     await node.publish(
         *(
             AccessControlEntryRecord(

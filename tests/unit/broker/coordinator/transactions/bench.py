@@ -12,6 +12,7 @@ from broker.coordinator.transactions.settings import TransactionSettings
 from broker.coordinator.transactions.transaction import ProducerIdAndEpoch, Transaction
 from broker.coordinator.transactions.transaction_coordinator import TransactionCoordinator
 from broker.coordinator.transactions.transaction_shard import ProducerReply, TransactionShard
+from broker.environment.refusals import PERIOD_S, RefusalTable
 from broker.metadata.losses import Losses
 from protocol.coordinator.partitioning import TRANSACTION_STATE_TOPIC
 from protocol.coordinator.serde import TRANSACTION_RECORDS, CoordinatorRecord
@@ -89,6 +90,7 @@ class Bench:
             lambda: self.transaction_version,
             self.time,
             self.time,
+            RefusalTable(self.time.monotonic, lambda: PERIOD_S),
         )
         self.leader_epoch = 3
 

@@ -101,7 +101,7 @@ class Harness:
 @asynccontextmanager
 async def serving(limits: ServerLimits | None = None, security: ListenerSecurity = OPEN) -> AsyncIterator[Harness]:
     toy, executor = Toy(), ThreadExecutor()
-    server = Server(toy.start, limits or ServerLimits(), SystemClock(), executor)
+    server = Server(toy.start, limits or ServerLimits(), SystemClock(), executor, on_login_failed=None)
     bound = bind("127.0.0.1", 0)
     port = bound.getsockname()[1]
     await server.listen("PLAINTEXT", bound, security=security)
