@@ -108,8 +108,7 @@ def _cancel(view: ControllerView, topic: TopicImage, partition: PartitionRegistr
 
 
 def _check_replication_factor(partition: PartitionRegistration, wanted: int) -> None:
-    replicas = {*partition.replicas, *partition.adding_replicas}
-    current = len(replicas - set(partition.removing_replicas))
+    current = partition.replication_factor
     if current != wanted:
         raise ApiError(
             ErrorCode.INVALID_REPLICATION_FACTOR,

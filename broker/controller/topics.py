@@ -455,7 +455,7 @@ def _create_partitions(
             f"{added} partition(s) are to be added, but {len(request.assignments)} assignment(s) are given.",
         )
     charge.take(added)
-    replication_factor = len(topic.partitions[0].replicas)
+    replication_factor = topic.partitions[0].replication_factor
     if request.assignments is None:
         partitions = yield from _place(view, added, replication_factor, placer)
     else:

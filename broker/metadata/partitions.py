@@ -137,6 +137,11 @@ class PartitionRegistration(msgspec.Struct, frozen=True, kw_only=True, gc=False)
     def is_reassigning(self) -> bool:
         return bool(self.removing_replicas or self.adding_replicas)
 
+    @property
+    def replication_factor(self) -> int:
+        """During a reassignment it is that of the target, because `replicas` has both the old and the new ones."""
+        return len(set(self.replicas) - set(self.removing_replicas))
+
     def directory(self, broker_id: int) -> Uuid | None:
         """Returns the directory of a replica, or None if the broker has no replica."""
         return self.directories[self.replicas.index(broker_id)] if broker_id in self.replicas else None

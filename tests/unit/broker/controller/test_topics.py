@@ -313,6 +313,16 @@ def test_an_internal_topic_gets_no_partitions_that_would_hide_its_records(name: 
     assert add(view, Addition(name=name, count=3, assignments=None)) == ([], [ErrorCode.INVALID_PARTITIONS])
 
 
+@pytest.mark.parametrize(("adding", "removing", "expected"), [([3], [1], 2), ([3], [], 3), ([], [1, 2], 1)])
+def test_partitions_that_are_added_during_a_reassignment_follow_its_target(adding, removing, expected) -> None:
+    moving = partition_record([1, 2, 3])
+    moving.adding_replicas, moving.removing_replicas = adding, removing
+    view = view_of(*cluster(1, 2, 3), *topic_records("t", 1, [moving]))
+    for assignments in (None, [AdditionAssignment(broker_ids=[1, 2, 3][:expected])]):
+        records, codes = add(view, Addition(name="t", count=2, assignments=assignments))
+        assert codes == [0] and [len(record.replicas) for record in records] == [expected]
+
+
 def test_added_partitions_can_be_assigned() -> None:
     view = view_of(*cluster(1, 2), broker_record(3, fenced=True), *topic_records("t", 1, [partition_record([1, 2])]))
     assignments = [AdditionAssignment(broker_ids=[2, 1]), AdditionAssignment(broker_ids=[3, 2])]
