@@ -100,6 +100,8 @@ class Member(NamedTuple):
     protocol: str = CLASSIC
     """A group may mix both protocols while its applications migrate."""
     worker: StreamsMember | None = None
+    is_assignment_known: bool = True
+    """False if the leader of a classic group has written it in a format of its own."""
 
     @property
     def name(self) -> str:
@@ -236,6 +238,7 @@ def _describe_classic_group(client: Client, coordinator: Node, group: str) -> Gr
             each.client_host,
             [] if other else assigned_in(each.member_assignment),
             subscribed=[] if other else subscribed_in(each.member_metadata),
+            is_assignment_known=not each.member_assignment or _decode_assignment(each.member_assignment) is not None,
         )
         for each in found.members
     ]
@@ -247,10 +250,14 @@ def _describe_classic_group(client: Client, coordinator: Node, group: str) -> Gr
 
 def assigned_in(assignment: bytes) -> list[TopicPartition]:
     """Parses the assignment of a classic group's member; empty if it cannot be parsed."""
+    return _decode_assignment(assignment) or []
+
+
+def _decode_assignment(assignment: bytes) -> list[TopicPartition] | None:
     try:
         found, _ = decode_versioned(ConsumerProtocolAssignment, assignment, allow_newer=True)
     except DecodeError:
-        return []
+        return None
     return [TopicPartition(each.topic, part) for each in found.assigned_partitions for part in each.partitions]
 
 

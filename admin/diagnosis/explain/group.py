@@ -83,6 +83,8 @@ class GroupFacts(msgspec.Struct, kw_only=True):
     time: TimeLag | UnsetType = UNSET
     past_end: list[str] | UnsetType = UNSET
     """The partitions whose committed offset is greater than the end of their log."""
+    unowned: list[str] | UnsetType = UNSET
+    """The partitions of a stable group's topics that no member has."""
     type: str | UnsetType = UNSET
     """This field and the next four are unset for consumer groups."""
     protocol: str | UnsetType = UNSET
@@ -133,6 +135,7 @@ def collect_facts(client: Client, name: str, asked_ms: int, pages: NodePages) ->
         lags = describe_full_lag(client, group)
         facts.uncommitted = _uncommitted(lags)
         facts.past_end = [str(each.partition) for each in lags if (each.lag or 0) < 0] or UNSET
+        facts.unowned = _find_unowned(group, lags) or UNSET
         facts.lags = _lags(client, group)
         if (time_lag := describe_time_lag(client, group)) is not None:
             facts.time = time_lag.total
@@ -177,6 +180,15 @@ def _uncommitted(lags: Sequence[PartitionLag]) -> list[Uncommitted]:
         if each.position is None and each.end is not None and each.start is not None and each.end > each.start
     ]
     return sorted(found, key=lambda each: -each.records)
+
+
+def _find_unowned(group: Group, lags: Sequence[PartitionLag]) -> list[str]:
+    """Streams groups assign tasks instead. A member whose assignment cannot be read may have any partition."""
+    subscribed = {topic for member in group.members for topic in member.subscribed}
+    owned = {each for member in group.members for each in member.assignment}
+    if group.state != "Stable" or group.type == STREAMS or not all(each.is_assignment_known for each in group.members):
+        return []
+    return [str(each) for each in sorted({lag.partition for lag in lags} - owned) if each.topic in subscribed]
 
 
 def _lags(client: Client, group: Group) -> list[Lag]:
@@ -267,6 +279,12 @@ def _last_rebalance(facts: GroupFacts) -> Iterator[str]:
 
 def _why_behind(facts: GroupFacts) -> Iterator[str]:
     is_ready = facts.tasks is UNSET or facts.tasks.not_ready is None
+    if facts.unowned is not UNSET:
+        yield (
+            f"No member owns {some(facts.unowned)}, although the group subscribes there. Its consumers notice new "
+            "partitions within metadata.max.age.ms (5 minutes unless set). If this lasts, check that all of them may "
+            "describe the topic, and restart one."
+        )
     if facts.past_end is not UNSET:
         yield (
             f"Its committed offset is past the end of the log in {some(facts.past_end)}, as after a power failure or "

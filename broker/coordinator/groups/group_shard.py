@@ -90,7 +90,7 @@ class GroupShard:
         self._end_offset = 0
         """The offset after the last record that was replayed."""
         self.groups = Groups()
-        self.classic = ClassicGroups(self.groups, settings, timers, new_id, counters, self._has_all_offsets)
+        self.classic = ClassicGroups(self.groups, topics, settings, timers, new_id, counters, self._has_all_offsets)
         self.consumer = ConsumerGroups(
             self.groups,
             self.classic.member_epochs,

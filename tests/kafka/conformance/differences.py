@@ -219,6 +219,23 @@ DIFFERENCES: tuple[Difference, ...] = (
     ),
     Difference(
         "JoinGroup",
+        "^$",
+        "^$",
+        "A static consumer that returns with other topics, or finds a partition without an owner, causes a "
+        "[rebalance](compatibility.md#static-members).",
+        "Apache Kafka gives it its old assignment, and no member reads the new topic or partition (KAFKA-12759).",
+        unshown="tests/features/clients/test_static_members.py shows it with a real client",
+    ),
+    Difference(
+        "CreatePartitions",
+        "^$",
+        "^$",
+        "During a reassignment, new partitions have as many replicas as the target of partition 0.",
+        "Apache Kafka counts its old and its new replicas together, and the new partitions keep that many.",
+        unshown="the cases have one broker; tests/unit/broker/controller/test_topics.py shows it",
+    ),
+    Difference(
+        "JoinGroup",
         "protocols_twice",
         "",
         "If a member names a protocol twice, the first occurrence counts.",

@@ -91,6 +91,8 @@ class ClassicGroup:
     """Whether a member has joined since the initial rebalance was last delayed."""
     awaits_resets: bool = False
     """Whether this join phase continues after the last join, until the members' offset resets have ended."""
+    outdated_reason: str | None = None
+    """Why this generation's assignment is outdated. The rebalance begins once a returning member's id is committed."""
     last_rebalance: tuple[int, str] | None = None
     """The time and reason of the last rebalance on this coordinator, for diagnostics."""
 
@@ -399,6 +401,7 @@ class ClassicGroup:
     def init_next_generation(self, now_ms: int) -> None:
         self.generation_id += 1
         self.member_epochs = {}
+        self.outdated_reason = None
         self.protocol_name = self.select_protocol() if self.members else None
         self.subscribed_topics = self.compute_subscribed_topics()
         self.transition_to(GroupState.COMPLETING_REBALANCE if self.members else GroupState.EMPTY, now_ms)

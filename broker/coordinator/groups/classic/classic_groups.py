@@ -13,6 +13,7 @@ from broker.coordinator.groups.classic.membership import Membership
 from broker.coordinator.groups.classic.rebalances import ClassicRebalancer
 from broker.coordinator.groups.counters import GroupCounters
 from broker.coordinator.groups.group import Groups
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.runtime.shard import ShardTimers
 from protocol.coordinator.group import GroupMetadataKey, GroupMetadataValue
@@ -27,6 +28,7 @@ class ClassicGroups:
     def __init__(
         self,
         all_groups: Groups,
+        topics: TopicMetadataCache,
         settings: GroupSettings,
         timers: ShardTimers,
         new_id: Callable[[], str],
@@ -40,7 +42,7 @@ class ClassicGroups:
         self.member_epochs: dict[str, dict[str, int]] = {}
         """For each consumer group that is being downgraded: the epochs of its members."""
         self.rebalances = ClassicRebalancer(self.groups, settings, timers, counters, has_all_offsets)
-        self.membership = Membership(self.groups, all_groups, self.rebalances, settings, new_id)
+        self.membership = Membership(self.groups, all_groups, self.rebalances, topics, settings, new_id)
 
     # ---- the log
 

@@ -3,9 +3,9 @@
 The fields of GroupMetadataValue are persistent; `awaiting_join`, `awaiting_sync` and `is_new` are soft state.
 Counterpart: ClassicGroupMember.
 
-Of the metadata that consumers send to one another, the coordinator reads only the subscribed topics: offsets of topics
-in use neither expire nor can be deleted. Every version of the subscription begins with version 0, so only that is read.
-Counterpart: ConsumerProtocol.
+Of the metadata that consumers send to one another, the coordinator reads only the subscribed topics and the assigned
+partitions: offsets of topics in use neither expire nor can be deleted, and a static member must get a current
+assignment. Every version of both begins with version 0, so only that is read. Counterpart: ConsumerProtocol.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from dataclasses import KW_ONLY, dataclass
 from typing import Final, TypeAlias
 
 from protocol.errors import DecodeError
-from protocol.messages.consumer_protocol import ConsumerProtocolSubscription
+from protocol.messages.consumer_protocol import ConsumerProtocolAssignment, ConsumerProtocolSubscription
 from protocol.messages.describe_groups import DescribeGroupsResponse
 from protocol.messages.join_group import JoinGroupResponse
 from protocol.messages.sync_group import SyncGroupResponse
@@ -117,3 +117,20 @@ def subscribed_topics(metadata: Iterable[bytes | None]) -> frozenset[str] | None
         except DecodeError:
             return None
     return frozenset(topics)
+
+
+def assigned_partitions(assignments: Iterable[bytes]) -> dict[str, set[int]] | None:
+    """Returns the partitions of all members by topic, or None if the assignment of one of them cannot be read."""
+    partitions: dict[str, set[int]] = {}
+    for each in assignments:
+        if each == NO_ASSIGNMENT:
+            continue
+        if len(each) < _VERSION.size or _VERSION.unpack_from(each)[0] < 0:
+            return None
+        try:
+            assignment = decode(ConsumerProtocolAssignment, 0, each, _VERSION.size)
+        except DecodeError:
+            return None
+        for topic in assignment.assigned_partitions:
+            partitions.setdefault(topic.topic, set()).update(topic.partitions)
+    return partitions

@@ -23,7 +23,9 @@ from broker.coordinator.groups.classic.members import (
 )
 from broker.coordinator.groups.classic.rebalances import ClassicRebalancer
 from broker.coordinator.groups.classic.records import empty_group_record, group_metadata_record
+from broker.coordinator.groups.classic.static_members import find_outdated_assignment
 from broker.coordinator.groups.group import ClientInfo, Groups
+from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.runtime.errors import append_error
 from broker.coordinator.runtime.shard import NOTHING, CoordinatorResult
@@ -47,6 +49,7 @@ class Membership:
     _all_groups: Groups
     """Includes the groups of other types."""
     _rebalances: ClassicRebalancer
+    _topics: TopicMetadataCache
     _settings: GroupSettings
     _new_id: Callable[[], str]
     """Makes the random part of member ids."""
@@ -208,14 +211,18 @@ class Membership:
         reply: JoinReply,
         now_ms: int,
     ) -> CoordinatorResult[None]:
-        """A static member has restarted and comes without its member id. It takes its old place under a new id."""
+        """A static member has restarted and comes without its member id. It takes its old place under a new id. No
+        other member notices that, unless the assignment is outdated."""
         leader_before = group.leader_id
         member = group.replace_static(instance_id, old_id, new_id)
         self._rebalances.start_session(group, member)
         before = member.protocols, member.rebalance_timeout_ms, member.session_timeout_ms
-        group.update(
-            member, _protocols(request), _rebalance_timeout_ms(client, request), request.session_timeout_ms, reply
-        )
+        protocols = _protocols(request)
+        if group.state is GroupState.STABLE and group.outdated_reason is None:
+            group.outdated_reason = find_outdated_assignment(group, member, protocols, self._topics.image)
+        # The log keeps the topics for which the assignment was made, so that the next coordinator notices the change.
+        old_subscription = None if group.outdated_reason is None else self._stable_record(group)
+        group.update(member, protocols, _rebalance_timeout_ms(client, request), request.session_timeout_ms, reply)
         reason = f"static member {instance_id} is back as {new_id} ({_reason(request)})"
         if group.state is GroupState.COMPLETING_REBALANCE:
             # The leader may be assigning to the old id at this moment.
@@ -225,19 +232,6 @@ class Membership:
         assert group.state is GroupState.STABLE
         if group.select_protocol() != group.protocol_name:
             return self._rebalances.prepare_or_complete_join(group, reason, now_ms)
-        return self._record_replacement(group, member, old_id, before, leader_before, client, reply)
-
-    def _record_replacement(
-        self,
-        group: ClassicGroup,
-        member: ClassicMember,
-        old_id: str,
-        before: tuple[Protocols, int, int],
-        leader_before: str | None,
-        client: ClientInfo,
-        reply: JoinReply,
-    ) -> CoordinatorResult[None]:
-        """Records the new id. Once that is committed the generation continues, and no other member notices."""
         generation_id = group.generation_id
 
         def on_done(error: ErrorCode, now_ms: int) -> None:
@@ -248,13 +242,20 @@ class Membership:
                 response = _static_response(group, UNKNOWN_MEMBER_ID, leader_before)
                 response.error_code = append_error(error)
                 reply(response)
-            elif group.state is GroupState.STABLE and group.generation_id == generation_id:
+            elif group.state is not GroupState.STABLE or group.generation_id != generation_id:
+                return  # A rebalance has begun, and will answer the member.
+            elif group.outdated_reason is None:
                 group.respond_to_join(member, self._replaced_response(group, member, leader_before, client))
+            else:
+                rebalance = self._rebalances.prepare_rebalance(group, f"{reason}, and {group.outdated_reason}", now_ms)
+                assert not rebalance.records, "only a group that becomes empty is recorded"
 
+        # The member learns its new id only once that is committed. Otherwise the next coordinator would fence it.
+        return CoordinatorResult(None, [old_subscription or self._stable_record(group)], on_done=on_done)
+
+    def _stable_record(self, group: ClassicGroup) -> CoordinatorRecord:
         assignments = {each.member_id: each.assignment for each in group.members.values()}
-        return CoordinatorResult(
-            None, [group_metadata_record(group, assignments, self._settings.group_value_version)], on_done=on_done
-        )
+        return group_metadata_record(group, assignments, self._settings.group_value_version)
 
     def _revert_replacement(
         self, group: ClassicGroup, member: ClassicMember, old_id: str, before: tuple[Protocols, int, int]

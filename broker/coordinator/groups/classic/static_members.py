@@ -1,0 +1,36 @@
+"""Decides whether the assignment of a stable group is still current when one of its static members returns.
+
+Only consumers' topics and partitions are compared. The rest of a subscription changes with every restart: the owned
+partitions, the generation, and the user data of sticky assignors and of Kafka Streams. Metadata that cannot be read
+proves nothing, and causes no rebalance.
+
+Apache Kafka compares only the protocol's name (KAFKA-12759), so a topic that a new release of the consumer adds, or a
+partition that was added while the group's leader was away, gets no reader.
+"""
+
+from __future__ import annotations
+
+from broker.coordinator.groups.classic.classic_group import ClassicGroup
+from broker.coordinator.groups.classic.members import ClassicMember, Protocols, assigned_partitions, subscribed_topics
+from broker.metadata.image import TopicsImage
+
+
+def find_outdated_assignment(
+    group: ClassicGroup, member: ClassicMember, protocols: Protocols, image: TopicsImage
+) -> str | None:
+    """Returns the reason for a rebalance, if there is one. `member` is as stored, and returns with `protocols`."""
+    if not group.is_consumer_group or group.protocol_name is None:
+        return None
+    topics = subscribed_topics([next((data for name, data in protocols if name == group.protocol_name), None)])
+    stored_topics = subscribed_topics([member.metadata(group.protocol_name)])
+    if topics is None or stored_topics is None:
+        return None
+    if topics != stored_topics:
+        return f"the topics of {member.group_instance_id} have changed"
+    owned = assigned_partitions(each.assignment for each in group.members.values())
+    if owned is None:
+        return None
+    for topic in filter(None, map(image.by_name.get, sorted(topics))):
+        if unowned := topic.partitions.keys() - owned.get(topic.name, ()):
+            return f"{topic.name}-{min(unowned)} has no owner"
+    return None
