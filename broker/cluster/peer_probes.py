@@ -17,7 +17,13 @@ from broker.environment.environment import Clock
 from broker.metadata.image import ClusterImage
 from broker.metadata.registrations import BrokerRegistration, Endpoint
 from config.node_config import NodeConfig
-from protocol.extensions.node_health import HEALTH_FEATURE, ListenerHealth, ListenerRole
+from protocol.extensions.node_health import (
+    HEALTH_FEATURE,
+    HealthReport,
+    ListenerHealth,
+    ListenerRole,
+    find_listeners_lost_by_all,
+)
 from raft.voters import VoterSet
 
 INTERVAL_S: Final = 2.5
@@ -144,6 +150,19 @@ class PeerProbes:
             node, role, name, host, port = target
             is_recent = now_s - state.failed_s < RECENT_FAILURE_S
             yield ListenerHealth(node, name, role, host, port, failing_ms, target in self._reached, is_recent)
+
+    def find_closed_peers(self) -> set[int]:
+        """Returns the brokers that consumers may be unable to connect to, by this broker's last probes alone."""
+        listeners = tuple(self.describe(0.0))
+        lost_by_all = find_listeners_lost_by_all([HealthReport(listeners=listeners)])
+        return {
+            each.node
+            for each in listeners
+            if each.failing_ms is not None
+            and each.should_be_reachable
+            and each.role != ListenerRole.CONTROLLER
+            and each.name not in lost_by_all
+        }
 
     def close(self) -> None:
         for state in self._states.values():

@@ -1,8 +1,8 @@
 """Decides whether a broker is impaired: it sends heartbeats, but its disk hangs or a firewall blocks it.
 
 It is pure. There is a verdict only if all active brokers report, and their evidence blames exactly one of them. So
-nothing happens beside Apache Kafka's brokers or older releases, or if a fault is shared. `impaired_brokers.py` acts on
-the verdict.
+nothing happens beside Apache Kafka's brokers or older releases, or if a fault is shared. A clients' port that all
+brokers have lost is no evidence, and so prevents no verdict on another fault. `impaired_brokers.py` acts on it.
 
 Apache Kafka has no counterpart: such a broker removes its healthy followers from the ISR, and keeps leading.
 """
@@ -12,7 +12,13 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Final
 
-from protocol.extensions.node_health import HealthReport, Impairment, ListenerHealth, ListenerRole
+from protocol.extensions.node_health import (
+    HealthReport,
+    Impairment,
+    ListenerHealth,
+    ListenerRole,
+    without_listeners_lost_by_all,
+)
 
 SLOWER_FACTOR: Final = 10
 """A hung disk must be this much slower than every disk of the other brokers, which may be just as overloaded."""
@@ -26,7 +32,7 @@ def find_impairment(active: Collection[int], reports: Reports, after_ms: int) ->
     """`reports` are the current ones. A fault counts once it has lasted `after_ms`."""
     if len(active) < 2 or any(each not in reports for each in active):
         return None
-    reports = {each: reports[each] for each in active}
+    reports = without_listeners_lost_by_all({each: reports[each] for each in active})
     found = []
     for node in active:
         impairment = (
@@ -39,11 +45,15 @@ def find_impairment(active: Collection[int], reports: Reports, after_ms: int) ->
     if len(found) != 1:
         return None
     others = {node: report for node, report in reports.items() if node != found[0].node}
-    return None if any(has_symptoms(each, others, after_ms) for each in others) else found[0]
+    return None if any(_has_symptoms(each, others, after_ms) for each in others) else found[0]
 
 
 def has_symptoms(node: int, reports: Reports, after_ms: int) -> bool:
     """Whether any report speaks against the broker, even if that is too little for a verdict."""
+    return _has_symptoms(node, without_listeners_lost_by_all(reports), after_ms)
+
+
+def _has_symptoms(node: int, reports: Reports, after_ms: int) -> bool:
     if node in reports and any(each.is_hung(after_ms) for each in reports[node].disks):
         return True
     if node in reports and _judge_outgoing(node, reports, after_ms):

@@ -99,7 +99,14 @@ class HealthMonitor:
         self._probes.start_due()
         has_stalled_disk = self._check_disks()
         self._broker.replicas.may_be_replaced = has_stalled_disk or self._may_have_missed_metadata()
+        self._broker.replicas.impaired_brokers = self._find_impaired_brokers() if self._is_enabled else set()
         self.redirect.update(is_cut_off=self._is_enabled and self._is_cut_off())
+
+    def _find_impaired_brokers(self) -> set[int]:
+        """The verdict arrives after the leaderships that it moves, and a consumer keeps its read replica for minutes.
+        So this broker's own probes count too: if they are wrong, a consumer only reads from the leader."""
+        impairment = self._broker.lifecycle.impairment
+        return self._probes.find_closed_peers() | (set() if impairment is None else {impairment.node})
 
     def _update_probe_targets(self) -> None:
         cluster, voters = self._services.metadata.image.cluster, self._raft.voters

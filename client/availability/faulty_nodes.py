@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from typing import Final
 
 from client.node_health import find_unreachable
-from protocol.extensions.node_health import HealthReport, ListenerRole
+from protocol.extensions.node_health import HealthReport, ListenerRole, without_listeners_lost_by_all
 
 SUSPECT_AFTER_MS: Final = 4000
 """Less than the controller waits for, because postponing a stop costs little."""
@@ -25,7 +25,7 @@ def find_faulty_voters(reports: Mapping[int, HealthReport]) -> dict[int, str]:
 def _find_faulty(reports: Mapping[int, HealthReport], roles: Collection[str]) -> dict[int, str]:
     faulty = {
         each.listener.node: str(each)
-        for each in find_unreachable(reports, SUSPECT_AFTER_MS)
+        for each in find_unreachable(without_listeners_lost_by_all(reports), SUSPECT_AFTER_MS)
         if each.listener.role in roles and each.listener.should_be_reachable
     }
     for node, report in reports.items():

@@ -6,6 +6,7 @@ read both from an entry of DescribeConfigs that must be named.
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from enum import StrEnum
 from typing import Final
 
@@ -83,3 +84,29 @@ class Impairment(msgspec.Struct, frozen=True):
 class HealthStatus(msgspec.Struct, frozen=True, omit_defaults=True):
     report: HealthReport = HealthReport()
     impairment: Impairment | None = None
+
+
+def find_listeners_lost_by_all(reports: Iterable[HealthReport]) -> set[str]:
+    """Returns the names of the clients' listeners that fail on several nodes, and that no report reaches on any.
+
+    That is the effect of a firewall that admits only applications, so it says nothing about any one node."""
+    probes = [each for report in reports for each in report.listeners if each.role == ListenerRole.CLIENTS]
+    nodes: dict[str, set[int]] = {}
+    for each in probes:
+        nodes.setdefault(each.name, set()).add(each.node)
+    reached = {each.name for each in probes if each.failing_ms is None}
+    return {name for name, probed in nodes.items() if len(probed) > 1 and name not in reached}
+
+
+def without_listeners_lost_by_all(reports: Mapping[int, HealthReport]) -> dict[int, HealthReport]:
+    """Returns the reports with only the evidence that can speak against a single node."""
+    lost = find_listeners_lost_by_all(reports.values())
+    return {
+        node: msgspec.structs.replace(
+            report,
+            listeners=tuple(
+                each for each in report.listeners if each.role != ListenerRole.CLIENTS or each.name not in lost
+            ),
+        )
+        for node, report in reports.items()
+    }

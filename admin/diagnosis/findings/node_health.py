@@ -10,7 +10,13 @@ from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.snapshot import Broker, Outcome, Snapshot
 from client.node_health import UnreachableListener, find_unreachable
 from common.quantities import duration_text
-from protocol.extensions.node_health import FAULT_AFTER_MS, DiskHealth, ListenerHealth, ListenerRole
+from protocol.extensions.node_health import (
+    FAULT_AFTER_MS,
+    DiskHealth,
+    ListenerHealth,
+    ListenerRole,
+    find_listeners_lost_by_all,
+)
 
 SLOW_SYNC_MS: Final = 1000
 
@@ -80,6 +86,11 @@ def _of_listener(found: UnreachableListener, snapshot: Snapshot) -> Finding:
     if not listener.should_be_reachable:
         remedy = f"nothing, if only applications may use that port. Otherwise {remedy}"
         return Finding(kinds.LISTENER_NEVER_REACHED, Severity.NOTE, text, remedy, subject)
+    if listener.name in find_listeners_lost_by_all(each.health.report for each in snapshot.brokers):
+        remedy += (
+            ". All nodes have lost that port alike: if it now admits only applications on purpose, restart the nodes "
+            "one at a time, and they no longer expect to reach it"
+        )
     text += _CONSEQUENCES.get(listener.role, "") + _describe_handover(listener.node, snapshot)
     severity = Severity.WARNING if listener.role == ListenerRole.CONTROLLER else Severity.CRITICAL
     return Finding(kinds.LISTENER_UNREACHABLE, severity, text, remedy, subject)

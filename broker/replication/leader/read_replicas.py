@@ -14,7 +14,7 @@ from broker.replication.partition import FollowerState, Partition
 RACK_AWARE_SELECTOR: Final = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
 RackOf = Callable[[int], str | None]
-"""Gives the rack of a broker that is alive and has the consumer's listener."""
+"""Gives the rack of a broker that is alive, is not impaired, and has the consumer's listener."""
 
 
 def preferred_replica(partition: Partition, rack: str, fetch_offset: int, rack_of: RackOf) -> int | None:

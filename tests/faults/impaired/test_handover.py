@@ -6,6 +6,7 @@ import logging
 import pytest
 
 from broker.metadata.image import ResourceType
+from broker.replication.leader.read_replicas import RACK_AWARE_SELECTOR
 from protocol.errors import ErrorCode
 from protocol.messages.end_txn import EndTxnRequest, EndTxnResponse
 from protocol.messages.fetch import FetchRequest, FetchResponse
@@ -196,6 +197,57 @@ def test_a_shared_fault_gives_no_verdict(fault, count):
         for heal in remedies:
             heal()
         await cluster.assert_no_verdict(10)
+
+    cluster.check(test)
+
+
+@pytest.mark.extended
+def test_a_clients_port_that_all_have_lost_prevents_no_handover():
+    cluster = Cluster()
+
+    async def test():
+        for each in cluster.machines:
+            cluster.strike(each, CLIENTS)
+        await cluster.assert_no_verdict(13)
+        assert not any(each.node.broker.replicas.impaired_brokers for each in cluster.machines)
+        victim = cluster.standbys[0]
+        heal = cluster.strike(victim, "disk")
+        await cluster.until(lambda: victim.id not in cluster.leaders, HANDOVER_S)
+        heal()
+
+    cluster.check(test)
+
+
+@pytest.mark.parametrize("fault", [CLIENTS, pytest.param("disk", marks=pytest.mark.extended)])
+def test_no_consumer_is_sent_to_an_impaired_node(fault):
+    # The replica with the hung disk stays in the ISR, because the minimum needs it.
+    cluster = Cluster({"replica.selector.class": RACK_AWARE_SELECTOR, "min.insync.replicas": "3"})
+    for each in cluster.machines:
+        each.reconfigure({"broker.rack": f"r{each.id}"})
+
+    async def test():
+        victim, leader = cluster.standbys
+
+        async def find_read_replica():
+            wanted = FetchRequest.FetchPartition(partition=leader.id - 1, fetch_offset=0, partition_max_bytes=9999)
+            topics = [FetchRequest.FetchTopic(topic=TOPIC, partitions=[wanted])]
+            response = await cluster.ask(
+                FetchRequest(topics=topics, rack_id=f"r{victim.id}"), 11, FetchResponse, leader.id
+            )
+            return response.responses[0].partitions[0].preferred_read_replica
+
+        assert await find_read_replica() == victim.id
+        heal = cluster.strike(victim, fault)
+        if fault == CLIENTS:
+            await cluster.until(lambda: victim.id not in cluster.leaders, HANDOVER_S)
+        else:
+            await cluster.until(lambda: leader.node.health.status().impairment is not None, HANDOVER_S)
+            await asyncio.sleep(1)
+        assert victim.id in cluster.partitions[leader.id - 1].isr
+        assert await find_read_replica() == -1
+        heal()
+        await asyncio.sleep(10)
+        assert await find_read_replica() == victim.id
 
     cluster.check(test)
 

@@ -41,3 +41,21 @@ def test_only_the_faulty_node_can_stop(health, kinds, cause):
     assert [each.kind for each in found] == kinds
     assert all(cause in each.reason for each in found)
     assert find_obstacles(2, health) == []
+
+
+@pytest.mark.parametrize(
+    ("role", "open_nodes", "restarted", "can_stop"),
+    [
+        ("clients", (), (), True),
+        ("clients", (), (1,), True),
+        ("clients", (3,), (), False),
+        ("replication", (), (), False),
+    ],
+)
+def test_a_clients_port_that_all_have_lost_is_no_obstacle(role, open_nodes, restarted, can_stop):
+    def probe(witness, peer):
+        failing_ms = None if peer in open_nodes else 60_000
+        return ListenerHealth(peer, "SOME", role, f"host{peer}", 9000, failing_ms, witness not in restarted)
+
+    health = {each: HealthReport(listeners=tuple(probe(each, peer) for peer in ALL - {each})) for each in (1, 2)}
+    assert (find_obstacles(3, health) == []) is can_stop

@@ -1,8 +1,9 @@
 """The verdict on a broker that half works, and what it changes in a partition."""
 
 import pytest
+from msgspec.structs import replace
 
-from broker.controller.impairment import can_elect_without, find_impairment
+from broker.controller.impairment import can_elect_without, find_impairment, has_symptoms
 from broker.controller.leadership import impaired_broker_records
 from broker.environment.time_slicing import run_to_completion
 from protocol.extensions.node_health import DiskHealth, HealthReport, Impairment, ListenerHealth, ListenerRole
@@ -19,6 +20,7 @@ CLIENTS_PORT = Impairment(1, PORT.reason, can_commit=True)
 OUTGOING = Impairment(1, "it cannot connect to any other broker", can_follow=False)
 FROM_FIRST = [(1, 2), (1, 3)]
 TO_FIRST = [(2, 1), (3, 1)]
+EVERYWHERE = [*FROM_FIRST, *TO_FIRST, (2, 3), (3, 2)]
 WITH_ELR = FeatureLevelRecord(name=ELIGIBLE_LEADER_REPLICAS_VERSION, feature_level=1), 0
 
 
@@ -38,6 +40,11 @@ def build_reports(disks=None, failing=(), role=NODES, failing_ms=9000, was_reach
         )
         for node in nodes
     }
+
+
+def with_clients_port(reports, failing, **options):
+    other = build_reports(failing=failing, role=CLIENTS, size=len(reports), **options)
+    return {node: replace(each, listeners=each.listeners + other[node].listeners) for node, each in reports.items()}
 
 
 VERDICTS = {
@@ -68,6 +75,12 @@ VERDICTS = {
     "a port and another's disk": (build_reports({2: HUNG}, TO_FIRST), None),
     "the clients' port": (build_reports(failing=TO_FIRST, role=CLIENTS), CLIENTS_PORT),
     "no route to the clients' port": (build_reports(failing=TO_FIRST, role=CLIENTS, was_reached=False), None),
+    "all have lost the clients' port": (with_clients_port(build_reports(), EVERYWHERE), None),
+    "that, and a hung disk": (with_clients_port(build_reports({1: HUNG}), EVERYWHERE), DISK),
+    "that, among two nodes": (with_clients_port(build_reports({1: HUNG}, size=2), EVERYWHERE), DISK),
+    "that just now, and a hung disk": (with_clients_port(build_reports({1: HUNG}), EVERYWHERE, failing_ms=1), DISK),
+    "that, and a closed port": (with_clients_port(build_reports(failing=TO_FIRST), EVERYWHERE), PORT),
+    "two clients' ports and a disk": (with_clients_port(build_reports({1: HUNG}), [*FROM_FIRST, (2, 3), (3, 2)]), None),
     "the controller's port": (build_reports(failing=TO_FIRST, role=CONTROLLER), None),
 }
 
@@ -76,6 +89,11 @@ VERDICTS = {
 def test_verdict(reports, expected):
     assert find_impairment(list(reports), reports, 9000) == expected
     assert find_impairment([*reports, 9], reports, 9000) is None, "broker 9 reports nothing"
+
+
+def test_a_clients_port_that_all_have_lost_prolongs_no_demotion():
+    assert has_symptoms(1, build_reports(failing=TO_FIRST, role=CLIENTS), 9000)
+    assert not has_symptoms(1, build_reports(failing=EVERYWHERE, role=CLIENTS), 9000)
 
 
 @pytest.mark.parametrize(
