@@ -19,6 +19,7 @@ protect nothing else. `python -m tests.features.upgrades.installation CHECKOUT` 
 
 `tests/unit/commands/installer/layouts.py` keeps the links and records of the package's installer.
 
-`clusters/` has directories of several nodes, with metadata that a bug left behind (`stale_elr.py`), and with the files
-and tags of recovery and repair (`recovery.py`).
+`clusters/` has directories of several nodes, with metadata that a bug left behind (`stale_elr.py`), with the files
+and tags of recovery and repair (`recovery.py`), and with those of `keep-history` and watched groups
+(`kept_history.py`).
 """
