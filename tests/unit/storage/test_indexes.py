@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from struct import pack
 
 import pytest
@@ -63,15 +64,6 @@ class TestOffsetIndex:
     def test_invalid_offset_index_is_refused(self, data: bytes) -> None:
         with pytest.raises(CorruptIndexError):
             OffsetIndex.decode(0, data, 1000)
-
-    @given(st.binary(max_size=100))
-    def test_any_bytes(self, data: bytes) -> None:
-        try:
-            OffsetIndex.decode(0, data, 1000)
-            TimeIndex.decode(0, data)
-            transaction_index.decode(0, data)
-        except CorruptIndexError:
-            pass
 
 
 class TestTimeIndex:
@@ -137,3 +129,34 @@ class TestTransactionIndex:
         assert transaction_index.collect(entries, 11, 15) == ([entries[1]], True)
         assert transaction_index.collect(entries, 0, 40) == (entries, False)
         assert transaction_index.collect(entries, 0, 5) == ([entries[0]], True)
+
+
+@pytest.mark.parametrize(
+    ("intact", "decode_and_encode"),
+    [
+        (pack(">6i", 5, 100, 9, 400, 12, 800), lambda data: OffsetIndex.decode(0, data, 1000).encode()),
+        (pack(">qiqiqi", 70, 5, 80, 9, 2**40, 12), lambda data: TimeIndex.decode(0, data).encode()),
+        (
+            pack(">hqqqqhqqqq", 0, 7, 1, 4, 5, 0, 8, 3, 9, 10),
+            lambda data: transaction_index.encode(transaction_index.decode(0, data)),
+        ),
+    ],
+    ids=["offsets", "times", "transactions"],
+)
+def test_a_damaged_index_is_refused_or_read_exactly(intact, decode_and_encode) -> None:
+    """Random bytes would hardly pass a decoder's first check, so this cuts and changes a valid file at each byte."""
+    cut = [intact[:end] for end in range(len(intact))]
+    changed = [
+        intact[:position] + bytes([value]) + intact[position + 1 :]
+        for position in range(len(intact))
+        for value in range(256)
+        if value != intact[position]
+    ]
+    assert decode_and_encode(intact) == intact
+    for files in (cut, changed):
+        accepted = 0
+        for data in files:
+            with suppress(CorruptIndexError):
+                assert decode_and_encode(data) == data
+                accepted += 1
+        assert 1 < accepted < len(files), "both outcomes occur"
