@@ -132,9 +132,16 @@ def _build_librdkafka_files(
         "confluent-kafka-consumer.json": ClientFile(
             "  for their consumers: with a faster failover", embedded, _LIBRDKAFKA_CONSUMER, since_version=2
         ),
-        "librdkafka.properties": ClientFile("kcat -F", with_path, _LIBRDKAFKA_SHARED),
-        "librdkafka-producer.properties": ClientFile("kcat -P -F", with_path, _LIBRDKAFKA_PRODUCER, since_version=2),
+        "librdkafka.properties": ClientFile("kcat -F", with_path, _select_for_kcat(_LIBRDKAFKA_SHARED)),
+        "librdkafka-producer.properties": ClientFile(
+            "kcat -P -F", with_path, _select_for_kcat(_LIBRDKAFKA_PRODUCER), since_version=2
+        ),
     }
+
+
+def _select_for_kcat(settings: Mapping[str, str]) -> dict[str, str]:
+    """An unknown key stops kcat. Its own image has librdkafka 1.8.2, and this key is from 1.9."""
+    return {key: value for key, value in settings.items() if key != "socket.connection.setup.timeout.ms"}
 
 
 def _build_other_files(access: ClusterAccess, user: str, password: str, ca_file: Path) -> dict[str, ClientFile]:

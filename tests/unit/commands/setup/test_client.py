@@ -136,3 +136,11 @@ def test_the_manuals_table_has_the_generated_settings(tmp_path):
         for key, value in file.defaults.items()
         if not (name in ("spring.properties", "connect.properties") and key.endswith(java_keys))
     }
+
+
+def test_kcats_files_have_only_keys_of_librdkafka_1_8(tmp_path):
+    """kcat's own image has that version. Check a further key in its CONFIGURATION.md."""
+    known = """bootstrap.servers security.protocol sasl.mechanism sasl.username sasl.password ssl.ca.location check.crcs
+    topic.metadata.refresh.interval.ms metadata.max.age.ms socket.timeout.ms enable.idempotence"""
+    write(tmp_path)
+    assert {key for file in tmp_path.glob("librdkafka*") for key in read_settings(file)} == set(known.split())
