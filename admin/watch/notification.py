@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-import html
 import json
+import re
 from collections.abc import Iterator, Sequence
 from enum import StrEnum
 from typing import Final, NamedTuple
@@ -75,8 +75,12 @@ class Notification(NamedTuple):
         return json.dumps({"text": self._chat_text(), "title": self.title, **self._asdict(), **lists})
 
     def _chat_text(self) -> str:
-        """A code block turns off markup and mentions. Slack reads <...> even there, and backticks could end it."""
-        body = html.escape(self.to_body(), quote=False).replace("`", "'")
+        """A code block turns off markup and mentions. Slack reads <...> even there, and backticks could end it.
+
+        Mattermost shows entities there as they are, so `&` is escaped only where Slack would take it for one.
+        """
+        body = re.sub(r"&(?=#?\w+;)", "&amp;", self.to_body())
+        body = body.replace("<", "&lt;").replace(">", "&gt;").replace("`", "'")
         if len(body) > CHAT_CHARS_MAX:
             body = body[:CHAT_CHARS_MAX] + CUT_NOTICE
         return f"{self.title}\n```\n{body}\n```"

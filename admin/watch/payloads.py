@@ -41,6 +41,13 @@ def choose_format(url: SplitResult) -> str:
     return "json"
 
 
+def build_query(url: SplitResult) -> str:
+    """Without `wait`, Discord confirms a message before it has stored it."""
+    if choose_format(url) == "discord" and not _read_parameter(url, ("wait",)):
+        return "&".join(filter(None, (url.query, "wait=true")))
+    return url.query
+
+
 def build_payload(url: SplitResult, notification: Notification) -> Payload:
     payload = _BUILDERS[choose_format(url)](notification)
     if _read_parameter(url, _NTFY_TITLE_KEYS):  # The header would replace the user's own title.

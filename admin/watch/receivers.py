@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import ssl
 import string
 import subprocess
 import sys
@@ -15,7 +16,7 @@ from urllib.error import URLError
 from urllib.parse import quote, unquote, urlsplit
 
 from admin.watch.notification import Notification
-from admin.watch.payloads import build_payload
+from admin.watch.payloads import build_payload, build_query
 from client.schemas.access import basic
 from common.tcp import prepare_http
 from common.version import __version__
@@ -47,13 +48,21 @@ def run_command(command: str, notification: Notification, timeout_s: float = TIM
         raise DeliveryError(f"its exit code is {process.returncode}")
 
 
+def _create_tls_context() -> ssl.SSLContext:
+    context = ssl.create_default_context()
+    # Python 3.13 sets this flag. It rejects the CA of a plain `openssl req -x509`, which curl and older Pythons accept.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    return context
+
+
 class _HttpHandler(urllib.request.AbstractHTTPHandler):
     """Reaches a host although one of its addresses drops packets."""
 
     def http_open(self, request: urllib.request.Request) -> HTTPResponse:
         def connect(*arguments: Any, **options: Any) -> HTTPConnection:
-            kind = HTTPSConnection if request.type == "https" else HTTPConnection
-            return prepare_http(kind(*arguments, **options))
+            if request.type == "https":
+                return prepare_http(HTTPSConnection(*arguments, **options, context=_create_tls_context()))
+            return prepare_http(HTTPConnection(*arguments, **options))
 
         return self.do_open(connect, request)
 
@@ -74,7 +83,7 @@ class HttpReceiver:
         self._url = parts._replace(
             netloc=parts.netloc.rpartition("@")[2],
             path=quote(parts.path, string.punctuation),
-            query=quote(parts.query, string.punctuation),
+            query=quote(build_query(parts), string.punctuation),
             fragment="",
         ).geturl()
         self._parts = parts

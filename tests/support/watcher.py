@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import ssl
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -49,8 +50,13 @@ class _Handler(BaseHTTPRequestHandler):
 
 
 @contextmanager
-def running_receiver(on_message: Callable[[dict], None] = lambda message: None) -> Iterator[Receiver]:
+def running_receiver(
+    on_message: Callable[[dict], None] = lambda message: None, tls: ssl.SSLContext | None = None
+) -> Iterator[Receiver]:
     with Receiver(on_message) as receiver:
+        if tls is not None:
+            receiver.socket = tls.wrap_socket(receiver.socket, server_side=True)
+            receiver.url = receiver.url.replace("http:", "https:")
         threading.Thread(target=receiver.serve_forever, args=(0.02,), daemon=True).start()
         try:
             yield receiver

@@ -2,10 +2,16 @@
 
 import json
 import socket
+import ssl
 import threading
+from datetime import UTC, datetime, timedelta
 from functools import partial
+from ipaddress import ip_address
 
 import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
 
 from admin.diagnosis.finding import Finding, Severity
 from admin.diagnosis.kinds import GROUP_STUCK
@@ -32,6 +38,49 @@ def test_names_stay_text_in_a_chat(count):
     assert "&lt;!channel&gt; ''' @all\\n~!date \\x1b[2J" in block
     assert len(sent["text"]) < 4000
     assert sent["findings"][0]["group"] == NAME
+
+
+def test_commands_in_a_chat_can_be_pasted():
+    finding = Finding(GROUP_STUCK, Severity.WARNING, "the group &lt; is stuck", "run: one && two")
+    text = json.loads(MESSAGE._replace(findings=[finding]).to_json())["text"]
+    assert "the group &amp;lt; is stuck" in text and "one && two" in text
+
+
+def write_certificates(folder):
+    """The CA has no key usage, like that of `openssl req -x509`."""
+    ca_key, key = ec.generate_private_key(ec.SECP256R1()), ec.generate_private_key(ec.SECP256R1())
+    now, pem = datetime.now(UTC), serialization.Encoding.PEM
+
+    def issue(name, subject_key, extension):
+        names = [x509.Name.from_rfc4514_string(f"CN={each}") for each in ("ca", name)]
+        builder = x509.CertificateBuilder(*names, subject_key.public_key(), 1, now - timedelta(1), now + timedelta(1))
+        return builder.add_extension(extension, critical=True).sign(ca_key, hashes.SHA256()).public_bytes(pem)
+
+    (folder / "ca.pem").write_bytes(issue("ca", ca_key, x509.BasicConstraints(ca=True, path_length=None)))
+    certificate = issue("chat", key, x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))]))
+    private = key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+    (folder / "chat.pem").write_bytes(certificate + private)
+
+
+def test_a_self_made_ca_is_trusted_on_every_python(tmp_path, monkeypatch):
+    def create_as_python_3_13(create=ssl.create_default_context):
+        context = create()
+        context.verify_flags |= ssl.VERIFY_X509_STRICT
+        return context
+
+    for name in ("create_default_context", "_create_default_https_context"):
+        monkeypatch.setattr(ssl, name, create_as_python_3_13)
+    write_certificates(tmp_path)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(tmp_path / "chat.pem")
+    with running_receiver(tls=context) as receiver:
+        with pytest.raises(DeliveryError, match="certificate verify failed"):
+            HttpReceiver(receiver.url).ping()
+        monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "ca.pem"))
+        HttpReceiver(receiver.url).ping()
+        with pytest.raises(DeliveryError, match="mismatch"):
+            HttpReceiver(receiver.url.replace("127.0.0.1", "localhost")).ping()
+    assert receiver.pings == 1
 
 
 def test_a_command_gets_names_as_text(tmp_path):

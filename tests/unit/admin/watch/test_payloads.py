@@ -56,7 +56,7 @@ def receiver(monkeypatch):
 
 def post(receiver, service, message):
     HttpReceiver(f"{receiver.url}#{service}").post(message)
-    assert receiver.path == f"/{SECRET}"
+    assert receiver.path == f"/{SECRET}" + ("?wait=true" if service == "discord" else "")
     return receiver.messages[-1]
 
 
@@ -67,6 +67,12 @@ def test_discord(receiver, message):
     title, block, rest = sent["content"].split("```")
     assert (title.strip(), rest) == (message.title, "")
     assert "restart it" in block
+
+
+@pytest.mark.parametrize(("query", "sent"), [("thread_id=2", "thread_id=2&wait=true"), ("wait=false", "wait=false")])
+def test_discord_keeps_the_users_parameters(receiver, query, sent):
+    HttpReceiver(f"{receiver.url}?{query}#discord").post(Notification(Event.TEST))
+    assert receiver.path == f"/{SECRET}?{sent}"
 
 
 def test_google_chat(receiver, message):
