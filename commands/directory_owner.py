@@ -5,11 +5,13 @@ The service's user can put links there, and root would write through them to any
 
 from __future__ import annotations
 
+import errno
 import os
 import pwd
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
+from tempfile import TemporaryFile
 from typing import Final, TypeVar
 
 import msgspec
@@ -19,7 +21,7 @@ from storage.remote.errors import StoreAccessError
 
 T = TypeVar("T")
 
-_PROGRAM: Final = dict.fromkeys((os.__file__, msgspec.__file__, __file__), os.R_OK)
+_PROGRAM: Final = (os.__file__, msgspec.__file__, __file__)
 """The standard library, the dependencies and Barnabas, whose modules are imported when they are first needed."""
 
 
@@ -39,10 +41,10 @@ def act_as_owner(directories: Sequence[str]) -> Iterator[None]:
     if owner is None:
         yield
         return
-    needed = {_find_existing(path): mode for path, mode in _PROGRAM.items()}
-    needed |= dict.fromkeys(existing, os.R_OK | os.W_OK | os.X_OK)
+    program = [_find_existing(path) for path in _PROGRAM]
     with _switch_user(owner):
-        closed = [path for path, mode in needed.items() if not os.access(path, mode, effective_ids=True)]
+        closed = [path for path in program if not _can_read(path)]
+        closed += [path for path in existing if not (_can_read(path) and _can_create_files(path))]
         if not closed:
             yield
             return
@@ -65,6 +67,23 @@ def run_as_owner(directories: Sequence[str], work: Callable[[], T]) -> T:
                 raise
     _stay_root(directories, owner, "a file that is needed")
     return work()
+
+
+def _can_read(path: Path) -> bool:
+    """It tries the access, because before glibc 2.33 and Linux 5.8, `os.access` answers for the real user, root."""
+    try:
+        os.close(os.open(path, os.O_RDONLY | os.O_NONBLOCK))
+    except OSError:
+        return False
+    return True
+
+
+def _can_create_files(directory: Path) -> bool:
+    try:
+        TemporaryFile(dir=directory).close()
+    except OSError as error:
+        return error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EIO)  # A full or failing disk is no reason for root.
+    return True
 
 
 def _is_denial(error: BaseException | None) -> bool:

@@ -10,7 +10,7 @@ import os
 import shlex
 import stat
 from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager, nullcontext
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from typing import Final, NamedTuple
 
 from broker.metadata.bootstrap import BOOTSTRAP_CHECKPOINT
@@ -67,7 +67,7 @@ def find_permission_problems(directory: str) -> Iterator[PermissionProblem]:
                 yield from _look_at(entry.path, owner)
         elif parse_name(entry.name) is not None:
             yield from _look_at(entry.path, owner)
-            if os.access(entry.path, os.R_OK | os.X_OK):
+            with suppress(PermissionError):  # `os.access` would answer for root, even while it acts as the owner.
                 for inner in sorted(os.scandir(entry.path), key=lambda entry: entry.name):
                     if inner.is_file(follow_symlinks=False):
                         yield from _look_at(inner.path, owner)

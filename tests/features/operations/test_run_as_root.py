@@ -63,7 +63,7 @@ def test_a_backup_and_its_restore_keep_the_owners_of_store_and_data(tmp_path, fo
 
 def test_root_restores_into_the_home_of_a_user_who_cannot_read_the_backup(tmp_path, capsys, monkeypatch):
     needs(os.geteuid() == 0, "needs root")
-    monkeypatch.setattr(directory_owner, "_PROGRAM", {})  # The clone may be in root's home.
+    monkeypatch.setattr(directory_owner, "_PROGRAM", ())  # The clone may be in root's home.
     with tempfile.TemporaryDirectory(dir="/tmp") as home:  # Only root can enter tmp_path.
         store = Path(home, "mount/backup")
         store.mkdir(parents=True)
@@ -106,7 +106,7 @@ def test_the_target_of_a_link_keeps_its_owner(tmp_path, folder, link):
 @pytest.mark.parametrize(("mode", "message"), [(0o755, "Permission denied"), (0o700, "root does not follow")])
 def test_a_repair_writes_through_no_link(mode, message, capsys, monkeypatch):
     needs(os.geteuid() == 0, "needs root")
-    monkeypatch.setattr(directory_owner, "_PROGRAM", {})  # The clone may be in root's home.
+    monkeypatch.setattr(directory_owner, "_PROGRAM", ())  # The clone may be in root's home.
     with tempfile.TemporaryDirectory(dir="/tmp") as parent:  # Only root can enter tmp_path.
         os.chmod(parent, mode)
         data, target = Path(parent, "data"), Path(parent, "of-root")
@@ -116,3 +116,20 @@ def test_a_repair_writes_through_no_link(mode, message, capsys, monkeypatch):
         assert repair([str(data)], RepairOptions()) == UNUSABLE
         assert message in capsys.readouterr().err
         assert not target.exists() and os.geteuid() == 0
+
+
+@pytest.mark.parametrize(
+    ("parent_mode", "mode", "user"), [(0o755, 0o700, SERVICE[0]), (0o700, 0o700, 0), (0o755, 0o500, 0)]
+)
+def test_the_owners_access_is_found_on_an_old_linux(parent_mode, mode, user, monkeypatch):
+    needs(os.geteuid() == 0, "needs root")
+    monkeypatch.setattr(directory_owner, "_PROGRAM", ())  # The clone may be in root's home.
+    monkeypatch.setattr(os, "access", lambda *_, **__: True)  # Without faccessat2, it answers for root.
+    with tempfile.TemporaryDirectory(dir="/tmp") as parent:  # Only root can enter tmp_path.
+        os.chmod(parent, parent_mode)
+        data = Path(parent, "data")
+        data.mkdir(mode)
+        os.chown(data, *SERVICE)
+        with directory_owner.act_as_owner([str(data)]):
+            assert os.geteuid() == user
+        assert list(data.iterdir()) == []
