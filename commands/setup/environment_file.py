@@ -1,4 +1,4 @@
-"""Files of environment variables, one NAME=VALUE in each line, as systemd's `EnvironmentFile=` reads them."""
+"""Files of environment variables, one NAME=VALUE in each line, for systemd's `EnvironmentFile=` and for `--dir`."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from config.definition import ConfigError
 from config.text_file import decode_text
 
 _ASSIGNMENT: Final = re.compile(r"\s*(?:export\s+)?([A-Za-z_][A-Za-z0-9_]*)\s*=\s*(.*?)\s*")
+_EXPORT: Final = re.compile(r"\s*export\s+[A-Za-z_]")
 _REFERENCE: Final = re.compile(r"\$(\{.*\}|\(.*\)|[A-Z_]+)")
 _SPECIAL: Final = r'(["\\$`])'
 
@@ -27,12 +28,13 @@ def read_lines(file: Path) -> list[str]:
         raise SetupError(f"{file}: {error}") from None
 
 
-def read_variables(file: Path) -> dict[str, str]:
-    """Raises SetupError, which never quotes the file: it has secrets."""
+def read_variables(file: Path, *, is_for_systemd: bool = False) -> dict[str, str]:
+    """Raises SetupError, which never quotes the file: it has secrets. systemd ignores a line with `export`."""
     variables = {}
     for number, line in enumerate(read_lines(file), 1):
         if found := _ASSIGNMENT.fullmatch(line):
-            variables[found[1]] = _unquote(found[2])
+            if not (is_for_systemd and _EXPORT.match(line)):
+                variables[found[1]] = _unquote(found[2])
         elif line.strip()[:1] not in ("", "#", ";"):
             raise SetupError(f"line {number} of {file} must have the form NAME=VALUE")
     return variables
@@ -77,13 +79,28 @@ def _parse_credential(line: str) -> tuple[str, str]:
     return name, value
 
 
-def find_trailing_comments(file: Path) -> list[str]:
-    """Returns a warning for each comment that systemd takes for a part of a value."""
+def find_misread_lines(file: Path, *, is_for_systemd: bool) -> list[str]:
+    """Returns a warning for each line that a service reads differently from a shell or from this module."""
     return [
-        f"line {number} of {file}: the text from # on is part of the value; move a comment to a line of its own"
+        f"line {number} of {file}: {problem}"
         for number, line in enumerate(read_lines(file), 1)
-        if (found := _ASSIGNMENT.fullmatch(line)) and _unquote(found[2]) == found[2] and re.search(r"\s#", found[2])
+        if (problem := _find_problem(line, is_for_systemd=is_for_systemd))
     ]
+
+
+def _find_problem(line: str, *, is_for_systemd: bool) -> str | None:
+    found = _ASSIGNMENT.fullmatch(line)
+    if found is None:
+        return None
+    if is_for_systemd and _EXPORT.match(line):
+        return "systemd ignores a line with `export`, and writes its value to the journal; remove that word"
+    if _unquote(found[2]) != found[2]:
+        return None
+    if re.search(r"\s#", found[2]):
+        return "the text from # on is part of the value; move a comment to a line of its own"
+    if is_for_systemd and "\\" in found[2]:
+        return "systemd drops a backslash outside quotes; put the value in single quotes"
+    return None
 
 
 def set_variables(text: str, changes: Mapping[str, str | None]) -> str:

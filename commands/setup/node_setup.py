@@ -11,7 +11,7 @@ from client.availability.rules import Allowances
 from client.client import Client
 from client.topics import all_topics
 from commands.setup.cluster_key import ClusterKey, describe_changes
-from commands.setup.environment_file import find_trailing_comments
+from commands.setup.environment_file import find_misread_lines
 from commands.setup.file_changes import FileChange, plan_content, plan_settings, read_settings
 from commands.setup.host_checks import check_ports_free, check_service_access, check_unused
 from commands.setup.installation import FOR_SERVICE, PRIVATE, PUBLIC, SERVICE_USER, Installation
@@ -110,7 +110,7 @@ class NodeSetup:
 
     def plan_host(self) -> None:
         for file in filter(Path.exists, (self.installation.node_variables, self.installation.watch_variables)):
-            warn(*find_trailing_comments(file))
+            warn(*find_misread_lines(file, is_for_systemd=self.installation.is_system))
         if not self.is_running:
             check_unused(self.node.data)
             check_ports_free(self.node)

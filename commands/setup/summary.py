@@ -60,7 +60,8 @@ def _describe_disk(installation: Installation, node: NodeSpec) -> list[str]:
 
 
 def _describe_watcher(installation: Installation, node: NodeSpec) -> list[str]:
-    if any(name.startswith(WATCH_PREFIX) for name in read_variables(installation.watch_variables)):
+    variables = read_variables(installation.watch_variables, is_for_systemd=installation.is_system)
+    if any(name.startswith(WATCH_PREFIX) for name in variables):
         return [
             f"Alerts    Check that the receivers in {installation.watch_variables} got the watcher's first message."
         ]

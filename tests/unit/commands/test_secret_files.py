@@ -7,7 +7,7 @@ from client.errors import ClientError
 from commands.connecting.connection import read_properties
 from commands.secret_files import read_password, read_urls
 from commands.setup.cluster_key import create_key, read_key
-from commands.setup.environment_file import find_trailing_comments, read_credentials
+from commands.setup.environment_file import find_misread_lines, read_credentials, read_variables
 
 
 @pytest.fixture(params=["utf-8", "utf-16"])
@@ -73,7 +73,7 @@ def test_a_password_is_never_changed(save, capsys, text, warning):
 
 
 def test_a_comment_that_systemd_would_pass_on_is_named(save):
-    (warning,) = find_trailing_comments(save('# A=1 # a\nB="a # b"\nC=a#b\nD=a # mine\n'))
+    (warning,) = find_misread_lines(save('# A=1 # a\nB="a # b"\nC=a#b\nD=a # mine\n'), is_for_systemd=False)
     assert warning.startswith("line 4 ")
 
 
@@ -87,3 +87,12 @@ def test_properties_are_read_as_java_does_with_one_warning(save, capsys, value, 
     file = str(save(f"ssl.key.password={value}"))
     assert read_properties(file) == read_properties(file) == {"ssl.key.password": value}
     assert capsys.readouterr().err.count("are part of ssl.key.password") == warnings
+
+
+def test_lines_that_systemd_reads_differently_are_named(save):
+    file = save("export A='hush'\nB=hu\\sh\nC='hu\\sh'\nexport = 1\nexported=2\n")
+    exported, escaped = find_misread_lines(file, is_for_systemd=True)
+    assert exported.startswith("line 1 ") and "`export`" in exported and "hush" not in exported
+    assert escaped.startswith("line 2 ") and "backslash" in escaped
+    assert find_misread_lines(file, is_for_systemd=False) == []
+    assert read_variables(file).keys() - read_variables(file, is_for_systemd=True).keys() == {"A"}
