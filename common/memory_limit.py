@@ -3,20 +3,36 @@
 from __future__ import annotations
 
 import os
+import re
+import time
 from collections.abc import Iterator
 from contextlib import suppress
-from functools import cache
+from functools import lru_cache
 from pathlib import Path
+from typing import Final
+
+REFRESH_S: Final = 5
+"""In real time, because a simulated node asks thousands of times a second."""
 
 
-@cache
 def find_memory_limit(root: Path = Path("/")) -> int:
-    """Returns the bytes of the machine, or the limit of a container or service if that is lower."""
+    """Returns the bytes of the machine, or the limit of a container or service if that is lower.
+
+    A limit can change while the process runs. The files are in memory, so reading them never waits for a disk.
+    """
+    return _read_limit(root, int(time.monotonic() // REFRESH_S))
+
+
+@lru_cache(1)
+def _read_limit(root: Path, _period: int) -> int:
     limits = [os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")]
+    with suppress(OSError):  # In LXC, only this file has the container's memory.
+        if total := re.search(rb"^MemTotal:\s*(\d+) kB", (root / "proc/meminfo").read_bytes(), re.MULTILINE):
+            limits.append(int(total[1]) * 1024)
     for file in _list_limit_files(root):
         with suppress(OSError, ValueError):  # Without a limit, the file is missing or says "max".
             limits.append(int(file.read_text()))
-    return min(limits)
+    return min(each for each in limits if each > 0)
 
 
 def _list_limit_files(root: Path) -> Iterator[Path]:
@@ -31,5 +47,6 @@ def _list_limit_files(root: Path) -> Iterator[Path]:
         for folder in (group, *group.parents):
             if not controllers:
                 yield root / "sys/fs/cgroup" / folder / "memory.max"
+                yield root / "sys/fs/cgroup" / folder / "memory.high"  # Above it, the kernel throttles the process.
             elif "memory" in controllers.split(","):
                 yield root / "sys/fs/cgroup/memory" / folder / "memory.limit_in_bytes"
