@@ -28,9 +28,17 @@ def find_disks(device: int, folder: str | Path, root: Path = _ROOT) -> set[str]:
     if kind == "zfs":
         return {number, f"zfs:{source.partition('/')[0]}"}
     if kind == "btrfs":
-        name = (root / source.lstrip("/")).resolve().name
-        return {number, *_find_whole_disks(root / "sys/class/block" / name)}
+        return {number, *_find_whole_disks(_find_block_device(source, root))}
     return {number}
+
+
+def _find_block_device(source: str, root: Path) -> Path:
+    """A service with PrivateDevices= has no links in /dev/mapper, so the name of such a device is looked up in /sys."""
+    devices = root / "sys/class/block"
+    for file in devices.glob("*/dm/name"):
+        if source == f"/dev/mapper/{os.fsdecode(file.read_bytes()).strip()}":
+            return file.parent.parent
+    return devices / (root / source.lstrip("/")).resolve().name
 
 
 def _find_whole_disks(block: Path) -> set[str]:

@@ -10,6 +10,7 @@ BLOCKS = {"sda/sda1": "8:1", "sda/sda2": "8:2", "sdb/sdb1": "8:17", "dm-0": "253
 MOUNTS = """/dev/sda1 / ext4 rw 0 0
 /dev/sdb1 /my\\040pool btrfs rw 0 0
 nas:/share /my\\040pool/nas nfs4 rw 0 0
+/dev/mapper/root /encrypted btrfs rw 0 0
 tank/a /a zfs rw 0 0
 tank/b /b zfs rw 0 0
 other/c /c zfs rw 0 0
@@ -28,6 +29,8 @@ def root(tmp_path):
         if "/" in name:
             (block / "partition").touch()
     (tmp_path / "sys/devices/dm-0/slaves/sda2").symlink_to(tmp_path / "sys/devices/sda/sda2")
+    (tmp_path / "sys/devices/dm-0/dm").mkdir()
+    (tmp_path / "sys/devices/dm-0/dm/name").write_text("root\n")
     (tmp_path / "proc/self/mounts").write_text(MOUNTS)
     return tmp_path
 
@@ -42,6 +45,8 @@ def root(tmp_path):
         ((0, 30, "/my pool/x"), (0, 31, "/my pool/y"), True),
         ((0, 30, "/my pool/x"), (8, 1, "/y"), False),
         ((0, 30, "/my pool/x"), (0, 32, "/my pool/nas/y"), False),
+        ((0, 33, "/encrypted/x"), (8, 1, "/y"), True),
+        ((0, 33, "/encrypted/x"), (8, 17, "/y"), False),
         ((0, 40, "/a"), (0, 41, "/b"), True),
         ((0, 40, "/a"), (0, 42, "/c"), False),
     ],
