@@ -11,7 +11,7 @@ import ipaddress
 import re
 from collections.abc import Iterator
 
-from config import authorizer, tiered_storage, tiered_topics
+from config import authorizer, backup_secret, tiered_storage, tiered_topics
 from config.assignors import SERVED_ASSIGNORS, unserved_assignors
 from config.authorizer import CLASS, STANDARD, allows_without_acl, has_authorizer, super_users
 from config.definition import ConfigError, ConfigKey, Effect
@@ -74,6 +74,7 @@ def relation_problems(config: NodeConfig) -> list[str]:
         _limit_problems,
         _selector_problems,
         authorizer.problems,
+        backup_secret.problems,
         tiered_storage.problems,
         tiered_topics.problems,
     )

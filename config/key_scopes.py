@@ -31,6 +31,7 @@ STORED_KEYS: Final = frozenset(
         *RESTORE_KEYS,
         TAKE_OVER,
         "barnabas.apply.history",
+        "barnabas.backup.secret",
         "barnabas.backup.url",
         "barnabas.compatible.release",
         "barnabas.tiered.accept.store",

@@ -14,6 +14,7 @@ from collections.abc import Mapping
 from typing import NamedTuple
 
 from config.authorizer import ALLOW_EVERYONE, SUPER_USERS
+from config.backup_secret import SECRET_KEY, SECRET_VARIABLE
 from config.checks import find_key
 from config.java_options import VARIABLE, java_options
 from config.node_config import NodeConfig
@@ -109,6 +110,8 @@ class EnvironmentSettings(NamedTuple):
 def read_environment(environ: Mapping[str, str]) -> EnvironmentSettings:
     variables = {name: value for name, value in environ.items() if _may_be_ours(name, value)}
     settings: dict[str, Setting] = {}
+    if SECRET_VARIABLE in environ:
+        settings[SECRET_KEY] = Setting(environ[SECRET_VARIABLE], f"{SOURCE} {SECRET_VARIABLE}")
     unknown: list[str] = []
     # Bitnami's come first: as in that image, the name without CFG_ wins.
     for name in sorted(variables, key=lambda name: (not name.startswith(BITNAMI_PREFIX), name)):

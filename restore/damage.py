@@ -93,7 +93,7 @@ def checked_range(expected: Range, data: memoryview) -> RangeContent:
         check_range(expected, data)
         _check_batches(expected, data)
     except BackupFormatError as error:
-        return _salvage(expected, bytes(data), str(error))
+        return salvage(expected, bytes(data), str(error))
     return RangeContent(data)
 
 
@@ -107,7 +107,8 @@ def _check_batches(expected: Range, data: memoryview) -> None:
             )
 
 
-def _salvage(expected: Range, data: bytes, reason: str) -> RangeContent:
+def salvage(expected: Range, data: bytes, reason: str, holes: Sequence[range] = ()) -> RangeContent:
+    """No batch that touches one of the byte ranges in `holes` is kept, whatever its checksum says."""
     start_offset, end_offset = expected.start_offset, expected.end_offset
     found = intact_batches(BytesReader(data), len(data), range(start_offset, end_offset), expected.last_epoch)
     batches = [each for each in found if not isinstance(each, Damage)]
@@ -115,6 +116,8 @@ def _salvage(expected: Range, data: bytes, reason: str) -> RangeContent:
         # The damage may be in an offset or an epoch, which the checksum of a batch does not cover.
         confirmed = list(_confirmed(batches, expected))
         batches = confirmed if sum(each.size for each in confirmed) < len(data) else []
+    for hole in holes:
+        batches = [each for each in batches if each.position + each.size <= hole.start or each.position >= hole.stop]
     damage, position, next_offset = [], 0, start_offset
     for batch in batches:
         if batch.position > position:

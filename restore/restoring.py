@@ -13,6 +13,7 @@ from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, ExitStack, nullcontext
 from typing import NamedTuple, TypeAlias
 
+from broker.backup.jobs import claim_empty_store
 from broker.environment.environment import Random
 from broker.node.formatting import FormatError, FormatOptions, initial_voters
 from config.definition import ConfigError
@@ -67,13 +68,15 @@ def restore(
     now_ms: int,
     *,
     fork_store: ObjectStore | None = None,
+    is_encrypted: bool = False,
     open_tiered_store: OpenStore = open_store,
     map_function: MapFunction = map,
     show_progress: ShowProgress = no_progress,
 ) -> RestoreResult:
     """Raises RestoreError. After an error or a crash, the same call continues the restore.
 
-    `fork_store` is the place of a fork's future backup.
+    `fork_store` is the place of a fork's future backup. If the backup `is_encrypted`, that place gets an encrypted id,
+    so that a fork which starts without the secret does not copy the records there in the clear.
     """
     directories = [NodeDirectories(config, files) for config, files in nodes]
     planner = None
@@ -99,6 +102,8 @@ def restore(
                 each.claim_directories(locks, earlier)
             if is_new and plan.mode is Mode.REPLACE:
                 planner.take_over(plan, point.run.state())
+            if fork_store is not None and is_encrypted:
+                claim_empty_store(fork_store, random.uuid())
             attempt = uuid_to_string(random.uuid())
             for each, earlier in zip(restores, interrupted, strict=True):
                 each.begin(earlier, attempt)

@@ -13,13 +13,13 @@ from protocol.ids import TopicIdPartition
 from protocol.metadata.serde import decode_record
 from protocol.records.batch import iter_batches
 from protocol.records.record import Record
-from restore.damage import Damage, Losses, RangeContent, checked_range, lost_range
+from restore.damage import Damage, Losses, RangeContent, checked_range, lost_range, salvage
 from restore.layout import Read, plan_reads
 from restore.point_run import MapFunction, PointRun
 from storage.backup.chain import Chain
 from storage.backup.encoding import BackupFormatError
 from storage.backup.points import PartitionBackup, PointHeader, Range
-from storage.remote.errors import CorruptObjectError, ObjectNotFoundError
+from storage.remote.errors import CorruptObjectError, ObjectNotFoundError, PartlyCorruptError
 from storage.remote.object_store import ObjectStore
 
 T = TypeVar("T")
@@ -80,6 +80,8 @@ def read_ranges(store: ObjectStore, read: Read[T]) -> list[tuple[RangeContent, T
     """Damage is part of the result. Raises StoreError only if the store does not work."""
     try:
         data = memoryview(store.get_range(read.key, read.position, read.size))
+    except PartlyCorruptError as error:
+        return [(_readable_part(each, read.position, error), destination) for each, destination in read.ranges]
     except ObjectNotFoundError:
         return [(lost_range(each, missing_text(read.key)), destination) for each, destination in read.ranges]
     except CorruptObjectError as error:
@@ -92,6 +94,17 @@ def read_ranges(store: ObjectStore, read: Read[T]) -> list[tuple[RangeContent, T
         (checked_range(each, data[each.position - read.position :][: each.size]), destination)
         for each, destination in read.ranges
     ]
+
+
+def _readable_part(expected: Range, read_position: int, error: PartlyCorruptError) -> RangeContent:
+    start = expected.position - read_position
+    data = error.data[start : start + expected.size]
+    if len(data) < expected.size:
+        return lost_range(expected, str(error))
+    holes = [range(each.start - start, each.stop - start) for each in error.holes]
+    if any(each.start < len(data) and each.stop > 0 for each in holes):
+        return salvage(expected, data, str(error), holes)
+    return checked_range(expected, memoryview(data))
 
 
 def missing_text(key: str) -> str:

@@ -10,7 +10,9 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from typing import Any, Final, TypeVar
 
+from config.backup_secret import BackupSecret
 from protocol.wire import Buffer
+from storage.backup.opening import open_backup
 from storage.files import Files
 from storage.remote.errors import StoreError
 from storage.remote.location import StoreLocation
@@ -50,6 +52,10 @@ def open_retrying_store(location: StoreLocation, files: Files | None = None) -> 
     return RetryingStore(open_store(location, files))
 
 
+def open_retrying_backup(location: StoreLocation, secret: BackupSecret | None) -> ObjectStore:
+    return open_backup(open_retrying_store(location), secret)
+
+
 class RetryingStore:
     """Repeats requests after transient errors. A repeated `create` may find its own object."""
 
@@ -68,6 +74,9 @@ class RetryingStore:
 
     def get_range(self, key: str, position: int, size: int) -> Buffer:
         return self._retry(lambda: self._store.get_range(key, position, size))
+
+    def get_at_most(self, key: str, position: int, size: int) -> Buffer:
+        return self._retry(lambda: self._store.get_at_most(key, position, size))
 
     def list(self, prefix: str = "", start_after: str = "") -> Iterator[ObjectInfo]:
         return iter(self._retry(lambda: tuple(self._store.list(prefix, start_after))))

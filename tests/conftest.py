@@ -34,6 +34,7 @@ os.environ.update(dict.fromkeys(("AWS_ENDPOINT", "GOOGLE_BASE_URL", "AZURE_ENDPO
 # No test may reach the developer's own cluster through a variable, a profile or /etc/barnabas/admin.properties.
 for variable in ("BARNABAS_BOOTSTRAP_SERVER", "BARNABAS_COMMAND_CONFIG", "BARNABAS_SCHEMA_REGISTRY", "BARNABAS_DIR"):
     os.environ.pop(variable, None)
+os.environ.pop("BARNABAS_BACKUP_SECRET", None)
 os.environ["BARNABAS_PROFILE"] = "none"
 
 # The defaults of `barnabas.testing` suit an idle machine. The examples inherit this too.

@@ -91,7 +91,7 @@ class Checker:
         found, segments = await context.store.run(job), self.result.damaged_segments
         if found.tiered_logs and tiered is not None:
             names = {each.id: each.name for each in topics.by_id.values()}
-            store = context.store._replace(location=tiered.location, lane=Lane.CONTROL)
+            store = context.store._replace(location=tiered.location, secret=None, lane=Lane.CONTROL)
             problem, segments, found.index_usage = await store.call(
                 check_remote_segments,
                 found.tiered_logs,

@@ -96,7 +96,7 @@ class Coordinator:
         image, now = self._context.image(), self._context.now()
         members = [broker for broker in image.cluster.brokers.values() if not broker.fenced]
         broker_ids = sorted(broker.id for broker in members)
-        polled = await self._call_all(broker_ids, Poll(str(self._context.store.location)))
+        polled = await self._call_all(broker_ids, Poll(self._context.store.description))
         self._settings = [BrokerSettings(broker_id, reply.settings) for broker_id, reply in polled.items()]
         incarnations = [broker.incarnation_id for broker in members]
         if incarnations != self._members:

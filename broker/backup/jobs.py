@@ -9,10 +9,12 @@ from typing import Final, Generic, NamedTuple, TypeVar
 from msgspec.structs import replace
 
 from broker.backup.batches import check_batches
+from config.backup_secret import BackupSecret
 from protocol.ids import Uuid
 from storage.backup.chain import DAMAGED_POINTS_MAX, Chain
 from storage.backup.data_objects import DataObjectEncoder
 from storage.backup.encoding import BackupFormatError, decode_backup_id, encode_backup_id, encode_point
+from storage.backup.opening import open_backup
 from storage.backup.points import (
     BACKUP_ID,
     DATA,
@@ -37,7 +39,7 @@ from storage.remote.errors import (
     StoreFullError,
     WrongStoreError,
 )
-from storage.remote.jobs import StoreJob, read_range
+from storage.remote.jobs import StoreJob, read_range, run_job
 from storage.remote.object_store import ObjectStore
 
 T = TypeVar("T")
@@ -104,6 +106,16 @@ class FunctionJob(NamedTuple, Generic[T]):
             raise CorruptObjectError(str(error)) from None
 
 
+class BackupJob(NamedTuple, Generic[T]):
+    """Runs a job on the plain objects of a backup, so encryption takes no time of the node's own process."""
+
+    secret: BackupSecret | None
+    job: StoreJob[T]
+
+    def run(self, store: ObjectStore, files: Sequence[File]) -> T:
+        return run_job(self.job, open_backup(store, self.secret), files)
+
+
 def read_backup_id(store: ObjectStore) -> Uuid | None:
     with suppress(*UNREADABLE):
         return decode_backup_id(store.get(BACKUP_ID))
@@ -140,6 +152,12 @@ def prepare_store(store: ObjectStore, new_id: Uuid, had_id: bool = False) -> tup
         store.create(BACKUP_ID, encode_backup_id(backup_id))
         return backup_id, False
     return backup_id, True
+
+
+def claim_empty_store(store: ObjectStore, new_id: Uuid) -> None:
+    if read_backup_id(store) is None and not Chain(store).numbers():
+        with suppress(ObjectExistsError):
+            store.create(BACKUP_ID, encode_backup_id(new_id))
 
 
 def is_latest(store: ObjectStore, backup_id: Uuid, number: int) -> bool:

@@ -115,6 +115,7 @@ class Poll(msgspec.Struct, frozen=True, tag=True):
     """Asks for a digest of the broker's positions. An idle cluster gets no further."""
 
     url: str
+    """With the id of the secret, if there is one."""
 
 
 class Pause(msgspec.Struct, frozen=True, tag=True):

@@ -21,12 +21,13 @@ import msgspec
 
 from broker.backup.log_snapshot import LogSnapshot
 from broker.backup.messages import Pause, Poll, Position, Reply, Resume, Upload, Uploaded
-from broker.backup.store import BackupStore
+from broker.backup.store import ENCRYPTED_MARK, BackupStore
 from broker.backup.uploader import Uploader
 from broker.environment.environment import Environment
 from broker.environment.time_slicing import TimeSlicer, portions
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
+from config.backup_secret import SECRET_KEY
 from protocol.ids import Uuid
 
 PAUSE_MS_MAX: Final = 1000
@@ -60,8 +61,10 @@ class Participant:
                 return await self._wait_for_upload(call)
 
     async def _poll(self, call: Poll) -> Reply:
-        if call.url != str(self._store.location):
-            return Reply(error=f"its barnabas.backup.url is {self._store.location}, not {call.url}")
+        if call.url != (own := self._store.description):
+            if call.url.partition(ENCRYPTED_MARK)[0] == str(self._store.location):
+                return Reply(error=f"its {SECRET_KEY} is not the coordinator's: it has {own}, not {call.url}")
+            return Reply(error=f"its barnabas.backup.url is {own}, not {call.url}")
         return Reply(digest=_digest(await self._positions(_snapshots(list(self._replicas)))))
 
     async def _positions(self, snapshots: Iterable[LogSnapshot]) -> list[Position]:

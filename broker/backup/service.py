@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import Final
 
 import msgspec
@@ -14,7 +14,7 @@ from broker.backup.brokers import Brokers
 from broker.backup.context import BackupContext
 from broker.backup.coordinator import Coordinator
 from broker.backup.final_point import RETRY_S, finish_backup
-from broker.backup.jobs import read_backup_id
+from broker.backup.jobs import claim_empty_store, read_backup_id
 from broker.backup.messages import Call, GetMetadataBatch, GetStatus, Poll, Reply
 from broker.backup.ownership import (
     OtherClusterError,
@@ -44,6 +44,7 @@ from broker.backup.status import (
 from broker.backup.writer import PointWriter
 from common.backoff import Backoff
 from common.log_throttle import LogThrottle
+from config.backup_secret import SECRET_KEY
 from protocol.extensions.safeguards import Reason
 from protocol.extensions.serialization import to_msgpack
 from protocol.ids import ZERO_UUID, Uuid
@@ -65,7 +66,7 @@ class BackupService:
     def __init__(self, context: BackupContext) -> None:
         self._context = context
         self._clock = context.environment.clock
-        self._url = str(context.store.location)
+        self._url = context.store.description
         self._participant = Participant(context.replicas, context.store, context.environment)
         self._brokers = Brokers(context, self._handle)
         self._writer = PointWriter(context, self._brokers)
@@ -80,6 +81,7 @@ class BackupService:
         self._reported = BackupStatus(reason="no point has been made and checked since the start")
         """The last status of another coordinator."""
         self._logged = State.STARTING
+        self._has_claimed = False
         self._current: Instant | None = None
         """The backup has everything that was committed then."""
         self._proven: Instant | None = None
@@ -184,12 +186,11 @@ class BackupService:
         return replace(reply, settings=self._context.report_settings()) if isinstance(call, Poll) else reply
 
     def start(self) -> None:
-        tiered = self._context.tiered
-        if tiered is not None and tiered.format.key_pair is not None:
-            location = self._context.store.location
-            logger.warning(
-                "Tiered storage is encrypted, but the backup in %s is not: use the store's encryption", location
-            )
+        tiered, store = self._context.tiered, self._context.store
+        if tiered is not None and tiered.format.key_pair is not None and store.secret is None:
+            logger.warning("Tiered storage is encrypted, but the backup in %s is not: see %s", self._url, SECRET_KEY)
+        elif tiered is not None and tiered.format.key_pair is None and store.secret is not None:
+            logger.warning("The backup is encrypted, but tiered storage is not: see rsm.config.encryption.enabled")
         self.shared_disk.start()
         self._task = asyncio.create_task(self._run())
 
@@ -216,7 +217,17 @@ class BackupService:
             await self._remember_store(status.backup_id if (status := self.status).url == self._url else ZERO_UUID)
             await asyncio.sleep(delay_s)
 
+    async def _claim_new_url(self) -> None:
+        """The first point waits until all brokers have the URL. Meanwhile a broker that got it without the secret must
+        not find the store empty, because it would write its final point there in the clear."""
+        context = self._context
+        if context.store.secret is not None and not self._has_claimed and not context.known_store.store.id:
+            with suppress(StoreError):  # The coordinator reports it.
+                await context.store.call(claim_empty_store, context.environment.random.uuid())
+                self._has_claimed = True
+
     async def _step(self) -> None:
+        await self._claim_new_url()
         now = self._context.now()
         brokers = self._context.image().cluster.brokers.values()
         coordinator_id = min((broker.id for broker in brokers if broker.is_active), default=None)
@@ -313,8 +324,9 @@ class BackupService:
             return
         context, file = self._context, self._context.known_store
         await file.observe(found.hex(), context.replicas.retention_clock.wall_ms(), context.window_s * 1000)
+        await file.remember_encryption(is_encrypted=context.store.secret is not None)
         detail = _REPLACED if file.store.former_id else None
-        context.replicas.safeguards.update(Reason.BACKUP_STORE_REPLACED, self._url, detail)
+        context.replicas.safeguards.update(Reason.BACKUP_STORE_REPLACED, str(context.store.location), detail)
 
     async def stop(self, *, is_clean: bool) -> None:
         """The broker must have stopped serving. After a clean stop it writes a final point."""

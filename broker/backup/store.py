@@ -6,8 +6,9 @@ import asyncio
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple, TypeVar, TypeVarTuple
 
-from broker.backup.jobs import FunctionJob
+from broker.backup.jobs import BackupJob, FunctionJob
 from broker.environment.store_clients import Lane, StoreClient
+from config.backup_secret import BackupSecret
 from storage.files import File
 from storage.remote.errors import LocalFileError, StoreError
 from storage.remote.jobs import StoreJob
@@ -18,19 +19,26 @@ T = TypeVar("T")
 Ts = TypeVarTuple("Ts")
 
 RETRY_DELAYS_S: Final = (0.1, 0.4)
+ENCRYPTED_MARK: Final = ", encrypted with secret id "
 
 
 class BackupStore(NamedTuple):
     client: StoreClient
     location: StoreLocation
+    secret: BackupSecret | None
     lane: Lane = Lane.BACKUP_CONTROL
+
+    @property
+    def description(self) -> str:
+        """Brokers compare it. Older releases compare it with their URL, and so refuse an encrypted backup too."""
+        return str(self.location) + (f"{ENCRYPTED_MARK}{self.secret.id.hex()}" if self.secret else "")
 
     async def call(self, function: Callable[[ObjectStore, *Ts], T], *arguments: *Ts) -> T:
         return await self.run(FunctionJob(function, arguments))
 
     async def run(self, job: StoreJob[T], files: Sequence[File] = ()) -> T:
         """Raises StoreError. The job must be idempotent."""
-        lane = Lane.BACKUP if files else self.lane
+        lane, job = Lane.BACKUP if files else self.lane, BackupJob(self.secret, job)
         for delay_s in RETRY_DELAYS_S:
             try:
                 return await self.client.run(self.location, job, lane, files)

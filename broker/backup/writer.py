@@ -30,6 +30,7 @@ from broker.backup.ownership import adopt, check_ownership, generation_of, recor
 from broker.backup.status import BackupError, RetryError, UnsupportedError
 from broker.environment.time_slicing import in_slices
 from broker.metadata.image import MetadataImage
+from config.backup_secret import SECRET_KEY
 from protocol.ids import ZERO_UUID, Uuid
 from storage.backup.encoding import decode_point, encode_point
 from storage.backup.points import (
@@ -42,6 +43,7 @@ from storage.backup.points import (
     object_key,
     point_key,
 )
+from storage.backup.secret_check import BackupSecretError
 from storage.backup.state import BackupState, full_point, incremental_point, replay
 from storage.backup.times import SKEW_MS, time_of, with_next_time
 from storage.remote.errors import ObjectExistsError
@@ -112,6 +114,11 @@ class PointWriter:
         found_id = self.found_id = await self._store.call(jobs.read_backup_id)
         is_other_store = found_id not in (None, self.backup_id)
         header = await self._store.call(jobs.read_latest, None if is_other_store else known)
+        if header is None and self._store.secret is None and self._context.known_store.store.is_encrypted:
+            raise BackupSecretError(
+                f"the backup at this URL was encrypted, and {SECRET_KEY} is missing. A backup without encryption needs "
+                "another barnabas.backup.url"
+            )
         # Without a point, only the id shows that the store still has the uploads of the draft.
         if header != known or not self.is_owner or is_other_store or (header or found_id) is None:
             if known is not None and (header is None or header.number <= known.number or is_other_store):

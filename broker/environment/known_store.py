@@ -25,6 +25,8 @@ class KnownStore(msgspec.Struct, frozen=True, omit_defaults=True):
     replaced_ms: int = 0
     metadata_records: tuple[tuple[int, int, int], ...] = ()
     """Of a backup: the offset, epoch and timestamp of the records that this broker's last points name."""
+    is_encrypted: bool = False
+    """Of a backup. An empty store does not show it."""
 
 
 class KnownStoreFile:
@@ -52,6 +54,9 @@ class KnownStoreFile:
 
     async def remember_records(self, records: Iterable[tuple[int, int, int]]) -> None:
         await self._write(replace(self.store, metadata_records=tuple(records)))
+
+    async def remember_encryption(self, *, is_encrypted: bool) -> None:
+        await self._write(replace(self.store, is_encrypted=is_encrypted))
 
     async def _write(self, store: KnownStore) -> None:
         if store == self.store:

@@ -18,6 +18,7 @@ from broker.environment.store_clients import StoreClient
 from broker.metadata.history_choice import find_kept_batch
 from broker.network import broker_links
 from broker.replication.replica_manager import ReplicaManager
+from config.backup_secret import secret_of
 from config.node_config import NodeConfig
 from credentials.outgoing import Outgoing
 from protocol.errors import ApiError, DecodeError, StorageError
@@ -76,7 +77,7 @@ def new_backup_service(
         incarnation=identity.incarnation_id,
         environment=environment,
         point_clock=SteadyClock(environment.clock, SKEW_MS, shortest_wait_s=0, longest_wait_s=300),
-        store=BackupStore(store_client, location),
+        store=BackupStore(store_client, location, secret_of(config)),
         # On one thread, so that the write for a final point follows that of a cancelled one.
         known_store=KnownStoreFile(
             environment.files,

@@ -12,12 +12,14 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Final
 
-from broker.backup.jobs import FunctionJob, read_latest
+from broker.backup.jobs import BackupJob, FunctionJob, read_latest
 from broker.environment.environment import Environment
 from broker.environment.errors import StartupError
 from broker.environment.store_clients import Lane, StoreClient
+from config.backup_secret import secret_of
 from config.node_config import NodeConfig
 from config.single_node import is_single_node
+from storage.backup.secret_check import BackupSecretError
 from storage.remote.errors import InvalidLocationError, StoreError
 from storage.remote.location import StoreLocation, parse_url
 
@@ -45,7 +47,7 @@ async def allow_new_cluster_without_backup(
     client = environment.new_store_client(environment)
     try:
         while quorum.metadata_log.end_offset == 0:
-            obstacle = await _find_obstacle(client, location, may_be_alone=config.is_broker and is_single_node(config))
+            obstacle = await _find_obstacle(client, location, config)
             if obstacle is None:
                 quorum.raft.allow_new_cluster()
                 break
@@ -57,10 +59,14 @@ async def allow_new_cluster_without_backup(
         await client.close()
 
 
-async def _find_obstacle(client: StoreClient, location: StoreLocation, *, may_be_alone: bool) -> str | None:
+async def _find_obstacle(client: StoreClient, location: StoreLocation, config: NodeConfig) -> str | None:
+    may_be_alone = config.is_broker and is_single_node(config)
+    job = BackupJob(secret_of(config), FunctionJob(read_latest, (None,)))
     try:
         async with asyncio.timeout(ALONE_WAIT_S if may_be_alone else None):
-            latest = await client.run(location, FunctionJob(read_latest, (None,)), Lane.BACKUP_CONTROL)
+            latest = await client.run(location, job, Lane.BACKUP_CONTROL)
+    except BackupSecretError as error:
+        return f"{location} cannot be read: {error}"
     except (StoreError, TimeoutError) as error:
         return None if may_be_alone else f"{location} may have a backup, and cannot be read: {error}"
     if latest is None or (may_be_alone and len(latest.incarnations) <= 1):

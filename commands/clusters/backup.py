@@ -14,6 +14,7 @@ from admin.backup_status import OK as STATE_OK
 from admin.backup_status import backup_status
 from client.errors import ClientError
 from commands.clusters.arguments import add_action, add_actions, client_of, output_format, usage_error
+from commands.node.backup_access import add_key_option, find_secret
 from commands.node.restore import TypedTime, add_point_options, add_settings_options, parse_time, say_time_zone
 from commands.terminal.rows import Column, Row, show, show_details
 from common.escaping import escape_lines
@@ -22,6 +23,7 @@ from common.quantities import count_text, duration_text, size_text
 from common.times import time_text
 
 if TYPE_CHECKING:
+    from config.node_config import NodeConfig
     from storage.backup.chain import Chain
     from storage.backup.points import PointHeader
     from storage.remote.object_store import ObjectStore
@@ -46,6 +48,7 @@ _OF_STORE: Final = (
     Column("age_s", "age", text=duration_text),
     Column("complete"),
     Column("clean_stop"),
+    Column("encrypted"),
     Column("oldest_point"),
     Column("oldest_time"),
     Column("brokers"),
@@ -92,13 +95,17 @@ def add(parser: argparse.ArgumentParser) -> None:
     verify.add_argument("url", metavar="URL", help=_URL)
     add_point_options(verify).add_argument("--all", action="store_true", help="read the records of all points")
     add_settings_options(verify, "a broker's server.properties; needed to read the remote segments of tiered topics")
+    for each in (status, listing, verify):
+        add_key_option(each)
 
 
 @contextmanager
-def _opened(options: argparse.Namespace) -> Iterator[tuple[ObjectStore, Chain, PointHeader]]:
+def _opened(
+    options: argparse.Namespace, config: NodeConfig | None = None
+) -> Iterator[tuple[ObjectStore, Chain, PointHeader]]:
     """Yields the backup with its newest point, and turns its errors into those of commands."""
     from restore.errors import RestoreError
-    from restore.store_access import open_retrying_store
+    from restore.store_access import open_retrying_backup
     from storage.backup.chain import Chain
     from storage.backup.encoding import BackupFormatError
     from storage.remote.errors import InvalidLocationError, StoreError
@@ -109,7 +116,7 @@ def _opened(options: argparse.Namespace) -> Iterator[tuple[ObjectStore, Chain, P
     except InvalidLocationError as error:
         usage_error(options, f"URL: {error}")
     try:
-        store = open_retrying_store(location)
+        store = open_retrying_backup(location, find_secret(location, options.key, config))
         chain = Chain(store)
         latest = chain.latest()
         if latest is None:
@@ -128,6 +135,7 @@ def _status(options: argparse.Namespace) -> int:
         return _status_of_cluster(options)
     from restore.source import BackupPoint
     from storage.backup.encoding import BackupFormatError
+    from storage.backup.opening import PlainStore
 
     problems = []
     with _opened(options) as (store, chain, latest):
@@ -143,6 +151,7 @@ def _status(options: argparse.Namespace) -> int:
         **_row_of(latest),
         "cluster_id": latest.cluster_id,
         "age_s": max(_now_ms() - latest.time_ms, 0) / 1000,
+        "encrypted": not isinstance(store, PlainStore),
         "oldest_point": latest.oldest,
         "oldest_time": oldest_time,
         "brokers": sorted(point.image.cluster.brokers),
@@ -243,7 +252,7 @@ def _verify(options: argparse.Namespace) -> int:
         tiered = TieredAccess(config, DiskFiles(), open_retrying_store)
     say_time_zone("--at", options.at)
     release_large_buffers_at_once()
-    with _opened(options) as (store, chain, latest):
+    with _opened(options, None if tiered is None else tiered.config) as (store, chain, latest):
         for attempt in range(1, _VERIFY_ATTEMPTS + 1):
             number = None if options.all else find_point(chain, latest, options.point, options.at.ms)
             try:

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
 from commands.node import Commands
+from commands.node.backup_access import add_key_option, find_secret
 from commands.node.serve import data_directory
 from common.exits import FAILED, OK, unusable
 
@@ -53,6 +54,7 @@ def add(commands: Commands) -> None:
     add_settings_options(parser, "the node's server.properties")
     parser.add_argument("--data", type=data_directory, metavar="DIR", help="where to restore; the same as log.dirs=DIR")
     parser.add_argument("--processes", type=int, metavar="N", help="restore for `serve --processes N`")
+    add_key_option(parser)
     add_point_options(parser)
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--force", action="store_true", help="take over the backup although it has no clean stop")
@@ -153,11 +155,13 @@ def _node_ids(text: str) -> list[int]:
 
 def run(options: argparse.Namespace) -> int:
     from broker.environment.environment import SystemClock, SystemRandom
+    from client.errors import ClientError
     from commands.directory_owner import UnsafeLinkError, run_as_owner
     from commands.node.restore_report import print_result
     from commands.terminal.progress import byte_progress
     from commands.terminal.rows import warn
     from common.escaping import escape_lines
+    from config.backup_secret import SECRET_KEY, SECRET_VARIABLE, secret_of
     from config.definition import ConfigError
     from restore.errors import RestoreError
     from restore.original_settings import find_lacking_settings
@@ -165,7 +169,12 @@ def run(options: argparse.Namespace) -> int:
     from restore.planning import RestoreOptions
     from restore.private_files import PrivateFiles
     from restore.restoring import restore
-    from restore.store_access import concurrent_map, open_retrying_store, release_large_buffers_at_once
+    from restore.store_access import (
+        concurrent_map,
+        open_retrying_backup,
+        open_retrying_store,
+        release_large_buffers_at_once,
+    )
     from storage.remote.errors import InvalidLocationError, StoreError
     from storage.remote.location import parse_url
 
@@ -200,8 +209,9 @@ def run(options: argparse.Namespace) -> int:
     directories = [path for config in configs for path in (*config.log_dirs, config.metadata_log_dir)]
     try:
         # Opening a store may read files with credentials that are only for root.
-        store = open_retrying_store(location)
-        fork_store = None if fork is None else open_retrying_store(fork)
+        secret = find_secret(location, options.key, configs[0])
+        store = open_retrying_backup(location, secret)
+        fork_store = None if fork is None else open_retrying_backup(fork, secret)
         result = run_as_owner(
             directories,
             lambda: restore(
@@ -211,12 +221,13 @@ def run(options: argparse.Namespace) -> int:
                 SystemRandom(),
                 SystemClock().wall_ms(),
                 fork_store=fork_store,
+                is_encrypted=secret is not None,
                 open_tiered_store=open_retrying_store,
                 map_function=concurrent_map,
                 show_progress=byte_progress,
             ),
         )
-    except (RestoreError, StoreError, UnsafeLinkError) as error:
+    except (RestoreError, StoreError, UnsafeLinkError, ClientError) as error:
         sys.stderr.write(f"barnabas: cannot restore from {location}: {escape_lines(str(error))}\n")
         return FAILED
     # A dedicated controller has no logs to which these settings apply.
@@ -225,7 +236,10 @@ def run(options: argparse.Namespace) -> int:
         warn(lacking.warning)
     if result.retention_risk:
         warn(result.retention_risk)
-    print_result(result, _next_steps(options, configs, result, lacking), as_json=options.json)
+    steps = _next_steps(options, configs, result, lacking)
+    if secret not in (None, secret_of(configs[0])) and not options.read_only:
+        steps.insert(0, f"Its backup is encrypted: give the node the secret, as {SECRET_KEY} or {SECRET_VARIABLE}.")
+    print_result(result, steps, as_json=options.json)
     return OK
 
 

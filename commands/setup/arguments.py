@@ -74,6 +74,11 @@ def _add_init(commands: Commands) -> None:
     )
     _add_credentials(parser)
     parser.add_argument(
+        "--encrypt-backup",
+        action="store_true",
+        help="encrypt the backup with a secret in the cluster key, which a restore then needs; the URL must be empty",
+    )
+    parser.add_argument(
         "--retention",
         metavar="TIME",
         type=parse_retention,

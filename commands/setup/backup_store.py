@@ -26,13 +26,14 @@ from commands.setup.units import choose_user_id
 from commands.terminal.rows import warn
 from protocol.extensions.files import BACKUP_MOVED
 from restore.errors import RestoreError
-from restore.store_access import open_retrying_store
+from restore.store_access import open_retrying_backup
 from storage.backup.chain import Chain
 from storage.backup.encoding import BackupFormatError
-from storage.backup.points import PointHeader
+from storage.backup.points import BACKUP_ID, DATA, METADATA, POINTS, PointHeader
+from storage.backup.secret_check import BackupSecretError, check_secret
 from storage.block_devices import is_same_disk
 from storage.files import DiskFiles
-from storage.remote.errors import InvalidLocationError, ObjectNotFoundError, StoreError
+from storage.remote.errors import CorruptObjectError, InvalidLocationError, ObjectNotFoundError, StoreError
 from storage.remote.location import StoreLocation, parse_url
 from storage.remote.object_store import ObjectStore
 
@@ -93,12 +94,47 @@ def open_backup(installation: Installation, key: ClusterKey) -> Iterator[ObjectS
         raise SetupError(f"the backup's folder {folder} does not exist: mount or create it")
     try:
         with use_node_environment(installation, key.backup_variables):
-            yield open_retrying_store(_parse(key.backup_url))
+            yield open_retrying_backup(_parse(key.backup_url), key.secret)
     except RestoreError as error:
         raise SetupError(str(error)) from None
+    except BackupSecretError as error:
+        raise SetupError(_describe_secret_error(key, error)) from None
     except (StoreError, BackupFormatError) as error:
         hint = "" if folder else ". `barnabas init` takes the store's keys with --backup-credentials FILE"
         raise SetupError(f"the backup at {key.backup_url} cannot be read: {error}{hint}") from None
+
+
+def _describe_secret_error(key: ClusterKey, error: BackupSecretError) -> str:
+    if key.backup_secret is None:
+        cause = "the backup is encrypted, and its secret is missing from this key"
+    else:
+        cause = str(error)
+    return (
+        f"this key does not fit the backup at {key.backup_url}: {cause}. Use the key of that backup, as a running node "
+        "has it, or choose an empty URL for a new backup"
+    )
+
+
+def find_secret_problem(installation: Installation, key: ClusterKey) -> str | None:
+    """Raises SetupError if the store cannot be read."""
+    with open_backup(installation, key) as store:
+        try:
+            check_secret(store)
+        except BackupSecretError as error:
+            return _describe_secret_error(key, error)
+    return None
+
+
+def is_empty(installation: Installation, key: ClusterKey) -> bool:
+    """Whether the store has no object of any backup."""
+    with open_backup(installation, key) as store:
+        if any(next(store.list(prefix), None) for prefix in (POINTS, METADATA, DATA)):
+            return False
+        try:
+            store.get(BACKUP_ID)
+        except (ObjectNotFoundError, CorruptObjectError, BackupSecretError) as error:
+            return isinstance(error, ObjectNotFoundError)
+    return False
 
 
 @contextmanager
@@ -119,6 +155,7 @@ def _set_environment(variables: dict[str, str]) -> None:
 def read_latest_point(installation: Installation, key: ClusterKey) -> PointHeader | None:
     """Raises SetupError if the store cannot be read, or has the backup of another cluster."""
     with open_backup(installation, key) as store:
+        check_secret(store)
         latest = Chain(store).latest()
     if latest is not None and latest.cluster_id != key.cluster_id:
         raise SetupError(

@@ -8,23 +8,30 @@ from pathlib import Path
 from typing import Final
 
 import msgspec
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from client.addresses import parse_addresses
 from client.errors import ClientError
 from commands.setup.certificates import Authority, create_authority, decode_authority
 from commands.setup.plan import SetupError
+from config.backup_secret import SECRET_VARIABLE, BackupSecret, parse_secret
 from config.definition import ConfigError
 from config.text_file import decode_text
 
-FORMAT: Final = 1
+PLAIN_FORMAT: Final = 1
+SECRET_FORMAT: Final = 2
+"""Of a key with a backup secret. Releases up to 0.5.0 must refuse such a key, because they would drop the secret."""
 SIZE_MAX: Final = 1 << 20
 PASSWORD_BYTES: Final = 20
-_SETTINGS: Final = ("backup_url", "backup_variables", "watch_variables")
+_BACKUP_SETTINGS: Final = ("backup_url", "backup_variables", "backup_secret")
+_SETTINGS: Final = (*_BACKUP_SETTINGS, "watch_variables")
+
+
+class _Format(msgspec.Struct):
+    format: int = PLAIN_FORMAT
 
 
 class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
-    format: int = FORMAT
     cluster_id: str
     serial: int = 1
     """`replace-key` raises it, so that no host goes back to a leaked key."""
@@ -36,6 +43,8 @@ class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
     backup_url: str | None = None
     backup_variables: dict[str, str] = {}
     """The credentials of the backup's store."""
+    backup_secret: str | None = None
+    """Encrypts the backup. It is not derived from the CA, so that it outlasts `replace-key`."""
     watch_variables: dict[str, str] = {}
     """The receivers that the watchers of all hosts share."""
     settings_revision: int = 0
@@ -47,6 +56,19 @@ class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
         return f"ClusterKey({self.cluster_id})"
 
     @property
+    def format(self) -> int:
+        return PLAIN_FORMAT if self.backup_secret is None else SECRET_FORMAT
+
+    @property
+    def secret(self) -> BackupSecret | None:
+        return None if self.backup_secret is None else parse_secret(self.backup_secret)
+
+    @property
+    def node_variables(self) -> dict[str, str]:
+        """The contents of node.env."""
+        return self.backup_variables | ({} if self.backup_secret is None else {SECRET_VARIABLE: self.backup_secret})
+
+    @property
     def authority(self) -> Authority:
         return decode_authority(self.ca_certificate, self.ca_private_key)
 
@@ -55,7 +77,10 @@ class ClusterKey(msgspec.Struct, frozen=True, kw_only=True):
         return hmac.digest(self.ca_private_key, f"password of {user}".encode(), "sha256")[:PASSWORD_BYTES].hex()
 
     def encode(self) -> bytes:
-        return msgspec.json.format(msgspec.json.encode(self)) + b"\n"
+        fields = {"format": self.format, **asdict(self)}
+        if self.backup_secret is None:
+            del fields["backup_secret"]
+        return msgspec.json.format(msgspec.json.encode(fields)) + b"\n"
 
 
 def create_key(cluster_id: str) -> ClusterKey:
@@ -75,9 +100,14 @@ def count_revision(old: ClusterKey, new: ClusterKey) -> ClusterKey:
 
 
 def keep_newer_settings(key: ClusterKey, other: ClusterKey | None) -> ClusterKey:
-    if other is None or other.settings_revision <= key.settings_revision:
+    if other is None:
         return key
-    return replace(key, **{name: getattr(other, name) for name in (*_SETTINGS, "settings_revision")})
+    newer, older = (other, key) if other.settings_revision > key.settings_revision else (key, other)
+    settings = {name: getattr(newer, name) for name in (*_SETTINGS, "settings_revision")}
+    # Each host counts its own revisions. No command turns encryption off, so a key without a secret is outdated.
+    if newer.backup_secret is None and older.backup_secret is not None:
+        settings |= {name: getattr(older, name) for name in _BACKUP_SETTINGS}
+    return replace(key, **settings)
 
 
 def read_key(file: Path) -> ClusterKey:
@@ -91,15 +121,27 @@ def read_key(file: Path) -> ClusterKey:
         text = re.sub(r"(?m)^\s*(#|//|```).*", "", text)
         text = text[max(text.find("{"), 0) :]
         # Password managers and mail programs turn the indentation into no-break spaces.
-        key = msgspec.json.decode("".join(map(str.strip, text.split("\n"))), type=ClusterKey)
-        decode_authority(key.ca_certificate, key.ca_private_key)
-        parse_addresses(",".join(key.brokers))
+        text = "".join(map(str.strip, text.split("\n")))
+        stated_format = msgspec.json.decode(text, type=_Format).format
+        key = None if stated_format > SECRET_FORMAT else _decode_key(text, stated_format)
     except OSError as error:
         raise SetupError(f"the key {file} cannot be read: {error.strerror}") from None
     except (ConfigError, ClientError, ValueError) as error:
         raise SetupError(f"{file} is not a whole cluster key, as `barnabas init` writes it: {error}") from None
-    if key.format > FORMAT:
+    if key is None:
         raise SetupError(f"{file} was written by a newer release of Barnabas: install that release here too")
+    return key
+
+
+def _decode_key(text: str, stated_format: int) -> ClusterKey:
+    key = msgspec.json.decode(text, type=ClusterKey)
+    decode_authority(key.ca_certificate, key.ca_private_key)
+    parse_addresses(",".join(key.brokers))
+    if stated_format == SECRET_FORMAT or key.backup_secret is not None:
+        try:
+            return replace(key, backup_secret=parse_secret(key.backup_secret or "").value.hex())
+        except ConfigError as error:
+            raise SetupError(f"its backup_secret {error}") from None
     return key
 
 

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from broker.environment.environment import SystemRandom
 from broker.node.formatting import generate_cluster_id
 from client.addresses import Address
-from commands.setup import adoption, backup_store
+from commands.setup import adoption, backup_encryption, backup_store
 from commands.setup.carried_settings import SettingsPlanner
 from commands.setup.client_files import read_client_ca
 from commands.setup.cluster_key import ClusterKey, create_key, read_key
@@ -53,6 +53,7 @@ def run(options: argparse.Namespace) -> None:
         )
     installation = open_installation(options.dir)
     host = read_host(installation)
+    old_key = installation.read_key()
     if options.restore:
         setup = _plan_restored_cluster(installation, host, options)
     elif host.may_found_cluster:
@@ -68,7 +69,7 @@ def run(options: argparse.Namespace) -> None:
     setup.plan_watcher()
     if setup.plan.execute(is_dry_run=options.dry_run, is_confirmed=options.yes):
         installation.restore_marker.unlink(missing_ok=True)
-        _print_summary(setup, options)
+        _print_summary(setup, old_key, options)
 
 
 def _plan_new_cluster(installation: Installation, host: Host, options: argparse.Namespace) -> NodeSetup:
@@ -99,7 +100,9 @@ def _plan_existing_cluster(installation: Installation, host: Host, options: argp
     key = read_key(installation.key)
     if options.adopt and getattr(read_identity(options.adopt), "cluster_id", None) != key.cluster_id:
         raise SetupError(f"this machine has cluster {key.cluster_id} already, and only a new one can adopt data")
-    return _plan_files(installation, options, choose_node(installation, options, old.id, old.replicas), key, key)
+    setup = _plan_files(installation, options, choose_node(installation, options, old.id, old.replicas), key, key)
+    backup_encryption.check_change(setup, key)
+    return setup
 
 
 def _plan_restored_cluster(installation: Installation, host: Host, options: argparse.Namespace) -> NodeSetup:
@@ -111,6 +114,7 @@ def _plan_restored_cluster(installation: Installation, host: Host, options: argp
     node = choose_node(installation, options, FIRST_ID, replicas=1)
     check_no_survivor(installation, host.state, node.data, has_data=read_identity(node.data) is not None)
     key = backup_store.apply_backup_options(saved, options)
+    key = backup_encryption.choose_restored_secret(installation, key, options)
     if not options.backup:
         backup_store.check_not_moved(installation, key)
     key = replace_outdated_key(installation, key)
@@ -134,6 +138,7 @@ def _plan_files(
     """`point` is the backup point that is to be restored."""
     receivers = read_receivers(options)
     key = backup_store.apply_backup_options(share_receivers(key, receivers), options)
+    key = backup_encryption.apply_option(installation, key, old_key.backup_url if old_key else None, options)
     setup = NodeSetup(Plan(), installation, node, key)
     setup.plan_host()
     if key.backup_url:
@@ -190,9 +195,12 @@ def _check_backup(setup: NodeSetup) -> None:
             )
         else:
             backup_store.wait_for_backup(client, setup.node.id)
+            # The node may have a secret from an edited file, and the key is all that the owner saves.
+            if problem := backup_store.find_secret_problem(setup.installation, setup.key):
+                raise SetupError(problem)
 
 
-def _print_summary(setup: NodeSetup, options: argparse.Namespace) -> None:
+def _print_summary(setup: NodeSetup, old_key: ClusterKey | None, options: argparse.Namespace) -> None:
     installation = setup.installation
     node = setup.node
     key = setup.key
@@ -204,9 +212,10 @@ def _print_summary(setup: NodeSetup, options: argparse.Namespace) -> None:
         )
     if not key.backup_url:
         say("Backup    There is none. Run this command again with --backup URL.")
-    elif setup.is_running and (options.backup or options.backup_credentials):
+    elif setup.is_running and (options.backup or options.backup_credentials or options.encrypt_backup):
         say("Backup    If there are other nodes, copy the key to each, and repeat its `barnabas join`.")
     say(
+        *backup_encryption.describe_encryption(installation, key, old_key),
         *backup_store.describe_folder_risk(installation, key),
         *describe_hold(setup),
         *describe_host(installation, node),

@@ -127,13 +127,17 @@ def _update_key(setup: NodeSetup, cluster: Membership) -> None:
     folder = backup_store.find_folder(key)
     if folder is None and is_outdated:
         raise SetupError(f"the cluster backs up to {key.backup_url}, and this key is older: copy it from a node again")
-    if folder is None:
-        try:
-            backup_store.read_latest_point(setup.installation, key)
-        except SetupError as error:  # An outage of the store must not delay the replacement of a dead node.
-            warn(str(error))
-    elif not folder.is_dir() or (read_identity(node.data) is None and not list_contents(folder)):
+    if folder is not None and not (folder.is_dir() and (read_identity(node.data) or list_contents(folder))):
         raise SetupError(f"the cluster backs up to {folder}, which all nodes must share: mount it here too")
+    secret_problem = None
+    try:
+        secret_problem = backup_store.find_secret_problem(setup.installation, key)
+        if folder is None and secret_problem is None:
+            backup_store.read_latest_point(setup.installation, key)
+    except SetupError as error:  # An outage of the store must not delay the replacement of a dead node.
+        warn(str(error))
+    if secret_problem is not None:
+        raise SetupError(secret_problem)
     backup_store.plan_folder_access(setup.plan, setup.installation, key)
 
 

@@ -34,6 +34,7 @@ from commands.setup.units import UNIT_FOLDER, choose_user_id, create_service_use
 from commands.terminal.rows import warn
 from common.listing import some_of
 from common.quantities import pluralize
+from config.backup_secret import SECRET_VARIABLE
 from config.gateway import REST_HTTPS_KEY
 
 
@@ -170,7 +171,9 @@ class NodeSetup:
                 changes += plan_content(store, authority.issue(name, host), FOR_SERVICE)
         changes += plan_content(installation.admin_password, f"{key.derive_password(ADMIN_USER)}\n", FOR_SERVICE)
         plan_file = partial(plan_settings, is_upgrade=self._is_upgrade)
-        changes += plan_file(installation.node_variables, old_key.backup_variables, key.backup_variables, PRIVATE)
+        # An edit must not last here: the saved key could not restore what the node writes with another secret.
+        secret = {} if key.backup_secret is None else {SECRET_VARIABLE: key.backup_secret}
+        changes += plan_file(installation.node_variables, old_key.node_variables, key.node_variables, PRIVATE, secret)
         changes += plan_file(
             installation.watch_variables, old_key.watch_variables, key.watch_variables, PRIVATE, receivers
         )

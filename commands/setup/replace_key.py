@@ -16,7 +16,7 @@ from client.errors import ClientError
 from commands.setup import backup_store, users
 from commands.setup.arguments import CLIENT_NAME
 from commands.setup.client_files import describe_access, plan_client_files, read_client_ca, read_password
-from commands.setup.cluster_key import ClusterKey, create_next_key, read_key
+from commands.setup.cluster_key import ClusterKey, create_next_key, keep_newer_settings, read_key
 from commands.setup.host_checks import open_installation
 from commands.setup.installation import Installation
 from commands.setup.members import Membership, connect_with_key, read_membership
@@ -40,7 +40,7 @@ def run(options: argparse.Namespace) -> None:
         key = choose_key(installation, options.key)
         check_is_new(options.key, key, is_own_file=options.key.resolve() == installation.key.resolve())
     elif state is HostState.REPLACING_KEY:
-        key = read_key(installation.next_key)
+        key = keep_newer_settings(read_key(installation.next_key), old_key)
     else:
         check_can_create_key(state)
         key = _plan_new_key(plan, installation, old_key, options)
@@ -60,6 +60,11 @@ def run(options: argparse.Namespace) -> None:
         if key.backup_variables and key.backup_variables == old_key.backup_variables and options.key is None:
             say(
                 "The old key also has the backup's credentials: replace them with `barnabas init --backup-credentials`."
+            )
+        if key.backup_secret is not None and options.key is None:
+            say(
+                "The backup keeps its secret, so both keys can decrypt it. For a new one, repeat `barnabas init` with",
+                "--encrypt-backup and an empty --backup URL, and save the key again.",
             )
         _print_kept_secrets(installation)
         installation.next_key.unlink(missing_ok=True)

@@ -11,4 +11,7 @@ others list the changes since the point before (state.py). `chain.py` reads them
 
 The NUMBER in the key of a data or metadata object is that of the first point that may name it, so expiry needs no
 clock to tell garbage from an upload in progress.
+
+An encrypted backup has the same objects, each inside an envelope (envelope.py, encrypted_store.py). `opening.py` gives
+all other code a store of plain objects, and `secret_check.py` tells a wrong secret from damage.
 """

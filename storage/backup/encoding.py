@@ -26,6 +26,7 @@ T = TypeVar("T")
 P = TypeVar("P", bound=Point)
 
 FORMAT_VERSION: Final = 1
+"""Version 2 is taken by encrypted objects (envelope.py)."""
 MAGIC: Final = b"BRNBK"
 HEADER: Final = struct.Struct(">5scH")
 CHECKSUM: Final = struct.Struct(">I")

@@ -117,6 +117,9 @@ class PointHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True)
     number: int
     base: int
     """The number of the latest full point, which may be this one."""
+    base_time_ms: int = 0
+    """The time of that point; 0 in a full point, and from older releases. A backup that has moved has the same numbers,
+    generation and secret as its predecessor, so only this shows a point of the one among those of the other."""
     oldest: int = FIRST_NUMBER
     """The number of the oldest point that can be restored, a full one. Expiry raises it before it deletes anything."""
     time_ms: int

@@ -30,7 +30,7 @@ class BackupState(msgspec.Struct, frozen=True):
 def full_point(state: BackupState) -> Point:
     """Returns the point that has the whole state. Its header is the state's, based on itself."""
     partitions = tuple(state.partitions.values())
-    header = replace(state.header, base=state.header.number)
+    header = replace(state.header, base=state.header.number, base_time_ms=0)
     return Point(header=header, partitions=partitions, object_sizes=_sizes(state, partitions))
 
 
@@ -50,7 +50,7 @@ def incremental_point(before: BackupState, state: BackupState) -> Point:
         if (old := before.partitions.get(key)) != partition
     )
     return Point(
-        header=replace(state.header, base=before.header.base),
+        header=replace(state.header, base=before.header.base, base_time_ms=_base_time_ms(before.header)),
         partitions=changed,
         deleted=tuple(key for key in before.partitions if key not in state.partitions),
         object_sizes=_sizes(state, changed),
@@ -92,8 +92,13 @@ def _check_order(before: PointHeader | None, header: PointHeader) -> None:
         fits = header.is_full
     else:
         fits = (header.number, header.base, header.generation) == (before.number + 1, before.base, before.generation)
+        fits = fits and header.base_time_ms in (0, _base_time_ms(before))
     if not fits:
         raise BackupFormatError(f"{point_key(header.number)} does not continue the points before it")
+
+
+def _base_time_ms(header: PointHeader) -> int:
+    return header.time_ms if header.is_full else header.base_time_ms
 
 
 def _difference(old: PartitionBackup | None, new: PartitionBackup) -> PartitionBackup:

@@ -112,13 +112,16 @@ class CloudStore:
             return obstore.get(self._store, self._prefix + key).bytes().to_bytes()
 
     def get_range(self, key: str, position: int, size: int) -> Buffer:
-        if not size:
-            return b""
-        with self._translating(f"read {key}"):
-            data = memoryview(obstore.get_range(self._store, self._prefix + key, start=position, length=size))
+        data = self.get_at_most(key, position, size)
         if len(data) != size:
             raise CorruptObjectError(f"{self._location}: {key} ends before byte {position + size}")
         return data
+
+    def get_at_most(self, key: str, position: int, size: int) -> Buffer:
+        if not size:
+            return b""
+        with self._translating(f"read {key}"):
+            return memoryview(obstore.get_range(self._store, self._prefix + key, start=position, length=size))
 
     def list(self, prefix: str = "", start_after: str = "") -> Iterator[ObjectInfo]:
         # obstore lists only whole folders.

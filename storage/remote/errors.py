@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import ClassVar
 
 
@@ -60,6 +61,15 @@ class ObjectExistsError(StoreError):
 
 class CorruptObjectError(DamagedCopyError):
     """An object is too short, cannot be decoded, or has other contents than its name says."""
+
+
+class PartlyCorruptError(CorruptObjectError):
+    """Parts of a range fail their authentication. `data` is the range, and is authentic outside of `holes`."""
+
+    def __init__(self, message: str, data: bytes = b"", holes: Sequence[range] = ()) -> None:
+        super().__init__(message)
+        self.data = data
+        self.holes = holes
 
 
 class LocalFileError(StoreError):

@@ -56,15 +56,18 @@ class FolderStore:
             return self._files.read_bytes(self._path(key))
 
     def get_range(self, key: str, position: int, size: int) -> Buffer:
-        with self._translating("read", key):
-            file = self._open_for_reading(self._path(key))
-            try:
-                data = file.pread(size, position)
-            finally:
-                file.close()
+        data = self.get_at_most(key, position, size)
         if len(data) < size:
             raise CorruptObjectError(f"{self._path(key)} ends before byte {position + size}")
         return data
+
+    def get_at_most(self, key: str, position: int, size: int) -> Buffer:
+        with self._translating("read", key):
+            file = self._open_for_reading(self._path(key))
+            try:
+                return file.pread(size, position)
+            finally:
+                file.close()
 
     def list(self, prefix: str = "", start_after: str = "") -> Iterator[ObjectInfo]:
         self._check_root()

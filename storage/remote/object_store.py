@@ -38,6 +38,10 @@ class ObjectStore(Protocol):
         """Returns exactly `size` bytes. Raises CorruptObjectError if the object ends before them."""
         ...
 
+    def get_at_most(self, key: str, position: int, size: int) -> Buffer:
+        """Returns fewer bytes if the object ends earlier. If that leaves none, it may raise CorruptObjectError."""
+        ...
+
     def list(self, prefix: str = "", start_after: str = "") -> Iterator[ObjectInfo]:
         """Yields the objects whose keys begin with `prefix` and sort after `start_after`, in any order."""
         ...

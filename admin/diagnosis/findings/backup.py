@@ -22,7 +22,8 @@ UNPROVEN_S: Final = 3 * 3600.0
 """A cluster checks its backup at least every hour."""
 
 _REMEDIES: Final = {
-    "failing": "check the store, its credentials and the brokers' logs; the backup continues by itself afterwards",
+    "failing": "check the store, its credentials, the backup's secret and the brokers' logs; the backup continues "
+    "by itself afterwards",
     "incomplete": "start the missing brokers, so that all partitions have a leader",
     "damaged": "the cluster uploads again what the store has lost. For offsets that are damaged on a disk, let another "
     "replica lead, or run `barnabas fsck`. For tiered storage, run `barnabas topic verify`",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -10,6 +11,8 @@ from commands.setup.cluster_key import ClusterKey
 from commands.setup.installation import Installation
 from commands.setup.plan import SetupError
 from commands.setup.rules.host import HostState
+from common.listing import some_of
+from config.backup_secret import SECRET_KEY
 
 
 def check_same_cluster(installation: Installation, key: ClusterKey, own_id: str | None) -> None:
@@ -37,6 +40,19 @@ def check_can_create_key(state: HostState) -> None:
         raise SetupError(
             "this machine's node has no data, or its restore has not ended: finish `barnabas join` or `barnabas init` "
             "first, or run this on another node"
+        )
+
+
+def check_all_can_encrypt(settings: Mapping[int, Mapping[str, str]]) -> None:
+    """`settings` are those that each node describes: all that its release knows, or none if it is down."""
+    if older := [node for node, each in settings.items() if each and SECRET_KEY not in each]:
+        raise SetupError(
+            f"node {some_of(older)} runs an older release, which cannot encrypt the backup: upgrade it first"
+        )
+    if down := [node for node, each in settings.items() if not each]:
+        raise SetupError(
+            f"node {some_of(down)} is down, and may have an older release, which cannot encrypt the backup: start or "
+            "replace it first"
         )
 
 

@@ -16,6 +16,7 @@ from unittest.mock import patch
 from broker.backup.status import State
 from storage.backup.chain import Chain
 from storage.backup.encoding import decode_point, encode_backup_id
+from storage.backup.opening import open_backup
 from storage.backup.points import BACKUP_ID, POINTS, Point, PointHeader, point_key
 from storage.backup.state import BackupState
 from storage.remote.location import parse_url
@@ -54,7 +55,7 @@ class BackupCheck(Check):
         self.store.faults = StoreFaults.choose(rng)
         self.store.faults.latency_s = min(self.store.faults.latency_s, 0.2)
         self.store.on_change.append(self._on_change)
-        self._view = self.store.view(parse_url(BACKUP_URL))
+        self._view = open_backup(self.store.view(parse_url(BACKUP_URL)), world.plan.backup_secret)
         self._history = CommitHistory()
         self._commits = self._history.partitions
         self._latest: PointHeader | None = None
@@ -75,7 +76,7 @@ class BackupCheck(Check):
 
     def _on_change(self, name: str, data: bytes | None) -> None:
         if data is not None and POINTS in name:
-            self._check_store_of(name, decode_point(name, data))
+            self._check_store_of(name, self._decode_point(name, data))
         if not name.startswith(BACKUP_PREFIX):
             self.world.counts["changes of other stores"] += 1
         elif data is None:
@@ -84,9 +85,19 @@ class BackupCheck(Check):
         elif self.store.objects.get(name, data) != data:
             self.violation(f"{name} is overwritten")
         elif POINTS in name:
-            header, latest = decode_point(name, data).header, self._latest
+            header, latest = self._decode_point(name, data).header, self._latest
             if latest is None or header.number >= latest.oldest:  # Otherwise a write has landed after its expiry.
                 self._on_point(header, latest)
+
+    def _decode_point(self, name: str, data: bytes) -> Point:
+        key = name[name.index(POINTS) :]
+        return decode_point(key, self._decrypt(key, data))
+
+    def _decrypt(self, key: str, data: bytes) -> bytes:
+        """The object is in no store yet, or in one that is swapped."""
+        store = SimulatedStore(self.world.loop, self.store.rng).view(parse_url(BACKUP_URL))
+        store.put(key, (data,))
+        return open_backup(store, self.world.plan.backup_secret).get(key)
 
     def _on_deletion(self, key: str) -> None:
         """In a full store, objects go before a point has given them up. Their points must have left the window."""
@@ -163,7 +174,8 @@ class BackupCheck(Check):
     def _check_store_of(self, name: str, point: Point) -> None:
         """A point must be in the store that has its objects."""
         root, objects = name.partition(POINTS)[0], self.store.objects
-        if objects.get(root + BACKUP_ID) != encode_backup_id(point.header.backup_id):
+        stored_id = objects.get(root + BACKUP_ID)
+        if stored_id is None or self._decrypt(BACKUP_ID, stored_id) != encode_backup_id(point.header.backup_id):
             self.violation(f"{name} was made for another store")
         is_late = any(each > name for each in objects if each.startswith(root + POINTS))
         if not is_late and any(root + each not in objects for each in (point.header.metadata_key, *point.object_sizes)):

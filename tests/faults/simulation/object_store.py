@@ -255,10 +255,13 @@ class _Requests:
         return self._request("get", lambda: self._content(key))
 
     def get_range(self, key: str, position: int, size: int) -> Buffer:
-        data = self.get(key)[position : position + size]
+        data = self.get_at_most(key, position, size)
         if len(data) < size:
             raise CorruptObjectError(f"{key} ends before byte {position + size}")
         return data
+
+    def get_at_most(self, key: str, position: int, size: int) -> Buffer:
+        return self.get(key)[position : position + size]
 
     def list(self, prefix: str = "", start_after: str = "") -> Iterator[ObjectInfo]:
         store, root = self._store, self._root

@@ -7,6 +7,7 @@ import random
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from config.backup_secret import SECRET_BYTES, SECRET_KEY, BackupSecret, parse_secret
 from tests.faults.simulation.clients import BATCH_MAX, PLENTY
 
 
@@ -80,6 +81,10 @@ class Plan:
     def has_backup(self) -> bool:
         return "barnabas.backup.url" in self.properties
 
+    @property
+    def backup_secret(self) -> BackupSecret | None:
+        return parse_secret(self.properties[SECRET_KEY]) if SECRET_KEY in self.properties else None
+
 
 FLOOR: Final = {
     "acknowledged": PLENTY,
@@ -107,6 +112,8 @@ ELECTIONS: Final = range(4_000_000, 5_000_000)
 has all workloads and all other faults too; the others are light."""
 BACKUPS: Final = range(6_000_000, 7_000_000)
 """These seeds make a backup in a store with faults, and restore each of its points. Their load is light."""
+ENCRYPTED: Final = 50_000
+"""The first seed of a range whose backup is encrypted."""
 BACKUP_URL: Final = "s3://simulation/backup"
 BACKUP_PREFIX: Final = "simulation/backup/"
 BACKUP_PROPERTIES: Final = {
@@ -198,6 +205,18 @@ _ANSWER_S = 0.01
 
 
 def plan_of(seed: int, rng: random.Random) -> Plan:
+    plan = _plan_of_range(seed, rng)
+    if plan.has_backup and is_encrypted(seed):
+        return replace(plan, properties={**plan.properties, SECRET_KEY: "5e" * SECRET_BYTES})
+    return plan
+
+
+def is_encrypted(seed: int) -> bool:
+    """The upper half of every 100,000 seeds encrypts its backup, if it has one."""
+    return seed % (2 * ENCRYPTED) >= ENCRYPTED
+
+
+def _plan_of_range(seed: int, rng: random.Random) -> Plan:
     plan = draw_plan(rng)
     if seed in IMPAIRED:
         return with_lasting_faults(plan, rng)

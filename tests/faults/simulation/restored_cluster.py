@@ -16,6 +16,7 @@ from protocol.records.batch import RecordBatch, iter_batches
 from restore.planning import RestoreOptions
 from restore.restoring import restore
 from storage.backup.chain import Chain
+from storage.backup.opening import open_backup
 from storage.remote.location import parse_url
 from tests.faults.simulation.machine import Machine, MachineRandom
 from tests.faults.simulation.object_store import SimulatedStore
@@ -36,13 +37,14 @@ class RestoredCluster(VirtualCluster):
     def __init__(self, world: World, objects: Mapping[str, bytes]) -> None:
         settings = {key: value for key, value in world.brokers[0].properties.items() if key.startswith(_KEPT_SETTINGS)}
         super().__init__(1 + world.seed % 2, settings)
+        self._secret = world.plan.backup_secret
         self.loop.now = world.loop.now
         self._store = SimulatedStore(self.loop, random.Random(0))
         self._store.objects.update(objects)
         self._store.modified_ms.update(dict.fromkeys(objects, self.clock.wall_ms()))
 
     def restore_and_read(self, proven_point: int) -> Restored:
-        view = self._store.view(parse_url(BACKUP_URL))
+        view = open_backup(self._store.view(parse_url(BACKUP_URL)), self._secret)
         chain = Chain(view)
         state = chain.state(chain.latest().last_complete)
         if any(each.gaps for each in state.partitions.values()):

@@ -11,6 +11,7 @@ from tests.faults.simulation.plan import (
     COMBINED,
     DAMAGED_BACKUPS,
     ELECTIONS,
+    ENCRYPTED,
     FOCUSED,
     IMPAIRED,
     POWER,
@@ -29,7 +30,7 @@ SHORT: Final = (
     4, 10, 13, 3, 9, 16, 27, 31, 39, 2003725, FOCUSED[2], QUEUES[1], QUEUES[3], SCHEDULED[1], ELECTIONS[9],
     ELECTIONS[23], BACKUPS[0], BACKUPS[1], TIERED[2], TIERED[3], COMBINED[310], COMBINED[330], COMBINED[332],
     DAMAGED_BACKUPS[0], UNRELIABLE_STORES[1], REPAIRS[0], REPAIRS[1], BAD_DISKS[0], BAD_DISKS[1], IMPAIRED[0],
-    IMPAIRED[1],
+    IMPAIRED[1], BACKUPS[ENCRYPTED], DAMAGED_BACKUPS[ENCRYPTED],
 )  # fmt: skip
 """In `make test-all`, and a few in `make test`. Together they have most faults and every size of a cluster."""
 FIXED: Final = (
@@ -44,6 +45,7 @@ FIXED: Final = (
     *UNRELIABLE_TIERED_STORES[:20],
     *COMBINED[:40],
     *DAMAGED_BACKUPS[:40],
+    *(seed for each in (BACKUPS, UNRELIABLE_STORES, DAMAGED_BACKUPS) for seed in each[ENCRYPTED:][:20]),
     *POWER[:40],
     *REPAIRS[:40],
     *BAD_DISKS[:40],

@@ -13,8 +13,11 @@ import pytest
 from confluent_kafka import KafkaException
 
 from commands.main import main
+from config.backup_secret import SECRET_VARIABLE
+from storage.remote.opening import open_store
 from tests.features.restore.bank import HALF, TRANSFERS, Bank
 from tests.support.cluster import COMBINED, Cluster, running_cluster
+from tests.support.encrypted_backups import ENCRYPTED, SECRET_TEXT, find_readable
 from tests.support.files_check import assert_sound
 from tests.support.kafka_peer import java_available
 from tests.support.librdkafka import produce
@@ -160,10 +163,28 @@ def check_on_kafka(cluster, bank, expected):
         )
 
 
-def test_one_node_is_restored_from_a_folder(tmp_path, capsys):
+@pytest.mark.parametrize(
+    "is_encrypted",
+    [False, pytest.param(True, marks=pytest.mark.long)],
+    ids=["plain", "encrypted"],
+)
+def test_one_node_is_restored_from_a_folder(tmp_path, capsys, monkeypatch, is_encrypted):
+    if is_encrypted:
+        monkeypatch.setenv(SECRET_VARIABLE, SECRET_TEXT)
     (tmp_path / "backup").mkdir()
-    cluster = Cluster(tmp_path, [COMBINED], properties(f"file://{tmp_path}/backup", 1, 500), is_static=True)
+    settings = properties(f"file://{tmp_path}/backup", 1, 500) | (ENCRYPTED if is_encrypted else {})
+    cluster = Cluster(tmp_path, [COMBINED], settings, is_static=True)
     lose_and_restore(cluster, Commands(capsys))
+
+
+@pytest.mark.long
+def test_three_nodes_are_restored_from_an_encrypted_backup_in_s3(tmp_path, capsys, monkeypatch):
+    with S3Server(tmp_path / "s3") as s3:
+        for name, value in {**s3.environ, SECRET_VARIABLE: SECRET_TEXT}.items():
+            monkeypatch.setenv(name, value)
+        cluster = Cluster(tmp_path, properties=properties(s3.url("backup"), 3, 1000) | ENCRYPTED, is_static=False)
+        lose_and_restore(cluster, Commands(capsys))
+        assert not find_readable(open_store(s3.location("backup")), [TRANSFERS, "slow-teller", "auditors", "Kept"])
 
 
 @pytest.mark.long

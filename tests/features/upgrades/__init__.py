@@ -14,6 +14,9 @@ From e9c24e5 on, the full archives and the backups have the cluster file that th
 
 `backups/` has a backup of each format version. `python -m tests.features.upgrades.backup CHECKOUT` adds one.
 
+`encrypted/` has an encrypted backup with its cluster key, for each format of the two. The key protects nothing else.
+`python -m tests.features.upgrades.encrypted_backup CHECKOUT NAME` adds one.
+
 `installations/` has a folder of `init --dir` with its backup, a client's settings and a profile. Its keys and passwords
 protect nothing else. `python -m tests.features.upgrades.installation CHECKOUT` adds one, after `make setup` there.
 

@@ -146,9 +146,9 @@ class BackupBuilder:
             **{"highest_leader_epoch": EPOCH, "next_producer_id": 1000, "last_complete": number, **fields},
         )
         self._state = BackupState(header, {each.key: each for each in self.partitions.values()}, self._sizes)
-        Chain(self.store).append(
-            full_point(self._state) if header.base == number else incremental_point(before, self._state)
-        )
+        point = full_point(self._state) if header.base == number else incremental_point(before, self._state)
+        Chain(self.store).append(point)
+        self._state = replace(self._state, header=point.header)
         return number
 
     def _upload(self, key):

@@ -3,6 +3,7 @@
 import asyncio
 import random
 
+from config.backup_secret import SECRET_KEY, parse_secret
 from protocol.errors import ErrorCode
 from protocol.messages.create_topics import CreateTopicsRequest, CreateTopicsResponse
 from protocol.messages.produce import ProduceRequest, ProduceResponse
@@ -11,6 +12,7 @@ from protocol.records.builder import build_batch
 from protocol.records.record import Record
 from storage.backup.chain import Chain
 from storage.backup.data_objects import check_range
+from storage.backup.opening import open_backup
 from storage.remote.location import parse_url
 from tests.faults.simulation.object_store import SimulatedStore
 from tests.support.virtual_cluster import VirtualCluster
@@ -28,7 +30,8 @@ class BackupCluster(VirtualCluster):
     def __init__(self, size, settings=None):
         super().__init__(size, SETTINGS | (settings or {}))
         self.store = SimulatedStore(self.loop, random.Random(0))
-        self.view = self.store.view(parse_url(URL))
+        secret = (settings or {}).get(SECRET_KEY)
+        self.view = open_backup(self.store.view(parse_url(URL)), secret and parse_secret(secret))
         self.chain = Chain(self.view)
         self.ids = {}
         for machine in self.machines:

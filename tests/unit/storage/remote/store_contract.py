@@ -15,6 +15,9 @@ def failing_parts(size):
 
 
 def check_contract(store, large_bytes=1000):
+    store.put("short", [b"0123"])
+    assert [bytes(store.get_at_most("short", 1, size)) for size in (0, 2, 100)] == [b"", b"12", b"123"]
+    store.delete(["short"])
     assert keys(store) == []
     assert store.put("a/b/one", [b"12", memoryview(b"345"), bytearray(b"6")]) == 6
     assert store.put("a/empty", []) == 0

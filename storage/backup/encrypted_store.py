@@ -1,0 +1,161 @@
+"""An object store that encrypts and authenticates the objects of a backup. envelope.py has their layout.
+
+Each write has a random salt, and so a key of its own: HKDF-SHA256 of the secret, with the header as its salt and the
+object's name in its info. So an object cannot be read under another name, and a repeated write reuses no nonce. Each
+chunk is encrypted with AES-256-GCM. Its nonce is its number in 11 bytes, and one byte that is 1 for the last chunk. So
+chunks cannot be moved or cut off. Salts come from the operating system even in a simulation.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+from cryptography.hazmat.primitives.hashes import SHA256
+from cryptography.hazmat.primitives.kdf.hkdf import HKDF
+
+from config.backup_secret import BackupSecret
+from protocol.wire import Buffer
+from storage.backup.envelope import (
+    CHUNK_BYTES,
+    HEADER_BYTES,
+    SALT_BYTES,
+    STORED_CHUNK_BYTES,
+    TAG_BYTES,
+    chunk_position,
+    encode_envelope_header,
+    plain_size,
+    read_secret_id,
+)
+from storage.backup.secret_check import check_secret_id
+from storage.remote.errors import CorruptObjectError, PartlyCorruptError
+from storage.remote.object_store import ObjectInfo, ObjectStore
+
+_KEY_BYTES: Final = 32
+_INFO: Final = b"barnabas backup object "
+_PART_BYTES: Final = 1 << 20
+"""An upload is encrypted in parts of this size, so it needs little more memory than a plain one."""
+
+
+class EncryptedStore:
+    """Positions and sizes are those of the plain objects. It caches nothing, because a store may be swapped."""
+
+    def __init__(self, store: ObjectStore, secret: BackupSecret) -> None:
+        self._store = store
+        self._secret = secret
+        self._secret_id = secret.id
+
+    def put(self, key: str, parts: Iterable[Buffer]) -> int:
+        return plain_size(self._store.put(key, self._encrypt(key, parts)))
+
+    def create(self, key: str, data: Buffer) -> None:
+        self._store.create(key, b"".join(self._encrypt(key, (data,))))
+
+    def get(self, key: str) -> bytes:
+        stored = memoryview(self._store.get(key))
+        cipher = self._open_cipher(key, stored)
+        if (len(stored) - HEADER_BYTES) % STORED_CHUNK_BYTES < TAG_BYTES:
+            raise CorruptObjectError(f"{key} is damaged: its end is missing")
+        plain, damaged = _decrypt_chunks(cipher, 0, stored[HEADER_BYTES:])
+        if damaged:
+            raise CorruptObjectError(_describe_damage(key, damaged[0]))
+        return bytes(plain)
+
+    def get_range(self, key: str, position: int, size: int) -> Buffer:
+        data = self.get_at_most(key, position, size)
+        if len(data) < size:
+            raise CorruptObjectError(f"{key} ends before byte {position + size}")
+        return data
+
+    def get_at_most(self, key: str, position: int, size: int) -> Buffer:
+        """Raises PartlyCorruptError if chunks fail their authentication."""
+        if not size:
+            return b""
+        first, skipped = divmod(position, CHUNK_BYTES)
+        start, end = chunk_position(first), chunk_position((position + size - 1) // CHUNK_BYTES + 1)
+        head = memoryview(self._store.get_at_most(key, 0, HEADER_BYTES if first else end))
+        cipher = self._open_cipher(key, head)
+        stored = memoryview(self._store.get_at_most(key, start, end - start)) if first else head[start:]
+        plain, damaged = _decrypt_chunks(cipher, first, stored)
+        data = plain[skipped : skipped + size]
+        if damaged:
+            starts = (number * CHUNK_BYTES - position for number in damaged)
+            holes = [range(max(each, 0), each + CHUNK_BYTES) for each in starts]
+            raise PartlyCorruptError(_describe_damage(key, damaged[0]), bytes(data), holes)
+        return data
+
+    def list(self, prefix: str = "", start_after: str = "") -> Iterator[ObjectInfo]:
+        return (each._replace(size=plain_size(each.size)) for each in self._store.list(prefix, start_after))
+
+    def delete(self, keys: Iterable[str]) -> None:
+        self._store.delete(keys)
+
+    def copy(self, source: str, target: str) -> None:
+        self.put(target, (self.get(source),))  # The key depends on the name.
+
+    def _derive_cipher(self, key: str, header: bytes) -> AESGCM:
+        return AESGCM(HKDF(SHA256(), _KEY_BYTES, header, _INFO + key.encode()).derive(self._secret.value))
+
+    def _open_cipher(self, key: str, start: memoryview) -> AESGCM:
+        secret_id = read_secret_id(start)
+        if secret_id is None:
+            raise CorruptObjectError(f"{key} is damaged, or is no encrypted object that this release can read")
+        check_secret_id(self._store, key, secret_id, self._secret_id)
+        return self._derive_cipher(key, bytes(start[:HEADER_BYTES]))
+
+    def _encrypt(self, key: str, parts: Iterable[Buffer]) -> Iterator[Buffer]:
+        header = encode_envelope_header(key, self._secret_id, os.urandom(SALT_BYTES))
+        cipher = self._derive_cipher(key, header)
+        yield header
+        encrypted: list[bytes] = []
+        for number, chunk in enumerate(_split_into_chunks(parts)):
+            encrypted.append(cipher.encrypt(_nonce(number, len(chunk)), chunk, None))
+            if len(chunk) < CHUNK_BYTES or len(encrypted) * CHUNK_BYTES >= _PART_BYTES:
+                yield b"".join(encrypted)
+                encrypted.clear()
+
+
+def _split_into_chunks(parts: Iterable[Buffer]) -> Iterator[Buffer]:
+    """The last chunk, and no other, is shorter than CHUNK_BYTES."""
+    pending = bytearray()
+    for part in parts:
+        rest = memoryview(part)
+        if pending:
+            missing = CHUNK_BYTES - len(pending)
+            pending += rest[:missing]
+            rest = rest[missing:]
+            if len(pending) < CHUNK_BYTES:
+                continue
+            yield pending
+        whole_bytes = len(rest) - len(rest) % CHUNK_BYTES
+        yield from (rest[start : start + CHUNK_BYTES] for start in range(0, whole_bytes, CHUNK_BYTES))
+        pending = bytearray(rest[whole_bytes:])
+    yield pending
+
+
+def _nonce(number: int, plain_bytes: int) -> bytes:
+    return (number << 8 | (plain_bytes < CHUNK_BYTES)).to_bytes(12, "big")
+
+
+def _decrypt_chunks(cipher: AESGCM, first: int, stored: memoryview) -> tuple[memoryview, list[int]]:
+    """Returns the plain bytes, and the numbers of the damaged chunks. Bytes of 0xFF take the place of those."""
+    plain, damaged, size = memoryview(bytearray(len(stored))), [], 0
+    for number, start in enumerate(range(0, len(stored), STORED_CHUNK_BYTES), first):
+        chunk = stored[start : start + STORED_CHUNK_BYTES]
+        if len(chunk) < TAG_BYTES:
+            break
+        target = plain[size : size + len(chunk) - TAG_BYTES]
+        try:
+            cipher.decrypt_into(_nonce(number, len(target)), chunk, None, target)
+        except InvalidTag:
+            target[:] = b"\xff" * len(target)
+            damaged.append(number)
+        size += len(target)
+    return plain[:size], damaged
+
+
+def _describe_damage(key: str, chunk_number: int) -> str:
+    return f"{key} is damaged or was changed: the chunk at byte {chunk_number * CHUNK_BYTES} fails authentication"

@@ -1,0 +1,71 @@
+"""Tells a wrong or missing secret from damage. The cluster repairs damage, so the two must never be confused.
+
+One object with another secret, or with none, proves nothing: someone may have replaced it. So the backup's id and its
+newest and oldest points decide. If one of them has the reader's secret, the secret is right, and the object is damaged.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+
+from config.backup_secret import SECRET_KEY, SECRET_VARIABLE
+from storage.backup.chain import Chain
+from storage.backup.envelope import HEADER_BYTES, NO_SECRET, read_secret_id
+from storage.backup.points import BACKUP_ID, point_key
+from storage.remote.errors import CorruptObjectError, DamagedCopyError, StoreAccessError
+from storage.remote.object_store import ObjectStore
+
+
+class BackupSecretError(StoreAccessError):
+    """The secret is wrong or missing, or is given for a backup that is not encrypted."""
+
+
+def check_secret(backup: ObjectStore) -> None:
+    """Raises BackupSecretError, but not for damage or an empty store. `backup` is from `open_backup`."""
+    for key in _list_deciding_keys(backup):
+        with suppress(DamagedCopyError):
+            backup.get(key)
+
+
+def check_secret_id(store: ObjectStore, key: str, found_id: bytes, own_id: bytes) -> None:
+    """Raises BackupSecretError or CorruptObjectError if the ids differ. `store` must not decrypt."""
+    if found_id == own_id:
+        return
+    backup_ids = []
+    for each in _read_secret_ids(store):
+        if each == own_id:
+            state = f"is encrypted with the secret {found_id.hex()}" if found_id else "is not encrypted"
+            raise CorruptObjectError(f"{key} has been replaced: it {state}, unlike the rest of the backup")
+        backup_ids.append(each)
+    raise BackupSecretError(_describe_mismatch(backup_ids[0] if backup_ids else found_id, own_id))
+
+
+def _read_secret_ids(store: ObjectStore) -> Iterator[bytes]:
+    for key in _list_deciding_keys(store):
+        with suppress(DamagedCopyError):
+            if (secret_id := read_secret_id(store.get_at_most(key, 0, HEADER_BYTES))) is not None:
+                yield secret_id
+
+
+def _list_deciding_keys(store: ObjectStore) -> Iterator[str]:
+    yield BACKUP_ID
+    if numbers := Chain(store).numbers() - {0}:
+        yield from map(point_key, (max(numbers), min(numbers)))
+
+
+def _describe_mismatch(backup_id: bytes, own_id: bytes) -> str:
+    if own_id == NO_SECRET:
+        return (
+            f"the backup is encrypted, and its secret (id {backup_id.hex()}) is missing. Give the newest cluster key, "
+            f"or set {SECRET_KEY} or {SECRET_VARIABLE}"
+        )
+    if backup_id == NO_SECRET:
+        return (
+            "the backup is not encrypted, but a secret is given. Read it without the secret; an encrypted backup needs "
+            "an empty URL"
+        )
+    return (
+        f"the backup's secret is wrong: the backup needs the one with id {backup_id.hex()}, and the given one has id "
+        f"{own_id.hex()}"
+    )

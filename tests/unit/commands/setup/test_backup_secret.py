@@ -1,0 +1,105 @@
+"""The backup's secret in the cluster key, and when `init --encrypt-backup` makes one."""
+
+import json
+from argparse import Namespace
+
+import pytest
+from msgspec.structs import replace
+
+from commands.setup.backup_encryption import apply_option, choose_restored_secret
+from commands.setup.cluster_key import create_key, create_next_key, keep_newer_settings, read_key
+from commands.setup.installation import Installation
+from commands.setup.plan import SetupError
+from commands.setup.rules.keys import check_all_can_encrypt
+from config.backup_secret import SECRET_KEY, SECRET_VARIABLE
+from restore.store_access import open_retrying_backup
+from storage.backup.encoding import encode_backup_id
+from storage.backup.points import BACKUP_ID
+from storage.remote.location import parse_url
+from tests.support.encrypted_backups import OTHER_SECRET_TEXT, SECRET, SECRET_TEXT
+
+PLAIN = replace(create_key("MkU3OEVBNTcwNTJENDM2Qg"), brokers=("127.0.0.1:1",))
+ENCRYPTED = replace(PLAIN, backup_url="file:///new", backup_secret=SECRET_TEXT)
+OPTION = Namespace(encrypt_backup=True, restore=False)
+
+
+def saved(tmp_path, fields):
+    (tmp_path / "saved.key").write_text(json.dumps(fields))
+    return tmp_path / "saved.key"
+
+
+def test_only_a_key_with_a_secret_has_the_new_format(tmp_path):
+    plain, encrypted = json.loads(PLAIN.encode()), json.loads(ENCRYPTED.encode())
+    assert (plain["format"], encrypted["format"]) == (1, 2) and "backup_secret" not in plain
+    assert (read_key(saved(tmp_path, plain)), read_key(saved(tmp_path, encrypted))) == (PLAIN, ENCRYPTED)
+    for secret in (None, SECRET_TEXT[1:]):
+        with pytest.raises(SetupError, match=r"not a whole cluster key.*backup_secret must be 64"):
+            read_key(saved(tmp_path, encrypted | {"backup_secret": secret}))
+    with pytest.raises(SetupError, match="newer release"):
+        read_key(saved(tmp_path, {"format": 3}))
+
+
+def test_neither_a_new_ca_nor_a_key_with_more_revisions_drops_the_secret():
+    assert create_next_key(ENCRYPTED).backup_secret == SECRET_TEXT
+    other = replace(PLAIN, backup_url="file:///old", watch_variables={"A": "b"}, settings_revision=5)
+    for merged in (keep_newer_settings(ENCRYPTED, other), keep_newer_settings(other, ENCRYPTED)):
+        assert merged == replace(ENCRYPTED, watch_variables={"A": "b"}, settings_revision=5)
+
+
+def test_all_nodes_must_show_that_they_can_encrypt():
+    new = {"node.id": "1", SECRET_KEY: ""}
+    check_all_can_encrypt({1: new, 2: new})
+    with pytest.raises(SetupError, match="node 2 runs an older release"):
+        check_all_can_encrypt({1: new, 2: {"node.id": "2"}})
+    with pytest.raises(SetupError, match="node 2 is down"):
+        check_all_can_encrypt({1: new, 2: {}})
+
+
+@pytest.fixture
+def installation(tmp_path):
+    return Installation(str(tmp_path))
+
+
+@pytest.fixture
+def urls(tmp_path):
+    urls = {name: f"file://{tmp_path}/{name}" for name in ("empty", "plain", "encrypted")}
+    for name in urls:
+        (tmp_path / name).mkdir()
+    for name, secret in (("plain", None), ("encrypted", SECRET)):
+        open_retrying_backup(parse_url(urls[name]), secret).create(BACKUP_ID, encode_backup_id(bytes(16)))
+    return urls
+
+
+def test_a_new_secret_needs_an_empty_url(installation, urls):
+    with pytest.raises(SetupError, match="needs a backup"):
+        apply_option(installation, PLAIN, None, OPTION)
+    for name in ("plain", "encrypted"):
+        with pytest.raises(SetupError, match="needs an empty URL"):
+            apply_option(installation, replace(PLAIN, backup_url=urls[name]), None, OPTION)
+    first, second = (apply_option(installation, replace(PLAIN, backup_url=urls["empty"]), None, OPTION) for _ in "12")
+    assert first.secret and first.secret != second.secret and first.settings_revision == 1
+
+
+def test_only_the_option_with_a_new_and_empty_url_replaces_a_secret(installation, urls):
+    key, copied = (replace(ENCRYPTED, backup_url=urls[name]) for name in ("empty", "encrypted"))
+    assert apply_option(installation, key, key.backup_url, OPTION) == key
+    assert apply_option(installation, key, "file:///old", Namespace(encrypt_backup=False)) == key
+    assert apply_option(installation, key, "file:///old", Namespace(encrypt_backup=True, restore=True)) == key
+    assert apply_option(installation, copied, "file:///old", OPTION) == copied
+    assert apply_option(installation, key, "file:///old", OPTION).backup_secret not in (None, SECRET_TEXT)
+
+
+def test_an_interrupted_command_keeps_the_secret_that_the_node_may_have_used(installation, urls):
+    installation.node_variables.write_text(f"{SECRET_VARIABLE}={SECRET_TEXT}\n")
+    for before in (None, OTHER_SECRET_TEXT):
+        key = replace(PLAIN, backup_url=urls["encrypted"], backup_secret=before)
+        assert apply_option(installation, key, "file:///old", OPTION).backup_secret == SECRET_TEXT
+
+
+def test_an_earlier_backup_is_restored_only_with_its_own_key(installation, urls, tmp_path, capsys):
+    options = Namespace(key=saved(tmp_path, json.loads(PLAIN.encode())), backup="given")
+    present, earlier = (replace(ENCRYPTED, backup_url=urls[name]) for name in ("encrypted", "plain"))
+    assert choose_restored_secret(installation, present, options) == present
+    assert choose_restored_secret(installation, earlier, Namespace(key=None, backup="given")) == earlier
+    assert choose_restored_secret(installation, earlier, options).backup_secret is None
+    assert "is not encrypted" in capsys.readouterr().err
