@@ -8,6 +8,7 @@ import sys
 from pathlib import Path
 
 from broker.environment.child_process import ENTRY
+from commands.installer.downgrade_checks import CHECKS_FILE
 from commands.installer.file_edits import record_edit
 from commands.installer.local_node import EXEC_START, LocalNode
 from commands.installer.releases import LINK_FOLDER, VENV_MARKER, Releases
@@ -39,6 +40,8 @@ def run(options: argparse.Namespace) -> None:
     active = releases.read_active()
     environment = _find_environment(releases, node) if active in (None, VENV) else None
     _check_nothing_is_overwritten(releases, environment)
+    if active not in (None, release) and not is_older(active, release):
+        _run_downgrade_checks(releases)
     _check_program(unpacked / "bin" / "barnabas", releases, node)
     edits, description = _plan_edits(releases, node)
     upgrade = choose_installation(releases.read_upgrade(), VENV if environment else active, release, edits)
@@ -73,6 +76,18 @@ def _check_nothing_is_overwritten(releases: Releases, environment: Path | None) 
     for link in links:
         if link.exists() and not link.is_symlink():
             raise SetupError(f"{link} belongs to another installation: remove that, or move the file away")
+
+
+def _run_downgrade_checks(releases: Releases) -> None:
+    """Only the installed release knows which of its features this one may lack. 0.5.0 has no checks."""
+    checks = releases.current / CHECKS_FILE
+    if checks.exists():
+        words = [sys.executable, "-I", str(checks), str(releases.prefix)]
+        done = subprocess.run(words, capture_output=True, text=True, errors="replace", check=False)
+        if done.returncode:
+            reason = done.stderr.strip().removeprefix("barnabas: ")
+            raise SetupError(reason or f"{checks} has failed with exit code {done.returncode}. Nothing was changed")
+        print(done.stderr, end="", file=sys.stderr)
 
 
 def _check_program(program: Path, releases: Releases, node: LocalNode) -> None:

@@ -4,7 +4,7 @@
     releases/venv/          the way back to a virtual environment
     current                 a link to one of them
     bin/barnabas            a link through `current`, or a virtual environment's own script
-    bin/barnabas-rollback   a script that needs only the previous release
+    bin/barnabas-rollback   a script with the new release's checks, which needs only the previous release
     upgrade.json            the last upgrade
 
 The folder may be a virtual environment too. Of that, only `bin/barnabas` is replaced.
@@ -22,18 +22,21 @@ from typing import Final
 
 import msgspec
 
+from commands.installer import downgrade_checks
 from commands.installer.file_trees import list_differences, repair_copy
 from commands.installer.processes import find_processes
-from commands.installer.rules import NO_PREVIOUS_RELEASE, VENV, Upgrade
+from commands.installer.rules import NO_PREVIOUS_RELEASE, VENV, Upgrade, is_older
 from commands.setup.installation import PRIVATE, PUBLIC, make_folder, rename_durably, write_file
 from commands.setup.plan import SetupError
 from commands.setup.services import run_tool
 from common.packages import RELEASE_FILE
 
-SYSTEM_PREFIX: Final = Path("/opt/barnabas")
+SYSTEM_PREFIX: Final = downgrade_checks.SYSTEM_PREFIX
 LINK_FOLDER: Final = Path("/usr/local/bin")
 VENV_MARKER: Final = "pyvenv.cfg"
 EXECUTABLE: Final = 0o755
+_FIRST_WITH_LEVEL_WARNING: Final = "0.6.0"
+"""An earlier release goes back without a warning of unchecked feature levels, so the script prints it."""
 _TEMPORARY: Final = ".barnabas-temporary"
 """Only the holder of the prefix's lock uses this folder. The package's script knows both names."""
 _UNPACKED: Final = ".barnabas-unpacked-"
@@ -114,7 +117,8 @@ class Releases:
             target.unlink(missing_ok=True)
             rename_durably(temporary, target)
 
-    def write_rollback_command(self, previous: str | None) -> None:
+    def write_rollback_command(self, upgrade: Upgrade) -> None:
+        previous = upgrade.previous
         if previous is None:
             lines = [f"echo {shlex.quote(f'barnabas: {NO_PREVIOUS_RELEASE}')} >&2", "exit 1"]
         else:
@@ -125,11 +129,19 @@ class Releases:
                 "    echo 'barnabas: the previous release no longer runs on this machine. Nothing was changed.' >&2",
                 "    exit 1",
                 "fi",
+                *([] if is_older(upgrade.release, previous) else self._format_downgrade_checks(previous)),
                 f'exec {program} package-installer rollback --prefix {shlex.quote(str(self.prefix))} "$@"',
             ]
         make_folder(self.command.parent, EXECUTABLE)
         write_file(self.rollback_command, "\n".join(["#!/bin/sh", *lines, ""]).encode(), EXECUTABLE)
         self._put_on_path(self.rollback_command)
+
+    def _format_downgrade_checks(self, previous: str) -> list[str]:
+        """The script contains their source, so it needs no file of this release."""
+        options = ["--warn"] if is_older(previous, _FIRST_WITH_LEVEL_WARNING) else []
+        source = Path(downgrade_checks.__file__).read_text(encoding="utf-8")
+        command = shlex.join([str(self.locate_python(previous)), "-I", "-c", source, str(self.prefix), *options])
+        return ['case " $* " in', '*" -h "* | *" --help "*) ;;', f"*) {command} || exit ;;", "esac"]
 
     def activate(self, release: str) -> None:
         _set_link(self.current, Path(self.folder.name, release))

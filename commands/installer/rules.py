@@ -12,6 +12,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from client.availability.rules import PartitionState
+from commands.installer.downgrade_checks import RESTORE_ADVICE
 from commands.setup.node_settings import VOTER_IDS
 from commands.setup.plan import SetupError
 from common.listing import some_of
@@ -19,11 +20,9 @@ from common.listing import some_of
 VENV: Final = "venv"
 """The name of a virtual environment among the releases."""
 NO_PREVIOUS_RELEASE: Final = (
-    "this machine has no previous release to go back to. Run the older release's package instead. That of 0.5.0 "
-    "refuses, so for it first run `sudo barnabas uninstall`, which keeps all data, and afterwards repeat this node's "
-    "`init` or `join`; see upgrade.md in the manual"
+    "this machine has no previous release to go back to. Run the older release's package instead. That of 0.5.0 needs "
+    '`sudo barnabas uninstall` first, which keeps all data; see "Installing an older release" in upgrade.md'
 )
-RESTORE_ADVICE: Final = 'see "Going back by a restore" in upgrade.md of the manual'
 _PYTHON_COMMAND: Final = re.compile(r'("[^"]+"|\S+) -P -m barnabas(?= )')
 
 
@@ -180,14 +179,6 @@ def check_features(release: str, levels: Mapping[str, int], supported: Mapping[s
                 f"the cluster has {name}={level}, and {describe_release(release)} supports only {lowest} to {highest}, "
                 f"so the node would not start. Stay on the installed release, or {RESTORE_ADVICE}"
             )
-
-
-def describe_unchecked_features(release: str) -> str:
-    return (
-        f"the cluster's feature levels cannot be checked, because no node of this installation serves. If `barnabas "
-        f"cluster upgrade` has raised one that {release} does not support, the node will not start: then run the newer "
-        f"package again, or {RESTORE_ADVICE}"
-    )
 
 
 def describe_release(release: str) -> str:

@@ -9,6 +9,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from commands.installer.downgrade_checks import UNCHECKED_LEVELS
 from commands.installer.file_edits import apply_edit
 from commands.installer.local_node import LocalNode
 from commands.installer.releases import Releases
@@ -19,7 +20,6 @@ from commands.installer.rules import (
     Upgrade,
     check_features,
     describe_release,
-    describe_unchecked_features,
     list_actions,
 )
 from commands.setup.plan import Plan, SetupError, say
@@ -59,7 +59,7 @@ class Switch:
                     check_features(upgrade.target, self._node.read_feature_levels(), self._read_supported_features())
                 case Action.SWITCH:
                     if upgrade.may_be_downgrade and self._node.state is not NodeState.SERVING:
-                        warn(describe_unchecked_features(describe_release(upgrade.target)))
+                        warn(UNCHECKED_LEVELS)
                     plan.add(f"Switch to {describe_release(upgrade.target)}", self._switch, file_changes)
                 case Action.RESTART if self._node.units:
                     plan.add("Restart the node, unless you have stopped it", self._restart)
@@ -84,13 +84,13 @@ class Switch:
     def _prepare(self) -> None:
         """From now on, a rollback undoes this upgrade, and not the one before it."""
         self._record(Phase.PREPARED)
-        self._releases.write_rollback_command(self._upgrade.previous)
+        self._releases.write_rollback_command(self._upgrade)
 
     def _switch(self) -> None:
         """The machine may reboot at any point, and the previous release must never start with the new files."""
         upgrade = self._upgrade
         self._record(Phase.SWITCHING)
-        self._releases.write_rollback_command(upgrade.previous)
+        self._releases.write_rollback_command(upgrade)
         if upgrade.is_going_back:
             for edit in reversed(upgrade.edits):
                 apply_edit(edit.invert())

@@ -14,6 +14,7 @@ import tempfile
 import zipfile
 from pathlib import Path
 
+from commands.installer import downgrade_checks
 from common.packages import RELEASE_FILE
 from ops.release import ROOT, ReleaseError
 from ops.release.commands import run
@@ -47,6 +48,7 @@ def assemble(wheel: Path, tree: Path, *, is_quick: bool) -> None:
     copies = {Path("manual", each.relative_to(ROOT)): each for pattern in MANUAL for each in ROOT.glob(pattern)}
     copies |= {Path("licenses/barnabas", name): ROOT / name for name in ("LICENSE", "NOTICE")}
     copies[Path("bin/barnabas")] = SCRIPTS / "launcher.sh"
+    copies[Path(downgrade_checks.CHECKS_FILE)] = Path(downgrade_checks.__file__)
     copies[SITE_PACKAGES / "sitecustomize.py"] = SCRIPTS / "sitecustomize.py"
     for target, source in copies.items():
         (tree / target).parent.mkdir(parents=True, exist_ok=True)

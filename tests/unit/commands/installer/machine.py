@@ -1,6 +1,7 @@
 """A machine for the installer: real folders, small releases, and a simulated node."""
 
 import os
+import sys
 from argparse import Namespace
 from types import SimpleNamespace
 
@@ -33,6 +34,7 @@ class Machine:
 
     state = NodeState.SERVING
     has_key = True
+    python = sys.executable
 
     def __init__(self, folder, patch, first):
         self.folder = folder
@@ -117,7 +119,9 @@ class Machine:
         unpacked = self.folder / release
         for file in (unpacked / RELEASE_FILE, unpacked / "bin/barnabas"):
             write(file, release)
-        self.patch.setattr(install, "sys", SimpleNamespace(prefix=unpacked / "python"))
+        self.patch.setattr(
+            install, "sys", SimpleNamespace(prefix=unpacked / "python", executable=self.python, stderr=sys.stderr)
+        )
         install.run(self.options)
 
     def roll_back(self):

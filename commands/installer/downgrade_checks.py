@@ -1,0 +1,103 @@
+"""This release's checks of an older one, which cannot know what it lacks: `PYTHON -I THIS_FILE PREFIX [--warn]`.
+
+The older release's Python runs them, because this one may be broken. So the file imports only the standard library, and
+finds the settings by their text. `barnabas-rollback` contains it. Each package has it as `CHECKS_FILE`, and an older
+package runs that of the installed release. Other releases depend on that name, the command line and the exit code.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+import sys
+from contextlib import suppress
+from importlib import import_module
+from pathlib import Path
+from typing import Final
+
+CHECKS_FILE: Final = "downgrade_checks.py"
+SYSTEM_PREFIX: Final = Path("/opt/barnabas")
+SYSTEM_DIRECTORY: Final = Path("/etc/barnabas")
+UNIT: Final = Path("/etc/systemd/system/barnabas.service")
+SECRET_KEY: Final = "barnabas.backup.secret"
+RESTORE_ADVICE: Final = 'see "Going back by a restore" in upgrade.md of the manual'
+UNCHECKED_LEVELS: Final = (
+    "the cluster's feature levels cannot be checked, because no node of this installation serves. If `barnabas cluster "
+    "upgrade` has raised one that the older release does not support, the node will not start: then run the newer "
+    f"package again, or {RESTORE_ADVICE}"
+)
+_NODE_FILES: Final = ("cluster.key", "server.properties", "node.env")
+_SECRET: Final = re.compile(r'barnabas[._]backup[._]secret\b|"backup_secret"\s*:\s*"', re.IGNORECASE)
+"""The setting, one of its variables, or the field of the cluster key."""
+_SIZE_MAX: Final = 1 << 20
+
+
+def check(prefix: Path, *, warns_of_levels: bool) -> None:
+    """Ends the process with a message if the running Python's release must not replace the one in `prefix`."""
+    units = _find_units(prefix)
+    if not _reads_encrypted_backup():
+        for file in _list_settings_files(prefix, units):
+            try:
+                is_encrypted = _SECRET.search(_read_without_comments(file)) is not None
+            except OSError as error:
+                sys.exit(f"barnabas: {file} cannot be read ({error.strerror}): run this with sudo. Nothing was changed")
+            if is_encrypted:
+                sys.exit(
+                    f"barnabas: {file} has the secret of an encrypted backup, which the older release can neither read "
+                    "nor continue. Stay on the installed release; see upgrade.md in the manual. Nothing was changed"
+                )
+    if warns_of_levels and not (units and _is_serving()):
+        print(f"barnabas: warning: {UNCHECKED_LEVELS}", file=sys.stderr)
+
+
+def _reads_encrypted_backup() -> bool:
+    sys.path.insert(0, import_module("barnabas")._APP)
+    return SECRET_KEY in import_module("config.keys").BROKER_KEYS
+
+
+def _is_system(prefix: Path) -> bool:
+    return prefix.resolve() == SYSTEM_PREFIX.resolve()
+
+
+def _find_units(prefix: Path) -> dict[Path, str]:
+    """Returns the texts of the node's unit and its drop-ins, if the service belongs to this installation."""
+    units = {}
+    for file in (UNIT, *sorted(UNIT.parent.glob(f"{UNIT.name}.d/*.conf"))):
+        with suppress(OSError):  # Only root may switch an installation with a service, and root can read them.
+            units[file] = _read_without_comments(file)
+    return units if _is_system(prefix) or any(f"{prefix}/" in each for each in units.values()) else {}
+
+
+def _list_settings_files(prefix: Path, units: dict[Path, str]) -> list[Path]:
+    folders = [SYSTEM_DIRECTORY] if units or _is_system(prefix) else []
+    if chosen := os.environ.get("BARNABAS_DIR", "").strip():
+        folders.append(Path(chosen).expanduser())
+    files = [*(folder / name for folder in folders for name in _NODE_FILES), *units]
+    # A unit that was written by hand may name other files, also relative to its working directory.
+    text = "\n".join(units.values())
+    directory = Path([SYSTEM_DIRECTORY, *re.findall(r"(?m)^WorkingDirectory\s*=\s*-?(.+)", text)][-1])
+    for line in re.findall(r"(?m)^(?:ExecStart|EnvironmentFile)\s*=\s*-?(.*)", text.replace("\\\n", " ")):
+        words = ("".join(each) for each in re.findall(r'"([^"]+)"|(\S+)', line))
+        files += filter(os.path.isfile, (directory / each for each in words))
+    return files
+
+
+def _read_without_comments(file: Path) -> str:
+    """The names are ASCII, so without the zero bytes of UTF-16, any encoding will do."""
+    if not file.is_file():
+        return ""
+    with file.open("rb") as stream:
+        text = stream.read(_SIZE_MAX).replace(b"\0", b"").decode(errors="ignore").lstrip("\ufeff")
+    return "\n".join(line for line in map(str.strip, text.splitlines()) if not line.startswith(("#", "!", ";")))
+
+
+def _is_serving() -> bool:
+    try:
+        return subprocess.run(["systemctl", "is-active", "--quiet", UNIT.name], check=False).returncode == 0
+    except OSError:
+        return False
+
+
+if __name__ == "__main__":
+    check(Path(sys.argv[1]), warns_of_levels="--warn" in sys.argv[2:])
