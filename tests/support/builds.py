@@ -9,6 +9,8 @@ import tempfile
 from pathlib import Path
 
 from ops.release import package
+from ops.release.package_runtime import SITE_PACKAGES, compile_sources
+from protocol.features import LATEST_METADATA_VERSION
 from tests.support.launcher import ROOT
 from tests.support.needs import needs_linux, needs_tool
 
@@ -51,3 +53,21 @@ def build_package(version="90.0.0", first_command=":"):
     launcher = (package.SCRIPTS / "launcher.sh").read_text()
     (tree / "bin" / "barnabas").write_text(launcher.replace("\n", f"\n{first_command}\n", 1))
     return package.pack(tree, version, _make_folder(), is_quick=True)
+
+
+@functools.cache
+def build_package_with_next_level(version):
+    """Returns a package that stands in for a later release: it has one more level of metadata.version."""
+    tree = _assemble()
+    module = SITE_PACKAGES / "barnabas/_app/protocol/features.py"
+    original = (tree / module).read_text()
+    name, level = LATEST_METADATA_VERSION.name, LATEST_METADATA_VERSION.value
+    changed = original.replace(f"    {name} = {level}\n", f"    {name} = {level}\n    IBP_90_0_IV0 = {level + 1}\n")
+    changed += "\nLATEST_METADATA_VERSION = MetadataVersion.IBP_90_0_IV0\n"
+    try:
+        (tree / module).write_text(changed)
+        compile_sources(tree, module)
+        return build_package.__wrapped__(version)
+    finally:
+        (tree / module).write_text(original)
+        compile_sources(tree, module)
