@@ -65,7 +65,8 @@ def _find_units(prefix: Path) -> dict[Path, str]:
     units = {}
     for file in (UNIT, *sorted(UNIT.parent.glob(f"{UNIT.name}.d/*.conf"))):
         with suppress(OSError):  # Only root may switch an installation with a service, and root can read them.
-            units[file] = _read_without_comments(file)
+            if text := _read_without_comments(file):
+                units[file] = text
     return units if _is_system(prefix) or any(f"{prefix}/" in each for each in units.values()) else {}
 
 
@@ -94,7 +95,7 @@ def _read_without_comments(file: Path) -> str:
 
 def _is_serving() -> bool:
     try:
-        return subprocess.run(["systemctl", "is-active", "--quiet", UNIT.name], check=False).returncode == 0
+        return subprocess.run(["systemctl", "is-active", UNIT.name], capture_output=True, check=False).returncode == 0
     except OSError:
         return False
 
