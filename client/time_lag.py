@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 
 from client.client import Client
 from client.errors import ClientError, UnsupportedApiError, check
 from client.groups import Group
+from client.tolerant_reader import Report, read_report
 from common.quantities import duration_text
 from protocol.errors import DecodeError
 from protocol.extensions.group_backlog import Backlog
@@ -21,24 +22,32 @@ T = TypeVar("T")
 
 def ask_time_lags(client: Client, broker: int, group: str | None = None) -> list[GroupLag]:
     """Returns all groups of a broker, or one with its partitions. Nothing is retried."""
-    return _ask(client, broker, Tag.GROUP_LAG, LagQuery(group), list[GroupLag])
+    return ask_lag_report(client, broker, group).value
 
 
 def ask_backlogs(client: Client, broker: int) -> list[Backlog]:
     """Returns the groups and queues of a broker whose records may wait too long. Nothing is retried."""
-    return _ask(client, broker, Tag.GROUP_BACKLOGS, LagQuery(), list[Backlog])
+    return ask_backlog_report(client, broker).value
 
 
-def _ask(client: Client, broker: int, tag: Tag, query: LagQuery, kind: type[list[T]]) -> list[T]:
+def ask_lag_report(client: Client, broker: int, group: str | None = None) -> Report[list[GroupLag]]:
+    return _ask(client, broker, Tag.GROUP_LAG, LagQuery(group, reads_all_kinds=True), list[GroupLag])
+
+
+def ask_backlog_report(client: Client, broker: int) -> Report[list[Backlog]]:
+    return _ask(client, broker, Tag.GROUP_BACKLOGS, LagQuery(reads_all_kinds=True), list[Backlog])
+
+
+def _ask(client: Client, broker: int, tag: Tag, query: LagQuery, kind: type[list[T]]) -> Report[list[T]]:
     request = ListGroupsRequest(states_filter=["Dead"])  # The list itself is not needed.
     encode_tag(request, tag, query)
     try:
         response = client.ask(request, ListGroupsResponse, broker, oldest=STATES_VERSION)
         if query.group is None:
             check(response.error_code)
-        return decode_tag(response, tag, kind) or []
+        return read_report(decode_tag(response, tag, list[Any]) or [], kind)
     except UnsupportedApiError:
-        return []
+        return read_report([], kind)
     except DecodeError as error:
         raise ClientError(f"broker {broker} reports an invalid lag: {error}") from None
 

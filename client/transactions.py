@@ -61,22 +61,29 @@ class OpenTransaction(NamedTuple):
 
 def list_transactions(client: Client, states: Collection[str] = (), longer_than_ms: int = -1) -> list[Listing]:
     """Returns the transactional ids of the running coordinators, by name."""
+
+    def attempt() -> list[Listing]:
+        brokers = client.view().nodes
+        return sorted(
+            each for broker in brokers for each in list_transactions_at(client, broker, states, longer_than_ms)
+        )
+
+    return client.retry(attempt)
+
+
+def list_transactions_at(
+    client: Client, broker: int, states: Collection[str] = (), longer_than_ms: int = -1
+) -> list[Listing]:
+    """Returns the transactional ids of one coordinator. Nothing is retried."""
     from protocol.messages.list_transactions import ListTransactionsRequest, ListTransactionsResponse
 
     request = ListTransactionsRequest(state_filters=sorted(states), duration_filter=longer_than_ms)
-
-    def attempt() -> list[Listing]:
-        found: list[Listing] = []
-        for broker in client.view().nodes:
-            response = client.ask(request, ListTransactionsResponse, broker)
-            check(response.error_code)
-            found += [
-                Listing(each.transactional_id, each.transaction_state, each.producer_id, broker)
-                for each in response.transaction_states
-            ]
-        return sorted(found)
-
-    return client.retry(attempt)
+    response = client.ask(request, ListTransactionsResponse, broker)
+    check(response.error_code)
+    return [
+        Listing(each.transactional_id, each.transaction_state, each.producer_id, broker)
+        for each in response.transaction_states
+    ]
 
 
 def find_transactions(client: Client, is_enough: Callable[[list[Listing]], bool]) -> list[Listing]:

@@ -24,12 +24,12 @@ from client.broker_status import ask_status
 from client.client import Client
 from client.errors import ClientError
 from client.schemas.access import access_of, basic
-from config.single_node import CLUSTER_ID_KEY
 from credentials.contexts import IDENTIFICATION
 from credentials.errors import CredentialsError
 from credentials.outgoing import Outgoing, read_file
 from credentials.stores import trusted_certificates
-from protocol.extensions.client_access import CLIENT_ACCESS_KEY, ClientAccess, ClientListener, RegistryStatus
+from protocol.extensions.client_access import ClientAccess, ClientListener, RegistryStatus
+from protocol.extensions.node_status import CLIENT_ACCESS
 from protocol.internal_topics import SCHEMAS_TOPIC
 from protocol.sasl.scram import SCRAM_SHA_512
 
@@ -74,17 +74,17 @@ class AccessChecker:
         user, _, password = properties.get("basic.auth.user.info", "").strip().partition(":")
         self._password = password if user == ADMIN_USER and password else None
 
-    def collect(self, client: Client, snapshot: Snapshot, own: Outgoing) -> None:
-        """`own` has the trust store of the client."""
+    def collect(self, snapshot: Snapshot, accesses: Mapping[int, ClientAccess | None], own: Outgoing) -> None:
+        """`accesses` has the results of `ask_access`, by broker. `own` has the trust store of the client."""
         for removed in self._histories.keys() - {each.id for each in snapshot.brokers}:
             del self._histories[removed]
-        generated = [each for each in snapshot.brokers if each.configs.get(CLUSTER_ID_KEY)]
         has_schemas = _can_serve_schemas(snapshot)
         with ThreadPoolExecutor(AT_ONCE) as pool:
-            checks = []
-            for broker in generated:
-                access = next(iter(ask_status(client, broker.id, CLIENT_ACCESS_KEY, ClientAccess)), None)
-                checks.append(pool.submit(self._check_node, broker, access, own, has_schemas))
+            checks = [
+                pool.submit(self._check_node, each, accesses[each.id], own, has_schemas)
+                for each in snapshot.brokers
+                if each.id in accesses
+            ]
         try:
             for each in checks:
                 each.result()
@@ -162,6 +162,11 @@ class AccessChecker:
     def _is_local(self, broker: Broker) -> bool:
         """On another computer, a local address is the end of a tunnel, which may not have all ports."""
         return self._is_on_node and is_local_host(broker.host)
+
+
+def ask_access(client: Client, broker: Broker) -> ClientAccess | None:
+    """Returns None for a release before 0.5."""
+    return next(iter(ask_status(client, broker.id, CLIENT_ACCESS.key, CLIENT_ACCESS.type)), None)
 
 
 def _can_serve_schemas(snapshot: Snapshot) -> bool:

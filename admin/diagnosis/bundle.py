@@ -19,7 +19,8 @@ from typing import Any, BinaryIO, Final
 
 import msgspec
 
-from admin.diagnosis.collector import SnapshotCollector, reachable
+from admin.diagnosis.broker_clients import reachable
+from admin.diagnosis.collector import SnapshotCollector
 from admin.diagnosis.findings import findings
 from admin.diagnosis.node_pages import NodePage, get
 from admin.diagnosis.redaction import Redactor

@@ -1,23 +1,26 @@
 """Collects a snapshot from a cluster, without changing or evaluating anything.
 
 The parts are independent: an error, an unsupported API or a timeout is recorded under the part's name, and the others
-continue. Unreachable brokers are skipped. The number of requests grows only with the number of brokers; work per
-partition, transaction or group is limited.
+continue. So are the brokers (`broker_clients.py`), and unreachable ones are skipped. The number of requests grows only
+with the number of brokers; work per partition, transaction or group is limited.
 """
 
 from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterable, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 
 from admin.backup_status import STATUS_KEYS
 from admin.balance.observe import largest_sizes
 from admin.dead_letters.topics import check_topic, topics_of_groups
-from admin.diagnosis.access_checker import AccessChecker
+from admin.diagnosis.access_checker import AccessChecker, ask_access
+from admin.diagnosis.broker_clients import BrokerClients, led_partitions, reachable
+from admin.diagnosis.broker_reports import ask_progress, ask_statuses, read_statuses
 from admin.diagnosis.findings.addresses import has_wrong_advertised_address
 from admin.diagnosis.findings.node_settings import CHECKED_KEYS
 from admin.diagnosis.findings.tiering import is_store_missing_everywhere
@@ -26,7 +29,7 @@ from admin.diagnosis.local_processes import descriptors_by_port
 from admin.diagnosis.node_pages import NodePage, is_local_host, node_page, own_page
 from admin.diagnosis.open_access import collect_open_access
 from admin.diagnosis.open_transactions import collect_open_transactions
-from admin.diagnosis.probes import probe_all
+from admin.diagnosis.probes import AT_ONCE, probe_all
 from admin.diagnosis.snapshot import (
     Broker,
     Clock,
@@ -45,37 +48,29 @@ from admin.diagnosis.snapshot import (
 from admin.diagnosis.topic_durability import collect_topic_durability
 from admin.diagnosis.unstable_groups import collect_unstable_groups
 from client.addresses import Address
-from client.broker_status import build_status_request, describe_apply_status, read_status
 from client.client import Client
 from client.cluster import describe_brokers, describe_quorum, observers_of
 from client.configs import BROKER, DEFAULT, TOPIC, Resource, describe_configs
 from client.errors import ClientError, RefusedError, UnreachableError, UnsupportedApiError, check, name_of
 from client.groups import SHARE
-from client.log_dirs import describe_log_dirs
+from client.log_dirs import Directory, describe_log_dirs
 from client.offsets import MAX_TIMESTAMP, offsets_from, unusable_logs
 from client.partial_reader import PartialReader
 from client.settings import Settings
 from client.tiered_storage import tiered_partitions_of
-from client.time_lag import ask_backlogs, ask_time_lags
 from client.topics import describe_topics, find_hidden_topics
 from common.quantities import pluralize
 from config.durability_keys import ACCEPTED_TOPICS, MIN_REPLICAS
+from config.single_node import CLUSTER_ID_KEY
 from protocol.errors import ErrorCode
 from protocol.extensions.backup_status import SHARED_DISK_KEY
-from protocol.extensions.controllers_status import CONTROLLERS_KEY
-from protocol.extensions.forecast_status import FORECAST_STATUS_KEY, CertificateExpiry, ForecastStatus
+from protocol.extensions.forecast_status import CertificateExpiry
 from protocol.extensions.gateway_status import GATEWAY_ERROR_KEY
-from protocol.extensions.log_recovery import RECOVERY_STATUS_KEY, RecoveryStatus
-from protocol.extensions.node_health import HEALTH_STATUS_KEY, HealthStatus
-from protocol.extensions.refusals import REFUSALS_KEY, Refusal
-from protocol.extensions.safeguards import SAFEGUARDS_KEY, Safeguard
-from protocol.extensions.saturation_status import SATURATION_STATUS_KEY, SaturationStatus
-from protocol.extensions.scrub_status import SCRUB_STATUS_KEY, ScrubStatus
+from protocol.extensions.node_status import CONTROLLERS
 from protocol.extensions.tiering_status import STORE_ERROR_KEY
 from protocol.extensions.voter_conditions import is_certificate_expired, is_certificate_expiring, is_metadata_disk_full
 from protocol.ids import TopicPartition
 from protocol.internal_topics import COORDINATOR_TOPICS, INTERNAL_TOPICS, REMOTE_LOG_METADATA_TOPIC
-from protocol.messages.describe_configs import DescribeConfigsResponse
 from protocol.messages.describe_quorum import DescribeQuorumResponse
 from protocol.messages.metadata import MetadataRequest, MetadataResponse
 
@@ -106,14 +101,6 @@ CONFIGS: Final = frozenset(
         *CHECKED_KEYS,
     }
 )
-_STATUS_FIELDS: Final[dict[str, tuple[str, Any]]] = {
-    SCRUB_STATUS_KEY: ("scrub", ScrubStatus),
-    FORECAST_STATUS_KEY: ("forecast", ForecastStatus),
-    SATURATION_STATUS_KEY: ("saturation", SaturationStatus),
-    HEALTH_STATUS_KEY: ("health", HealthStatus),
-    REFUSALS_KEY: ("refusals", list[Refusal] | None),
-}
-"""The field of `Broker` that each status key fills, and its type."""
 MIN_ISR: Final = "min.insync.replicas"
 TOPICS_LOOKED_UP_MAX: Final = 500
 
@@ -159,55 +146,54 @@ class SnapshotCollector:
             return snapshot
         if self._is_bootstrap_generated:
             snapshot.bootstrap = [tried[each] for each in answering]
-        with Client(answering, self._settings) as client:
-            if not self._part("metadata", lambda: self._ask_metadata(client)):
+        with BrokerClients(snapshot, self._settings) as clients:
+            try:
+                metadata = clients.bootstrap(answering, lambda client: client.retry(lambda: ask_metadata(client)))
+            except ClientError as error:
+                snapshot.unknown["metadata"] = str(error)
                 return snapshot
+            snapshot.cluster_id = metadata.cluster_id
+            snapshot.brokers, snapshot.topics = brokers_of(metadata), topics_of(metadata)
             self._reach_brokers(tried)
             if has_wrong_advertised_address(snapshot):
                 collect_listeners(snapshot, answering[0], self._settings)
             if any(each.probe and each.probe.outcome is Outcome.OTHER_CLUSTER for each in snapshot.brokers):
                 snapshot.unknown["the cluster's state"] = "requests would go to another cluster"
                 return snapshot
-            parts: tuple[tuple[str, Callable[[Client], None]], ...] = (
-                ("fenced brokers", self._ask_fenced),
-                ("features", self._ask_features),
-                ("settings of brokers", self._ask_configs),
-                ("cluster file", self._ask_cluster_file),
-                ("log directories", self._ask_log_dirs),
-                ("logs", self._ask_logs),
-                ("tiered storage", self._ask_tiering),
-                ("quorum", self._ask_quorum),
-                ("settings of topics", self._ask_min_isr),
-                ("durability of topics", lambda client: collect_topic_durability(client, snapshot)),
-                ("partitions without a leader", self._ask_eligible_leaders),
-                ("clocks", self._ask_clocks),
-                ("transactions", lambda client: collect_open_transactions(client, snapshot)),
-                ("groups", lambda client: collect_unstable_groups(client, snapshot, reads_rebalances)),
-                ("progress of groups", self._ask_lags),
-                ("dead letter topics", self._check_dead_letter_topics),
-                ("access of applications", self._check_access),
-            )
-            for done, (name, ask) in enumerate(parts):
-                self._progress(done + 1)
-                self._part(name, lambda ask=ask: ask(client))  # type: ignore[misc]
+            self._ask_parts(clients, reads_rebalances)
         self._read_pages()
         return snapshot
 
-    def _part(self, name: str, ask: Callable[[], None]) -> bool:
-        try:
-            ask()
-            return True
-        except ClientError as error:
-            self.snapshot.unknown[name] = str(error)
-            return False
+    def _ask_parts(self, clients: BrokerClients, reads_rebalances: bool) -> None:
+        """The brokers' own parts come early, so that those of the cluster go to a broker that has just responded."""
+        snapshot = self.snapshot
+        parts: dict[str, Callable[[str], object]] = {
+            "fenced brokers": lambda _: clients.ask_any(self._ask_fenced),
+            "features": lambda part: self._ask_features(clients, part),
+            "broker settings": lambda part: clients.ask_each(part, self._ask_configs),
+            "broker status": lambda part: self._ask_statuses(clients, part),
+            "log directories": lambda part: self._ask_log_dirs(clients, part),
+            "logs": lambda part: self._ask_logs(clients, part),
+            "tiered storage": lambda part: self._ask_tiering(clients, part),
+            "quorum": lambda _: self._ask_quorum(clients),
+            "settings of topics": lambda _: clients.ask_any(self._ask_min_isr),
+            "durability of topics": lambda _: clients.ask_any(partial(collect_topic_durability, snapshot=snapshot)),
+            "partitions without a leader": lambda _: clients.ask_any(self._ask_eligible_leaders),
+            "clocks": lambda part: self._ask_clocks(clients, part),
+            "transactions": lambda _: collect_open_transactions(clients, snapshot),
+            "groups": lambda _: collect_unstable_groups(clients, snapshot, reads_rebalances),
+            "progress of groups": lambda part: self._ask_lags(clients, part),
+            "dead letter topics": lambda _: self._check_dead_letter_topics(clients),
+            "access of applications": lambda part: self._check_access(clients, part),
+        }
+        for done, (name, ask) in enumerate(parts.items()):
+            self._progress(done + 1)
+            try:
+                ask(name)
+            except ClientError as error:
+                snapshot.unknown[name] = str(error)
 
     # The cluster.
-
-    def _ask_metadata(self, client: Client) -> None:
-        response = client.retry(lambda: ask_metadata(client))
-        snapshot = self.snapshot
-        snapshot.cluster_id = response.cluster_id
-        snapshot.brokers, snapshot.topics = brokers_of(response), topics_of(response)
 
     def _reach_brokers(self, tried: dict[Address, Probe]) -> None:
         """Probes each advertised address that was not already probed as a bootstrap address."""
@@ -231,50 +217,39 @@ class SnapshotCollector:
             if each.is_fenced and each.broker_id not in known
         ]
 
-    def _ask_features(self, client: Client) -> None:
-        for broker in reachable(self.snapshot):
-            versions = client.connection(Address(broker.host, broker.port)).versions
+    def _ask_features(self, clients: BrokerClients, part: str) -> None:
+        found = clients.ask_each(part, lambda client, each: client.connection(Address(each.host, each.port)).versions)
+        for broker in self.snapshot.brokers:
+            if (versions := found.get(broker.id)) is None:
+                continue
             broker.supported = {each.name: each.max_version for each in versions.supported_features}
             if versions.finalized_features_epoch >= 0:
                 self.snapshot.finalized = {each.name: each.max_version_level for each in versions.finalized_features}
 
-    def _ask_configs(self, client: Client) -> None:
-        for broker in reachable(self.snapshot):
-            resource = Resource(BROKER, str(broker.id))
-            entries = describe_configs(client, [resource])[resource]
-            broker.configs = {
-                each.name: each.value for each in entries if each.name in CONFIGS and each.value is not None
-            }
-            broker.default_keys = [
-                each.name for each in entries if each.name in broker.configs and each.config_source == DEFAULT
-            ]
-            listed = next((each.value for each in entries if each.name == SAFEGUARDS_KEY), None)
-            recovery = next((each.value for each in entries if each.name == RECOVERY_STATUS_KEY), None)
-            try:
-                broker.safeguards = msgspec.json.decode(listed or "[]", type=list[Safeguard])
-                broker.recovery = msgspec.json.decode(recovery or "{}", type=RecoveryStatus)
-            except msgspec.DecodeError as error:
-                self.snapshot.unknown[f"safeguards of broker {broker.id}"] = str(error)
-            self._ask_status(client, broker)
-            collect_open_access(client, self.snapshot, broker, entries)
+    def _ask_configs(self, client: Client, broker: Broker) -> None:
+        resource = Resource(BROKER, str(broker.id))
+        entries = describe_configs(client, [resource])[resource]
+        broker.configs = {each.name: each.value for each in entries if each.name in CONFIGS and each.value is not None}
+        broker.default_keys = [
+            each.name for each in entries if each.name in broker.configs and each.config_source == DEFAULT
+        ]
+        read_statuses(broker, (each for each in entries if each.name not in CONFIGS))
+        collect_open_access(client, self.snapshot, broker, entries)
 
-    def _ask_status(self, client: Client, broker: Broker) -> None:
-        """A broker leaves out the keys that it does not know."""
-        request = build_status_request(broker.id, *_STATUS_FIELDS, CONTROLLERS_KEY)
-        response = client.ask(request, DescribeConfigsResponse, broker.id)
-        for key, (field, kind) in _STATUS_FIELDS.items():
-            for status in read_status(response, broker.id, key, kind):
-                setattr(broker, field, status)
-        for controllers in read_status(response, broker.id, CONTROLLERS_KEY, list[int]):
-            self.snapshot.controllers = controllers
+    def _ask_statuses(self, clients: BrokerClients, part: str) -> None:
+        clients.ask_each(part, ask_statuses)
+        for broker in self.snapshot.brokers:
+            self.snapshot.controllers = broker.read_status(CONTROLLERS) or self.snapshot.controllers
 
-    def _ask_cluster_file(self, client: Client) -> None:
-        for broker in reachable(self.snapshot):
-            broker.cluster_file = describe_apply_status(client, broker.id)
+    def _ask_log_dirs(self, clients: BrokerClients, part: str) -> None:
+        def ask(client: Client, broker: Broker) -> list[Directory]:
+            directories, failures = describe_log_dirs(client, [broker.id])
+            if failures:
+                raise failures[broker.id]
+            return directories
 
-    def _ask_log_dirs(self, client: Client) -> None:
-        brokers = {broker.id: broker for broker in reachable(self.snapshot)}
-        found, failures = describe_log_dirs(client, brokers)
+        brokers = {broker.id: broker for broker in self.snapshot.brokers}
+        found = [each for of_broker in clients.ask_each(part, ask).values() for each in of_broker]
         sizes = largest_sizes(found)
         for topic in self.snapshot.topics:
             for partition in topic.partitions:
@@ -290,24 +265,28 @@ class SnapshotCollector:
                 )
             )
         unlisted = {each.topic for each in sizes} - {topic.name for topic in self.snapshot.topics}
-        if hidden := find_hidden_topics(client, unlisted):
+        if hidden := clients.ask_any(lambda client: find_hidden_topics(client, unlisted)):
             self.snapshot.unknown[pluralize(len(hidden), "topic")] = "this user lacks the permission to describe"
-        for error in failures.values():
-            raise error
 
-    def _ask_logs(self, client: Client) -> None:
-        for broker in reachable(self.snapshot):
-            if led := led_partitions(self.snapshot, broker.id):
-                self.snapshot.unusable_logs += [
-                    UnusableLog(leader=broker.id, partition=str(each)) for each in unusable_logs(client, broker.id, led)
-                ]
+    def _ask_logs(self, clients: BrokerClients, part: str) -> None:
+        def ask(client: Client, broker: Broker) -> list[UnusableLog]:
+            led = led_partitions(self.snapshot, broker.id)
+            unusable = unusable_logs(client, broker.id, led) if led else ()
+            return [UnusableLog(leader=broker.id, partition=str(each)) for each in unusable]
 
-    def _ask_tiering(self, client: Client) -> None:
-        for broker in reachable(self.snapshot):
+        self.snapshot.unusable_logs = [each for of_broker in clients.ask_each(part, ask).values() for each in of_broker]
+
+    def _ask_tiering(self, clients: BrokerClients, part: str) -> None:
+        def ask(client: Client, broker: Broker) -> None:
             if STORE_ERROR_KEY in broker.configs:
                 partitions = tiered_partitions_of(client, broker.id)
                 broker.tiered_with_lag = [each for each in partitions if each.lag_bytes]
                 broker.tiered_with_read_errors = [each for each in partitions if each.read_error]
+
+        clients.ask_each(part, ask)
+        clients.ask_any(self._ask_tiered_topics)
+
+    def _ask_tiered_topics(self, client: Client) -> None:
         topics = {each.name: each for each in self.snapshot.topics}
         if REMOTE_LOG_METADATA_TOPIC in topics and is_store_missing_everywhere(self.snapshot):
             resources = [Resource(TOPIC, name) for name in topics]
@@ -316,8 +295,8 @@ class SnapshotCollector:
                 for resource, entries in describe_configs(client, portion, keys=["remote.storage.enable"]).items():
                     topics[resource.name].is_tiered = any(each.value == "true" for each in entries)
 
-    def _ask_quorum(self, client: Client) -> None:
-        def attempt() -> None:
+    def _ask_quorum(self, clients: BrokerClients) -> None:
+        def attempt(client: Client) -> None:
             begun_ms = now_ms()
             quorum, _ = describe_quorum(client, of_controllers=False)
             ended_ms = now_ms()
@@ -330,7 +309,7 @@ class SnapshotCollector:
                 self._add_clock(f"controller {leader.id}", leader.last_fetch_ms, begun_ms, ended_ms)
 
         try:
-            client.retry(attempt)
+            clients.ask_any(lambda client: client.retry(lambda: attempt(client)))
         except UnsupportedApiError:
             raise
         except (UnreachableError, RefusedError) as error:
@@ -369,33 +348,35 @@ class SnapshotCollector:
                 if (topic.name, each.number) in orphans:
                     orphans[topic.name, each.number].heirs = each.heirs
 
-    def _ask_clocks(self, client: Client) -> None:
-        """Looks for future timestamps in the internal topics, which coordinators write by their own clocks."""
-        for broker in reachable(self.snapshot):
-            led = led_partitions(self.snapshot, broker.id)
-            wanted = dict.fromkeys([each for each in led if each.topic in COORDINATOR_TOPICS], MAX_TIMESTAMP)
-            if not wanted:
-                continue
-            try:
-                newest = max((each.timestamp for each in offsets_from(client, broker.id, wanted).values()), default=-1)
-            except UnsupportedApiError:
-                return
-            ahead_ms = newest - now_ms()
+    def _ask_clocks(self, clients: BrokerClients, part: str) -> None:
+        for broker, ahead_ms in clients.ask_each(part, self._measure_lead_ms).items():
             if ahead_ms > 0:
-                self.snapshot.clocks.append(Clock(of=f"broker {broker.id}", ahead_ms=ahead_ms, is_least=True))
+                self.snapshot.clocks.append(Clock(of=f"broker {broker}", ahead_ms=ahead_ms, is_least=True))
 
-    def _ask_lags(self, client: Client) -> None:
-        for broker in reachable(self.snapshot):
-            self.snapshot.lags += client.retry(partial(ask_time_lags, client, broker.id))
-            self.snapshot.backlogs += client.retry(partial(ask_backlogs, client, broker.id))
+    def _measure_lead_ms(self, client: Client, broker: Broker) -> int:
+        """Looks for future timestamps in the internal topics, which coordinators write by their own clocks."""
+        led = led_partitions(self.snapshot, broker.id)
+        wanted = dict.fromkeys([each for each in led if each.topic in COORDINATOR_TOPICS], MAX_TIMESTAMP)
+        if not wanted:
+            return 0
+        try:
+            newest = max((each.timestamp for each in offsets_from(client, broker.id, wanted).values()), default=-1)
+        except UnsupportedApiError:
+            return 0
+        return newest - now_ms()
 
-    def _check_dead_letter_topics(self, client: Client) -> None:
-        if not self.snapshot.has_share_groups:
-            return
+    def _ask_lags(self, clients: BrokerClients, part: str) -> None:
+        for lags, backlogs in clients.ask_each(part, ask_progress).values():
+            self.snapshot.lags += lags
+            self.snapshot.backlogs += backlogs
+
+    def _check_dead_letter_topics(self, clients: BrokerClients) -> None:
+        if self.snapshot.has_share_groups:
+            clients.ask_any(lambda client: self._ask_dead_letter_topics(client, clients.silent_brokers))
+
+    def _ask_dead_letter_topics(self, client: Client, silent_brokers: set[int]) -> None:
         reader = PartialReader(client)
-        reader.failed_brokers = {each.id for each in self.snapshot.brokers} - {
-            each.id for each in reachable(self.snapshot)
-        }
+        reader.failed_brokers = silent_brokers
         groups = [each.id for each in reader.groups(types=[SHARE])]
         names = topics_of_groups(client, groups[:TOPICS_LOOKED_UP_MAX])
         checked = {name: check_topic(client, name) for name in set(names.values())}
@@ -405,18 +386,20 @@ class SnapshotCollector:
             elif refusal := checked[name].refusal:
                 self.snapshot.unknown[f"dead letter topic {name}"] = refusal
 
-    def _check_access(self, client: Client) -> None:
+    def _check_access(self, clients: BrokerClients, part: str) -> None:
         if self._access is not None:
-            self._access.collect(client, self.snapshot, self._settings.security)
+            generated = [each for each in self.snapshot.brokers if each.configs.get(CLUSTER_ID_KEY)]
+            self._access.collect(self.snapshot, clients.ask_each(part, ask_access, generated), self._settings.security)
 
     # Sources other than the Kafka protocol.
 
     def _read_pages(self) -> None:
-        if self._pages:
-            self.node_pages = [page for page in map(node_page, self._pages) if page is not None]
-        else:
-            found = (own_page(each.id, each.host, each.configs) for each in reachable(self.snapshot))
-            self.node_pages = [page for page in found if page is not None]
+        with ThreadPoolExecutor(AT_ONCE) as pool:
+            if self._pages:
+                found = pool.map(node_page, self._pages)
+            else:
+                found = pool.map(lambda each: own_page(each.id, each.host, each.configs), reachable(self.snapshot))
+        self.node_pages = [page for page in found if page is not None]
         for page in self.node_pages:
             self.snapshot.clocks.append(Clock(of=page.name, ahead_ms=page.ahead_ms, precision_ms=page.precision_ms))
             if page.open_files is not None and page.open_files_max is not None:
@@ -437,19 +420,6 @@ class SnapshotCollector:
         for port, descriptors in descriptors_by_port(here).items():
             descriptors.of = f"broker {here[port].id}"
             self.snapshot.descriptors.append(descriptors)
-
-
-def reachable(snapshot: Snapshot) -> list[Broker]:
-    return [each for each in snapshot.brokers if each.probe is not None and each.probe.outcome is Outcome.ANSWERS]
-
-
-def led_partitions(snapshot: Snapshot, leader: int) -> list[TopicPartition]:
-    return [
-        TopicPartition(topic.name, each.number)
-        for topic in snapshot.topics
-        for each in topic.partitions
-        if each.leader == leader
-    ]
 
 
 def now_ms() -> int:

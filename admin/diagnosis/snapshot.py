@@ -1,29 +1,44 @@
 """The state of a cluster as `barnabas doctor` sees it, serializable as JSON.
 
-Parts that could not be collected are absent, with the reason in `unknown`. Times are milliseconds since 1970 by the
-collecting machine's clock, unless a field says otherwise.
+Parts that could not be collected are absent, with the reason in `unknown` of the snapshot or of a broker. Times are
+milliseconds since 1970 by the collecting machine's clock, unless a field says otherwise.
 """
 
 from __future__ import annotations
 
 from enum import Enum
-from typing import Final
+from typing import Any, Final, TypeVar
 
 import msgspec
 
+from protocol.extensions import node_status
 from protocol.extensions.apply_status import ApplyStatus
 from protocol.extensions.forecast_status import EXPIRES_SOON_MS, CertificateExpiry, ForecastStatus
 from protocol.extensions.group_backlog import Backlog
 from protocol.extensions.group_lag import GroupLag
 from protocol.extensions.log_recovery import RecoveryStatus
 from protocol.extensions.node_health import HealthStatus
+from protocol.extensions.node_status import Status
 from protocol.extensions.refusals import Refusal
 from protocol.extensions.safeguards import Safeguard
 from protocol.extensions.saturation_status import SaturationStatus
 from protocol.extensions.scrub_status import ScrubStatus
 from protocol.extensions.tiering_status import TieredPartition
 
+T = TypeVar("T")
+
 FORMAT: Final = 1
+_STATUS_FIELDS: Final[dict[Status[Any], str]] = {
+    node_status.SAFEGUARDS: "safeguards",
+    node_status.RECOVERY: "recovery",
+    node_status.SCRUB: "scrub",
+    node_status.FORECAST: "forecast",
+    node_status.SATURATION: "saturation",
+    node_status.HEALTH: "health",
+    node_status.REFUSALS: "refusals",
+    node_status.CLUSTER_FILE: "cluster_file",
+}
+"""The statuses that have a field of `Broker` in the released format. A new status needs none."""
 
 
 class Struct(msgspec.Struct, kw_only=True, omit_defaults=True):
@@ -160,6 +175,18 @@ class OpenAccess(Enum):
     ANONYMOUS_SUPER_USER = "anonymous-super-user"
 
 
+class UnknownProblem(Struct):
+    """A refusal or backlog that a broker calls a problem, and that this release cannot read."""
+
+    kind: str
+    data: str
+    """As JSON."""
+    is_backlog: bool = False
+    subject: str = ""
+    group: str | None = None
+    user: str | None = None
+
+
 class Broker(Struct):
     id: int
     host: str
@@ -192,6 +219,27 @@ class Broker(Struct):
     refusals: list[Refusal] | None = []
     """None if the user may not see them."""
     cluster_file: ApplyStatus | None = None
+    statuses: dict[str, Any] = {}
+    """The statuses without a field, by their keys. `read_status` returns them with their types."""
+    unknown: dict[str, str] = {}
+    """The reason why a part could not be collected from this broker, by its name."""
+    unknown_problems: list[UnknownProblem] = []
+    unknown_values: dict[str, str] = {}
+    """Any other keys, fields and rows of a later release, as JSON, by their places."""
+
+    def read_status(self, status: Status[T]) -> T | None:
+        """Returns None if the broker has not reported a status that lacks a field."""
+        if status in _STATUS_FIELDS:
+            value: T | None = getattr(self, _STATUS_FIELDS[status])
+            return value
+        stored = self.statuses.get(status.key)
+        return None if stored is None else msgspec.convert(stored, status.type, str_keys=True)
+
+    def store_status(self, status: Status[T], value: T | None) -> None:
+        if status in _STATUS_FIELDS:
+            setattr(self, _STATUS_FIELDS[status], value)
+        else:
+            self.statuses[status.key] = msgspec.to_builtins(value, str_keys=True)
 
 
 class Partition(Struct):
@@ -316,3 +364,8 @@ class Snapshot(Struct):
     """The reason why a share group loses dead letters, by its id."""
     unknown: dict[str, str] = {}
     """The reason why a part could not be collected, by its name."""
+
+    @property
+    def gaps(self) -> set[str]:
+        """Names each part that could not be collected, from the cluster or from one broker."""
+        return {*self.unknown, *(f"{part} of broker {each.id}" for each in self.brokers for part in each.unknown)}

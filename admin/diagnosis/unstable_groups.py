@@ -7,9 +7,10 @@ from collections import defaultdict
 from collections.abc import Iterator
 from typing import Final
 
+from admin.diagnosis.broker_clients import BrokerClients, led_partitions
 from admin.diagnosis.explain.streams import why_not_ready
 from admin.diagnosis.group_history import Rebalance, rebalances
-from admin.diagnosis.snapshot import Group, Outcome, Snapshot
+from admin.diagnosis.snapshot import Group, Snapshot
 from client.any_group import find_of_type
 from client.client import Client
 from client.errors import ClientError, check
@@ -34,9 +35,15 @@ PAUSE_S: Final = 0.5
 LOOKED_AT_MAX: Final = 100
 
 
-def collect_unstable_groups(client: Client, snapshot: Snapshot, reads_rebalances: bool) -> None:
+def collect_unstable_groups(clients: BrokerClients, snapshot: Snapshot, reads_rebalances: bool) -> None:
+    found = clients.ask_each("groups", lambda client, broker: _find_at(client, broker.id, snapshot, reads_rebalances))
+    groups = {name: group for of_broker in found.values() for name, group in of_broker.items()}
+    snapshot.groups = [groups[name] for name in sorted(groups)]
+
+
+def _find_at(client: Client, broker: int, snapshot: Snapshot, reads_rebalances: bool) -> dict[str, Group]:
     groups: dict[str, Group] = {}
-    for group, recent in _recent_rebalances(client, snapshot).items() if reads_rebalances else ():
+    for group, recent in _recent_rebalances(client, broker, snapshot).items() if reads_rebalances else ():
         if not recent[-1].members:
             continue  # Its consumers have simply all stopped.
         minutes = (snapshot.taken_ms - min(each.timestamp_ms for each in recent)) / 60_000
@@ -47,15 +54,15 @@ def collect_unstable_groups(client: Client, snapshot: Snapshot, reads_rebalances
             quiet_s=max(snapshot.taken_ms - recent[-1].timestamp_ms, 0) // 1000,
             why=_why(recent[-1]),
         )
-    brokers = [each.id for each in snapshot.brokers if each.probe and each.probe.outcome is Outcome.ANSWERS]
-    listed = client.retry(lambda: _list_groups(client, brokers))
-    snapshot.has_share_groups = any(each.group_type == SHARE for each in listed)
-    for group, (states, seconds) in _watch_unstable(client, brokers, listed).items():
+    listed = client.retry(lambda: _list_groups(client, [broker]))
+    if any(each.group_type == SHARE for each in listed):
+        snapshot.has_share_groups = True
+    for group, (states, seconds) in _watch_unstable(client, [broker], listed).items():
         found = groups.setdefault(group, Group(id=group))
         found.states, found.seconds = states, seconds
         if states[-1] == NOT_READY and (described := find_of_type(client, group, STREAMS)) and described.topology:
             found.not_ready = why_not_ready(described.topology)
-    snapshot.groups = [groups[group] for group in sorted(groups)]
+    return groups
 
 
 def states_of(client: Client, brokers: list[int]) -> dict[str, str]:
@@ -88,18 +95,11 @@ def _watch_unstable(
     return {group: (seen, seconds) for group, seen in watched.items()}
 
 
-def _recent_rebalances(client: Client, snapshot: Snapshot) -> dict[str, list[Rebalance]]:
-    """Returns the rebalances of the last minutes that the ends of the partitions contain."""
+def _recent_rebalances(client: Client, leader: int, snapshot: Snapshot) -> dict[str, list[Rebalance]]:
+    """Returns the rebalances of the last minutes that the ends of a leader's partitions contain."""
     found: defaultdict[str, list[Rebalance]] = defaultdict(list)
-    leaders: defaultdict[int, list[TopicPartition]] = defaultdict(list)
-    reached = {each.id for each in snapshot.brokers if each.probe and each.probe.outcome is Outcome.ANSWERS}
-    for topic in snapshot.topics:
-        if topic.name == GROUP_METADATA_TOPIC:
-            for each in topic.partitions:
-                if each.leader in reached and each.leader is not None:
-                    leaders[each.leader].append(TopicPartition(topic.name, each.number))
-    for leader, partitions in leaders.items():
-        for partition in partitions:
+    for partition in led_partitions(snapshot, leader):
+        if partition.topic == GROUP_METADATA_TOPIC:
             for rebalance in recent_rebalances(client, leader, partition):
                 if rebalance.timestamp_ms >= snapshot.taken_ms - RECENT_MS and not rebalance.is_harmless:
                     found[rebalance.group].append(rebalance)

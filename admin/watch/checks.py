@@ -6,7 +6,7 @@ from collections.abc import Collection
 from typing import NamedTuple
 
 from admin.diagnosis import kinds
-from admin.diagnosis.collector import reachable
+from admin.diagnosis.broker_clients import reachable
 from admin.diagnosis.finding import Finding, FindingKey, Severity, is_ignored
 from admin.diagnosis.findings import disk_forecast, findings, lag
 from admin.diagnosis.kinds import Urgency
@@ -46,7 +46,7 @@ def evaluate_snapshot(snapshot: Snapshot, ignored: Collection[str]) -> Check:
     problems = [each for each in found if each.severity is not Severity.NOTE]
     reached = {each.id for each in reachable(snapshot)}
     missing = (f"broker {each.id}" for each in snapshot.brokers if each.id not in reached)
-    gaps = frozenset((*snapshot.unknown, *missing, *(["quorum"] if snapshot.no_quorum else [])))
+    gaps = frozenset((*snapshot.gaps, *missing, *(["quorum"] if snapshot.no_quorum else [])))
     undecided = frozenset((*lag.find_undecided(snapshot), *disk_forecast.find_undecided(snapshot)))
     return Check(problems, gaps if reached else None, undecided, assess(snapshot, everything))
 

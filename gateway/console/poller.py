@@ -12,7 +12,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
-from admin.diagnosis.collector import led_partitions
+from admin.diagnosis.broker_clients import led_partitions
 from admin.diagnosis.rates import OffsetSample, rates
 from admin.diagnosis.sampler import ClusterSampler
 from admin.diagnosis.snapshot import Snapshot, Topic

@@ -1,7 +1,7 @@
 """Groups whose records wait too long, as tagged fields of ListGroups.
 
-A request with the tag GROUP_BACKLOGS gets a list of `Backlog` in that tag. With WATCHED_GROUPS, a coordinator
-gives another broker a copy of its `WatchedShards`.
+A request with a `LagQuery` in the tag GROUP_BACKLOGS gets a list of `Backlog` in that tag. With WATCHED_GROUPS, a
+coordinator gives another broker a copy of its `WatchedShards`.
 """
 
 from __future__ import annotations

@@ -17,10 +17,17 @@ class Progress(StrEnum):
     FALLING_BEHIND = "falling behind"
     STUCK = "stuck"
 
+    @classmethod
+    def _missing_(cls, value: object) -> Progress:
+        """A value of a later release must not hide the group's other figures."""
+        return cls.UNKNOWN
+
 
 class LagQuery(msgspec.Struct, frozen=True):
     group: str | None = None
     """Asks for this group with its partitions. None asks for all groups, without them."""
+    reads_all_kinds: bool = False
+    """Whether the sender accepts kinds that it does not know (`later_kinds.py`)."""
 
 
 class Age(msgspec.Struct, frozen=True, gc=False):

@@ -20,6 +20,7 @@ from protocol.extensions.controllers_status import CONTROLLERS_KEY
 from protocol.extensions.dead_letter_rules import DEAD_LETTER_RULES_KEY
 from protocol.extensions.forecast_status import FORECAST_STATUS_KEY, ForecastStatus
 from protocol.extensions.gateway_status import GATEWAY_ERROR_KEY
+from protocol.extensions.later_kinds import downgrade_refusals
 from protocol.extensions.log_recovery import RECOVERY_STATUS_KEY, RecoveryStatus
 from protocol.extensions.node_health import HEALTH_STATUS_KEY, HealthStatus
 from protocol.extensions.refusals import REFUSALS_KEY, Refusal
@@ -84,6 +85,8 @@ class Status(Generic[T]):
     overflow: Overflow
     selection: Selection = Selection.NAMED
     details: Details[T] | None = None
+    downgrade: Callable[[T], T] | None = None
+    """Returns the status for a reader that knows only the kinds of release 0.5 (`later_kinds.py`)."""
     is_for_doctor: bool = True
 
     @property
@@ -182,6 +185,7 @@ REFUSALS: Final = Status(
     access=Access.DESCRIBE_CONFIGS,
     overflow=Overflow.DROP_LAST_ROWS,
     details=Details("anything but `null`", Access.ALTER, None),
+    downgrade=downgrade_refusals,
 )
 CONTROLLERS: Final = Status(
     CONTROLLERS_KEY,

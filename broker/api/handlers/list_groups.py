@@ -15,13 +15,15 @@ from protocol.acls import Operation, ResourceType
 from protocol.errors import ApiError, DecodeError, ErrorCode
 from protocol.extensions.group_backlog import WatchedShards
 from protocol.extensions.group_lag import LagQuery
-from protocol.extensions.tags import Tag, decode_tag, encode_tag, read_tag
+from protocol.extensions.later_kinds import downgrade_backlogs
+from protocol.extensions.tags import Tag, decode_tag, encode_tag
 from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
 
 
 def handle(request: ListGroupsRequest, context: RequestContext) -> HandlerResult:
     try:
         query = decode_tag(request, Tag.GROUP_LAG, LagQuery)
+        backlog_query = decode_tag(request, Tag.GROUP_BACKLOGS, LagQuery)
         watched = decode_tag(request, Tag.WATCHED_GROUPS, WatchedShards)
     except DecodeError as error:
         raise ApiError(ErrorCode.INVALID_REQUEST, str(error)) from None
@@ -29,12 +31,12 @@ def handle(request: ListGroupsRequest, context: RequestContext) -> HandlerResult
         context.require(Operation.CLUSTER_ACTION, ResourceType.CLUSTER)
         context.node.lag.receive_watched(watched)
         return ListGroupsResponse()
-    if read_tag(request, Tag.GROUP_BACKLOGS) is not None:
-        return _report_backlogs(request, context)
+    if backlog_query is not None:
+        return _report_backlogs(request, backlog_query, context)
     return _list(request, context) if query is None else _report_lag(request, query, context)
 
 
-async def _report_backlogs(request: ListGroupsRequest, context: RequestContext) -> ListGroupsResponse:
+async def _report_backlogs(request: ListGroupsRequest, query: LagQuery, context: RequestContext) -> ListGroupsResponse:
     may_describe = partial(context.authorize, Operation.DESCRIBE, log=False)
     response = await resolve(_list(request, context))
     backlogs = [
@@ -43,7 +45,7 @@ async def _report_backlogs(request: ListGroupsRequest, context: RequestContext) 
         if may_describe(ResourceType.GROUP, each.group)
         and (not each.topic or may_describe(ResourceType.TOPIC, each.topic))
     ]
-    encode_tag(response, Tag.GROUP_BACKLOGS, backlogs)
+    encode_tag(response, Tag.GROUP_BACKLOGS, backlogs if query.reads_all_kinds else downgrade_backlogs(backlogs))
     return response
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from functools import partial
 from itertools import accumulate, takewhile
 from typing import Any, Final
 
@@ -13,6 +14,7 @@ from config.dynamic import ConfigSource
 from protocol.acls import Operation, ResourceType
 from protocol.codec_runtime import STRING_BYTES_MAX
 from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.later_kinds import ALL_KINDS_KEY
 from protocol.extensions.node_status import (
     REMOTE_CALLS,
     START_SCRUB,
@@ -47,10 +49,11 @@ def has_access(access: Access, context: AnyContext) -> bool:
 def describe_statuses(keys: Sequence[str] | None, context: AnyContext) -> list[Config]:
     """Returns the statuses that a request with these keys selects. The caller has checked DescribeConfigs on the
     cluster, or the lesser permission of the only key. Raises ApiError."""
+    describe = partial(describe_status, context=context, reads_all_kinds=ALL_KINDS_KEY in (keys or ()))
     entries: dict[str, Config] = {}
     for status in STATUSES:
         if status.selection is Selection.LISTED and (not keys or any(map(status.matches, keys))):
-            entries |= {each.name: each for each in describe_status(status, context) if not keys or each.name in keys}
+            entries |= {each.name: each for each in describe(status) if not keys or each.name in keys}
     by_name = (Selection.NAMED, Selection.ALONE) if find_only_status(keys) else (Selection.NAMED,)
     for key in dict.fromkeys(keys or ()):
         rate = re.fullmatch(re.escape(START_SCRUB.key) + "([0-9]{1,18})", key)
@@ -59,11 +62,11 @@ def describe_statuses(keys: Sequence[str] | None, context: AnyContext) -> list[C
             context.node.scrubber.start(int(rate[1]))
             entries[key] = build_entry(START_SCRUB, key, context.node.scrubber.status())
         elif key in _BY_KEY and _BY_KEY[key].selection in by_name:
-            entries |= {each.name: each for each in describe_status(_BY_KEY[key], context)}
+            entries |= {each.name: each for each in describe(_BY_KEY[key])}
     return list(entries.values())
 
 
-def describe_status(status: Status[Any], context: AnyContext) -> list[Config]:
+def describe_status(status: Status[Any], context: AnyContext, *, reads_all_kinds: bool = False) -> list[Config]:
     """Returns no entry if this node has no such status, or nothing to report in it. Raises ApiError."""
     read = context.node.statuses.get(status)
     if read is None:
@@ -78,6 +81,8 @@ def describe_status(status: Status[Any], context: AnyContext) -> list[Config]:
         value = details.remove(value)
     if value is None:
         return []
+    if status.downgrade is not None and not reads_all_kinds:
+        value = status.downgrade(value)
     values = value if status.is_prefix else {status.key: value}
     return [build_entry(status, key, each) for key, each in values.items()]
 

@@ -39,7 +39,6 @@ class Watcher:
         self.now_s = self.logins = self.registry_requests = 0
         self._histories = {}
         replacements = {
-            "ask_status": lambda *_: [] if self.is_old else [ClientAccess(self.listener, self.status)],
             "probe_listener": self._probe_listener,
             "probe_registry": self._probe_registry,
             "is_local_host": lambda _: True,
@@ -70,7 +69,7 @@ class Watcher:
                 seen = ListenerHealth(1, "CLIENTS", "clients", "kafka-1", 7000, *self.of_peer)
                 snapshot.brokers[1].health = HealthStatus(HealthReport(listeners=(seen,)))
             checker = AccessChecker({"basic.auth.user.info": self.login}, self._histories, is_on_node=self.is_on_node)
-            checker.collect(None, snapshot, OPEN)
+            checker.collect(snapshot, {1: None if self.is_old else ClientAccess(self.listener, self.status)}, OPEN)
         assert UNCHECKED not in [each.kind for each in evaluate_snapshot(snapshot, ()).problems]
         return [each.kind for each in findings(snapshot)]
 

@@ -1,0 +1,142 @@
+"""Asks each broker of a snapshot with its own client, and all of them concurrently.
+
+A broker's error is recorded for that broker and part alone. After a timeout, the broker is still asked for the other
+parts, because a hung disk stops only some requests. But it gets little time for each, and requests about the whole
+cluster go to another broker.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
+from typing import Final, TypeVar
+
+from admin.diagnosis.probes import AT_ONCE
+from admin.diagnosis.snapshot import Broker, Outcome, Snapshot
+from client.addresses import Address
+from client.client import Client
+from client.errors import ClientError, UnreachableError
+from client.settings import Settings
+from protocol.ids import TopicPartition
+from protocol.messages.metadata import MetadataResponse
+
+T = TypeVar("T")
+
+SHORT_TIMEOUT_S: Final = 1.0
+"""For the requests that follow a timeout."""
+
+
+class BrokerClients:
+    """Call `bootstrap` first, and then fill in the snapshot's brokers and their probes."""
+
+    def __init__(self, snapshot: Snapshot, settings: Settings) -> None:
+        self._snapshot = snapshot
+        self._settings = settings
+        self._resources = ExitStack()
+        self._pool = ThreadPoolExecutor(AT_ONCE)
+        self._clients: dict[int, Client] = {}
+        self._timed_out: set[int] = set()
+
+    def __enter__(self) -> BrokerClients:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._pool.shutdown(cancel_futures=True)
+        self._resources.close()
+
+    @property
+    def responding(self) -> list[Broker]:
+        return [each for each in reachable(self._snapshot) if each.id not in self._timed_out]
+
+    @property
+    def silent_brokers(self) -> set[int]:
+        """The brokers that the cluster lists as alive, but that are unreachable or have timed out."""
+        return {each.id for each in self._snapshot.brokers if not each.is_fenced} - {
+            each.id for each in self.responding
+        }
+
+    def bootstrap(self, addresses: Sequence[Address], ask: Callable[[Client], MetadataResponse]) -> MetadataResponse:
+        """Returns the metadata from the first address that responds in time. Raises ClientError."""
+        errors: list[UnreachableError] = []
+        for address in addresses:
+            client = self._resources.enter_context(Client([address], self._settings))
+            try:
+                with client.timeout(SHORT_TIMEOUT_S if errors else self._settings.api_timeout_s):
+                    self._metadata = ask(client)
+            except UnreachableError as error:
+                errors.append(error)
+                continue
+            self._preferred = client
+            for each in self._metadata.brokers:
+                if Address(each.host, each.port) == address:
+                    self._clients[each.node_id] = client  # This saves a login.
+                    break
+            return self._metadata
+        raise errors[0]
+
+    def ask_each(
+        self, part: str, ask: Callable[[Client, Broker], T], brokers: Sequence[Broker] | None = None
+    ) -> dict[int, T]:
+        """Calls `ask` on a thread for each reachable broker, or each of `brokers`. Returns the results by broker, in
+        the order of the brokers, and records the errors in the snapshot."""
+        brokers = reachable(self._snapshot) if brokers is None else brokers
+        calls = [self._pool.submit(self._ask, ask, self._client_of(each), each) for each in brokers]
+        results: dict[int, T] = {}
+        errors: list[tuple[Broker, ClientError]] = []
+        for broker, call in zip(brokers, calls, strict=True):
+            try:
+                results[broker.id] = call.result()
+            except ClientError as error:
+                errors.append((broker, error))
+        timed_out = {broker.id for broker, error in errors if isinstance(error, UnreachableError)}
+        self._timed_out |= timed_out
+        if not results and not timed_out and len({str(error) for _, error in errors}) == 1:
+            self._snapshot.unknown[part] = str(errors[0][1])  # The cause is no broker's, such as a missing permission.
+        else:
+            for broker, cause in errors:
+                broker.unknown[part] = str(cause)
+        return results
+
+    def ask_any(self, ask: Callable[[Client], T]) -> T:
+        """Calls `ask` with the client of a responding broker, and after a timeout with another. Raises ClientError."""
+        responding = [self._client_of(each) for each in self.responding]
+        if self._timed_out and responding and self._preferred not in responding:
+            self._preferred = responding[0]
+        first = self._preferred
+        try:
+            return ask(first)
+        except UnreachableError:
+            # The bootstrap address may lead to the first broker under another name, so the last one is asked.
+            other = next((each for each in reversed(responding) if each is not first), None)
+            if other is not None:
+                with suppress(UnreachableError), other.timeout(SHORT_TIMEOUT_S):
+                    result = ask(other)
+                    self._preferred = other
+                    return result
+            raise
+
+    def _ask(self, ask: Callable[[Client, Broker], T], client: Client, broker: Broker) -> T:
+        with client.timeout(SHORT_TIMEOUT_S if broker.id in self._timed_out else self._settings.api_timeout_s):
+            return ask(client, broker)
+
+    def _client_of(self, broker: Broker) -> Client:
+        if broker.id not in self._clients:
+            client = Client([Address(broker.host, broker.port)], self._settings)
+            self._clients[broker.id] = self._resources.enter_context(client)
+        # A client forgets the brokers' addresses after an error, and would ask a silent broker for them.
+        self._clients[broker.id].learn(self._metadata)
+        return self._clients[broker.id]
+
+
+def reachable(snapshot: Snapshot) -> list[Broker]:
+    return [each for each in snapshot.brokers if each.probe is not None and each.probe.outcome is Outcome.ANSWERS]
+
+
+def led_partitions(snapshot: Snapshot, leader: int) -> list[TopicPartition]:
+    return [
+        TopicPartition(topic.name, each.number)
+        for topic in snapshot.topics
+        for each in topic.partitions
+        if each.leader == leader
+    ]

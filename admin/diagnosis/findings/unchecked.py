@@ -1,0 +1,62 @@
+"""Reports the parts that could not be collected, and shows what brokers of a later release report."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Final
+
+from admin.diagnosis import kinds
+from admin.diagnosis.finding import Finding, Severity, some
+from admin.diagnosis.findings.quorum import METADATA
+from admin.diagnosis.snapshot import Broker, Snapshot, UnknownProblem
+
+_ASK_AGAIN: Final = (
+    "ask as a user who may describe the cluster (--command-config), or again once the other problems are solved"
+)
+
+
+def find(snapshot: Snapshot) -> Iterator[Finding]:
+    # Several brokers may report the same problem of an application.
+    problems = (_describe_problem(broker, each) for broker in snapshot.brokers for each in broker.unknown_problems)
+    yield from {each.key: each for each in problems}.values()
+    for name, why in snapshot.unknown.items():
+        if name != METADATA:
+            yield Finding(kinds.NOT_LOOKED_AT, Severity.NOTE, f"{name} could not be checked: {why}", _ASK_AGAIN, name)
+    for broker in snapshot.brokers:
+        if broker.unknown:
+            yield _describe_gaps(broker)
+        if broker.unknown_values:
+            values = "; ".join(f"{place} = {text}" for place, text in broker.unknown_values.items())
+            text = f"broker {broker.id} reports values that this release does not know: {values}"
+            yield Finding(kinds.UNKNOWN_STATUS, Severity.NOTE, text, _suggest_newer_release(broker), str(broker.id))
+
+
+def _describe_gaps(broker: Broker) -> Finding:
+    """One finding has all parts, because a broker that hangs fails most of them."""
+    return Finding(
+        kinds.NOT_LOOKED_AT,
+        Severity.NOTE,
+        f"broker {broker.id} on {broker.host} could not be checked ({', '.join(broker.unknown)}): "
+        + some(dict.fromkeys(broker.unknown.values())),
+        f"read the log of broker {broker.id}, and run `barnabas doctor` on its machine",
+        f"broker {broker.id}",
+    )
+
+
+def _describe_problem(broker: Broker, problem: UnknownProblem) -> Finding:
+    has_name = re.fullmatch(r"[a-z][a-z0-9-]{0,63}", problem.kind)  # Messages show a kind without escaping.
+    return Finding(
+        kinds.find_kind(problem.kind, like=kinds.UNKNOWN_PROBLEM) if has_name else kinds.UNKNOWN_PROBLEM,
+        Severity.NOTE,
+        f"broker {broker.id} reports a problem that this release cannot describe: {problem.data}",
+        _suggest_newer_release(broker),
+        problem.subject,
+        group=problem.group,
+        tracked_as=kinds.GROUP_STUCK if problem.is_backlog else None,
+        user=problem.user,
+    )
+
+
+def _suggest_newer_release(broker: Broker) -> str:
+    return f"run `barnabas doctor` on {broker.host}, which has the broker's release; or upgrade this machine"

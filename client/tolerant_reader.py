@@ -1,0 +1,56 @@
+"""Reads a broker's report that may come from a later release, and keeps what this release does not know."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from enum import Enum
+from typing import Any, Generic, TypeVar, cast, get_args, get_origin
+
+import msgspec
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True)
+class Report(Generic[T]):
+    value: T
+    unknown_rows: list[Any]
+    """The rows of a list that do not have its type, for example because their kind is new."""
+    unknown_fields: dict[str, Any]
+    """By their paths, such as `.report.disks.queue_length`. Empty values and zeros are left out."""
+
+
+def read_report(data: Any, kind: type[T]) -> Report[T]:
+    """`data` is decoded JSON or MessagePack. Raises msgspec.ValidationError, but not for a single row of a list."""
+    if get_origin(kind) is not list or not isinstance(data, list):
+        value = msgspec.convert(data, kind, str_keys=True)
+        return Report(value, [], dict(_find_unknown_fields(data, value, "")))
+    rows, unknown_rows, unknown_fields = [], [], {}
+    for each in data:
+        try:
+            row = read_report(each, get_args(kind)[0])
+        except msgspec.ValidationError:
+            unknown_rows.append(each)
+        else:
+            rows.append(row.value)
+            unknown_fields.update(row.unknown_fields)
+    return Report(cast(T, rows), unknown_rows, unknown_fields)
+
+
+def _find_unknown_fields(data: Any, value: object, path: str) -> Iterator[tuple[str, Any]]:
+    """Compares the received `data` with the `value` that was made of it."""
+    if isinstance(value, msgspec.Struct) and isinstance(data, dict):
+        for name, each in data.items():
+            if name in value.__struct_fields__:
+                yield from _find_unknown_fields(each, getattr(value, name), f"{path}.{name}")
+            elif each:
+                yield f"{path}.{name}", each
+    elif isinstance(value, dict):
+        for each, read in zip(data.values(), value.values(), strict=False):
+            yield from _find_unknown_fields(each, read, path)
+    elif isinstance(value, list | tuple):
+        for each, read in zip(data, value, strict=False):
+            yield from _find_unknown_fields(each, read, path)
+    elif isinstance(value, Enum) and value.value != data:
+        yield path, data

@@ -1,0 +1,61 @@
+"""A reader of release 0.5 fails on any value of an enum that it does not know, so a node sends it none."""
+
+import json
+from unittest.mock import patch
+
+from broker.lag.monitor import LagMonitor
+from broker.node.refusal_monitor import RefusalMonitor
+from client.broker_status import build_status_request
+from protocol.extensions.apply_status import ApplyState
+from protocol.extensions.group_backlog import Backlog, BacklogKind
+from protocol.extensions.group_lag import Progress
+from protocol.extensions.later_kinds import ALL_KINDS_KEY
+from protocol.extensions.refusals import REFUSALS_KEY, Refusal, RefusalKey, RefusalKind
+from protocol.extensions.tags import Tag, decode_tag, encode_tag
+from protocol.messages.describe_configs import DescribeConfigsResponse
+from protocol.messages.list_groups import ListGroupsRequest, ListGroupsResponse
+from tests.support.node_in_memory import Machine
+
+REFUSALS_OF_0_5 = """node-crashes login-refused access-denied records-too-large requests-invalid jobs-dropped
+jobs-failing transactions-time-out records-expired"""
+BACKLOGS_OF_0_5 = """undecided group-too-slow queue-too-slow group-without-commit group-blocked group-stuck
+group-stopped queue-stopped"""
+
+
+def test_only_a_reader_that_asks_for_all_kinds_gets_later_ones():
+    refusal_kinds, backlog_kinds = ["later", *RefusalKind], ["later", *BacklogKind]
+
+    async def work(life):
+        client = await life.connect()
+
+        async def ask_refusals(*keys):
+            response = await client.ask(build_status_request(1, REFUSALS_KEY, *keys), 4, DescribeConfigsResponse)
+            [entry] = response.results[0].configs
+            return [each["key"]["kind"] for each in json.loads(entry.value)]
+
+        async def ask_backlogs(query):
+            request = ListGroupsRequest()
+            encode_tag(request, Tag.GROUP_BACKLOGS, query)
+            response = await client.ask(request, 4, ListGroupsResponse)
+            return {each["group"]: each["kind"] for each in decode_tag(response, Tag.GROUP_BACKLOGS, list)}
+
+        assert await ask_refusals(ALL_KINDS_KEY) == refusal_kinds
+        assert sorted(await ask_refusals()) == sorted(REFUSALS_OF_0_5.split())
+        assert await ask_backlogs({"reads_all_kinds": True}) == {each: each for each in backlog_kinds}
+        assert await ask_backlogs({"group": None}) == {
+            each: each if each in BACKLOGS_OF_0_5.split() else "undecided" for each in backlog_kinds
+        }
+
+    with (
+        patch.object(
+            RefusalMonitor, "report", lambda _: [Refusal(RefusalKey(each), 1, 0, 0) for each in refusal_kinds]
+        ),
+        patch.object(LagMonitor, "report_backlogs", lambda _: [Backlog(str(each), each) for each in backlog_kinds]),
+    ):
+        Machine(1).run(work)
+
+
+def test_the_other_enums_of_reports_have_only_the_values_of_0_5():
+    """Before you add a value, convert it for older readers in `protocol/extensions/later_kinds.py`."""
+    assert set(ApplyState) == {"applied", "pending", "withheld", "failed"}
+    assert set(Progress) == {"no members", "keeping up", "catching up", "unknown", "falling behind", "stuck"}
