@@ -26,6 +26,8 @@ from restore.tiered import TieredPart, TieredSource
 from storage.backup.points import PartitionKey, Range
 from storage.directory_names import log_name
 from storage.log_config import LogConfig
+from storage.range_checksums import RangeChecksum, checksum_range
+from storage.rewrite import bring_to_disk
 
 SYNC_BYTES: Final = 1 << 30
 """An interrupted download repeats at most this much."""
@@ -79,6 +81,8 @@ class NodeRestore:
         self.progress = Progress(plan, "", "")
         self.losses = Losses(skips_damage=skips_damage)
         self._holes: dict[str, list[Hole]] = {}
+        self._may_repeat_writes = False
+        """Whether the next sync covers ranges whose sync may have failed in the interrupted restore."""
         self._logs = _spread(list(self._led_logs(image)), node.config.log_dirs)
         self._reads = list(plan_reads(self._destinations()))
         self.size = sum(log.size for log in self._logs)
@@ -140,6 +144,7 @@ class NodeRestore:
             # A run that skips no damage begins again, because the store may have been repaired.
             if interrupted.layout == self.progress.layout and (self.losses.skips_damage or not interrupted.losses):
                 self.progress, self._holes = interrupted, dict(interrupted.holes)
+                self._may_repeat_writes = True
                 for loss in interrupted.losses:
                     self.losses.add(loss)
                 return
@@ -177,24 +182,31 @@ class NodeRestore:
     def _download_ranges(self, on_bytes: Callable[[int], None]) -> None:
         first = self.progress.reads_done
         on_bytes(sum(each.size for read in self._reads[:first] for each, _ in read.ranges))
-        unsynced: dict[str, None] = {}
+        unsynced: dict[str, list[RangeChecksum]] = {}
         unsynced_bytes = 0
         for done, parts in enumerate(self._point.read(self._reads[first:]), first + 1):
             for content, destination in parts:
-                self._write(content, destination)
-                unsynced[destination.path] = None
+                written = self._write(content, destination)
+                ranges = unsynced.setdefault(destination.path, [])
+                if self._may_repeat_writes:
+                    ranges.append(checksum_range(destination.position, written))
             size = sum(destination.size for _, destination in parts)
             unsynced_bytes += size
             on_bytes(size)
             if unsynced_bytes >= SYNC_BYTES or done == len(self._reads):
-                for path in unsynced:
-                    self._files.sync_file(path)
+                for path, ranges in unsynced.items():
+                    if self._may_repeat_writes:
+                        bring_to_disk(self._files, path, ranges)
+                    else:
+                        self._files.sync_file(path)
+                self._may_repeat_writes = False
                 for directory in dict.fromkeys(path.rpartition("/")[0] for path in unsynced):
                     self._files.sync_dir(directory)
                 self._save(reads_done=done)
                 unsynced, unsynced_bytes = {}, 0
 
-    def _write(self, content: RangeContent, destination: _Destination) -> None:
+    def _write(self, content: RangeContent, destination: _Destination) -> bytes:
+        """Returns the bytes written."""
         for damage in content.damage:
             self.losses.report(destination.name, damage, destination.start_offset)
         data, hole_size = content.data, destination.size - len(content.data)
@@ -202,13 +214,15 @@ class NodeRestore:
             data, hole_size = batches_from(data, destination.trim_offset), 0
         if hole_size:
             self._holes.setdefault(destination.path, []).append(Hole(destination.position + len(data), hole_size))
+            data = bytes(data) + bytes(hole_size)
         file = self._files.open(destination.path, create=True)
         try:
             if destination.trim_offset is not None:
                 file.truncate(0)  # An earlier attempt may have written more.
-            file.pwritev([data, bytes(hole_size)] if hole_size else [data], destination.position)
+            file.pwritev([data], destination.position)
         finally:
             file.close()
+        return data
 
     def build_logs(self, on_bytes: Callable[[int], None]) -> None:
         stale = set(self._plan.stale)

@@ -13,7 +13,7 @@ How the log survives a crash:
 - A short or failed write is truncated before anything follows it. If that fails, the directory goes offline.
 - Appends stop before the disk is full, so that metadata and checkpoints can still be written (disk_space.py).
 - A failed sync is never tried again: the directory stays offline until the node restarts. Recovery then writes the
-  unsynced data again (rewrite.py).
+  unsynced data again, and reads it back from the disk (rewrite.py).
 - New files and renames are durable with the next flush of their directory, and so is the topic's id of a new log. A log
   with records but without that id was never flushed before an unclean shutdown, and is renamed as stray, as in Kafka.
 - Checkpoints are written under a temporary name, synced and renamed. They are never newer than the log.

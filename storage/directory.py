@@ -55,7 +55,14 @@ from storage.directory_names import (
     parse_name,
 )
 from storage.disk_space import DiskSpace
-from storage.failures import CorruptLogError, ForeignFolderError, TransientStorageError, explain, storage_error
+from storage.failures import (
+    CorruptLogError,
+    ForeignFolderError,
+    TransientStorageError,
+    UnrecoveredLogError,
+    explain,
+    storage_error,
+)
 from storage.files import Files, make_dirs_durably
 from storage.identity import DirectoryError, read_meta_properties, verify_identity, write_meta_properties
 from storage.log import Deletion, Log
@@ -65,6 +72,7 @@ from storage.log_setup import topic_id_path
 from storage.manifest import NO_EPOCH, read_manifest, write_manifest
 from storage.open_segments import OpenSegments
 from storage.readable_log import floor_of
+from storage.rewrite import choose_check_budget
 from storage.segment import revoke_files
 
 __all__ = [
@@ -286,6 +294,7 @@ class LogDirectories:
             # The mark goes before the first log is touched: a crash from now on is an unclean shutdown (KAFKA-10471).
             files.remove(marker)
         files.sync_dir(directory.path)
+        directory.check_budget = choose_check_budget(files, directory.path)
         directory.recovery_points = self._read_offsets(directory, checkpoints.RECOVERY_POINT_CHECKPOINT)
         directory.log_start_offsets = self._read_offsets(directory, checkpoints.LOG_START_OFFSET_CHECKPOINT)
         directory.first_dirty_offsets = self._read_offsets(directory, checkpoints.CLEANER_OFFSET_CHECKPOINT)
@@ -423,6 +432,7 @@ class LogDirectories:
         elif isinstance(failure, CorruptLogError):
             logger.error("%s cannot be opened: %s", topic_partition, failure)
             self.corrupt[topic_partition] = failure
+            directory.has_unrecovered_log |= isinstance(failure, UnrecoveredLogError)
         elif isinstance(failure, TransientStorageError):
             if not directory.is_loaded:
                 raise DirectoryError(f"{topic_partition} cannot be opened: {failure}")
@@ -793,6 +803,8 @@ class LogDirectories:
                 continue
             try:
                 self._checkpoint(directory).run()
+                if directory.has_unrecovered_log:
+                    continue
                 data = checkpoints.encode_clean_shutdown(broker_epoch)
                 marker = directory.file(checkpoints.CLEAN_SHUTDOWN)
                 self._files.write_bytes(marker, data, sync=True)

@@ -26,6 +26,7 @@ from storage.log_folders import describe_foreign, foreign_names, remove_log_fold
 from storage.log_setup import ensure_topic_id, topic_id_path
 from storage.manifest import NO_EPOCH, LogManifest, write_manifest
 from storage.open_segments import OpenSegments
+from storage.rewrite import CheckBudget
 from storage.segment import LOG
 
 T = TypeVar("T")
@@ -51,6 +52,9 @@ class LogDirectory:
         self.lock: Lock | None = None
         self.failure: StorageError | None = None
         self.had_clean_shutdown = False
+        self.check_budget: CheckBudget | None = None
+        self.has_unrecovered_log = False
+        """Whether the next start has to recover the logs, even after a clean stop."""
         self.is_loaded = False
         self.logs_count = 0
         """How many logs the directory has, with those that are about to be created."""
@@ -308,6 +312,7 @@ class LoadJob:
             randrange=settings.randrange,
             max_transaction_timeout_ms=settings.max_transaction_timeout_ms,
             manifest=manifest or LogManifest(),
+            check_budget=self.directory.check_budget,
         )
 
     def _confirm_topic(self, manifest: LogManifest) -> bool:

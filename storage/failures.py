@@ -39,6 +39,10 @@ class CorruptLogError(StorageError):
     """One log cannot be opened without losing synced data. The other logs in its directory are not affected."""
 
 
+class UnrecoveredLogError(CorruptLogError):
+    """One log has intact data that recovery could not bring to the disk. The next start has to recover it again."""
+
+
 class ForeignFolderError(TransientStorageError):
     """A user's folder has the name that a log needs. The log can be created once that folder is moved."""
 

@@ -4,7 +4,8 @@ The owner records each change in `UnsyncedChanges` and creates a `FlushJob` from
 and the owner then completes it: see Log.flush_begin. The job syncs everything that recovery relies on below the new
 recovery point, in a crash-safe order: leader epochs, removed names, the topic id, batches, the indexes of sealed
 segments, producer snapshots, new names. A failed sync is never retried, because the kernel may have dropped the
-unwritten pages and report success; the directory goes offline.
+unwritten pages and report success; the directory goes offline. After a recovery, the first job may also have to read
+the recovered data back (rewrite.py).
 
 The job also writes the indexes of newly rolled segments, which would take too long on the event loop. Before the owner
 truncates or deletes such a segment, it excludes it from the job, so that stale indexes cannot overwrite their
@@ -28,6 +29,7 @@ from storage.log_setup import topic_id_path
 from storage.open_segments import OpenSegments
 from storage.producer_snapshot import ProducerSnapshots
 from storage.readable_log import floor_of
+from storage.rewrite import RewrittenData
 from storage.segment import TRANSACTION_INDEX, Segment
 
 T = TypeVar("T")
@@ -50,6 +52,7 @@ class FlushJob:
         sync_directory: bool,
         sync_parent: bool,
         sync_topic_id: bool,
+        unchecked: RewrittenData | None,
     ) -> None:
         """Each of `segments` comes with whether it is sealed."""
         self.offset = offset
@@ -64,13 +67,15 @@ class FlushJob:
         self._sync_directory = sync_directory or leader_epochs is not None
         self._sync_parent = sync_parent
         self._sync_topic_id = sync_topic_id
+        self._unchecked = unchecked
         self._writing = threading.Lock()
         self._writing_epochs = threading.Lock()
         self._left_out: set[Segment] = set()
 
     @property
     def only_syncs_batches(self) -> bool:
-        return not (self._sync_directory or self._sync_parent or self._sync_topic_id or self._snapshots or self.sealed)
+        syncs_names = self._sync_directory or self._sync_parent
+        return not (syncs_names or self._sync_topic_id or self._snapshots or self._unchecked or self.sealed)
 
     @property
     def sealed(self) -> list[Segment]:
@@ -121,6 +126,8 @@ class FlushJob:
             _unless_gone(_sync_batches, segment)
             if is_sealed:
                 _unless_gone(self._seal, segment)
+        if self._unchecked is not None:
+            self._unchecked.check(self._directory, self._log_dir)
         for path in self._snapshots:
             _unless_gone(files.sync_file, path)
         if self._sync_directory:
@@ -169,6 +176,8 @@ class UnsyncedChanges:
         """Whether a truncation has removed files, in whose place others may come."""
         self.is_parent_synced = is_parent_synced
         """Whether the directory's own name is on disk."""
+        self.unchecked: RewrittenData | None = None
+        """The recovered data that has not been read back from the disk yet."""
         self._is_topic_id_synced = is_topic_id_synced
         self._files = files
         self._open_segments = open_segments
@@ -203,6 +212,7 @@ class UnsyncedChanges:
             sync_directory=self.names_changed,
             sync_parent=not self.is_parent_synced,
             sync_topic_id=not self._is_topic_id_synced,
+            unchecked=self.unchecked,
         )
         epochs.dirty = False
         self.rolled_segments = []
@@ -233,6 +243,9 @@ class UnsyncedChanges:
                 segment.sealed()
                 self._open_segments.use(segment)
         self.is_parent_synced = self._is_topic_id_synced = True
+        if self.unchecked is not None:
+            self.unchecked.clear()
+            self.unchecked = None
         # Segments that were rolled since still await their seal, and until then recovery has to look at them.
         offset = job.offset
         for each in self.rolled_segments:
@@ -269,9 +282,11 @@ class UnsyncedChanges:
         if job is not None:
             job.leave_out_epochs()
 
-    def sync_rest(self, directory: str, segments: Sequence[Segment]) -> None:
+    def sync_rest(self, directory: str, log_dir: str, segments: Sequence[Segment]) -> None:
         """Syncs the indexes and names that the final flush of a clean shutdown skipped because there were no new
         batches. The next start relies on them."""
+        if self.unchecked is not None:
+            self.unchecked.check(directory, log_dir)
         active = segments[-1]
         for segment in self.rolled_segments:
             if _is_among(segment, segments):

@@ -18,13 +18,11 @@ It shares no state, so each log can load on any thread. Kafka's counterpart: Log
 from __future__ import annotations
 
 import logging
-from contextlib import suppress
 from functools import partial
 from itertools import pairwise
 from typing import NamedTuple
 
 from protocol.errors import ApiError
-from protocol.extensions.files import RUN_STATE
 from storage.batch_search import end_of_batches
 from storage.damage.holes import BatchFault
 from storage.damage.leftover_segments import LeftoverSearch
@@ -32,7 +30,7 @@ from storage.damage.load_damage import DamageSearch
 from storage.damage.lost_segments import mark_lost
 from storage.damage.unconfirmed_tail import UnconfirmedTail
 from storage.damage.unreadable import TolerantReader, read_range
-from storage.failures import DISK_FULL
+from storage.failures import DISK_FULL, UnrecoveredLogError
 from storage.files import Files
 from storage.leader_epochs import UNDEFINED_EPOCH, LeaderEpochs
 from storage.leftovers import segment_files, tidy
@@ -43,7 +41,7 @@ from storage.offset_index import ENTRY_BYTES, CorruptIndexError, OffsetIndex
 from storage.open_segments import OpenSegments
 from storage.producer_state import ProducerState
 from storage.recovery import CHUNK_BYTES, SegmentScan, replay_batch, replay_segments
-from storage.rewrite import rewrite_file, rewrite_range
+from storage.rewrite import CheckBudget, NoSpaceForCopyError, RewrittenData, withdraw_run_state
 from storage.segment import (
     INDEX,
     LOG,
@@ -68,6 +66,8 @@ class LoadedLog(NamedTuple):
     has_cut_whole_batches: bool
     replay_offset: int | None
     unconfirmed_tail: UnconfirmedTail | None
+    unchecked: RewrittenData | None
+    """The data that the first flush has to read back."""
 
 
 class LogLoader:
@@ -91,6 +91,7 @@ class LogLoader:
         is_new: bool,
         manifest: LogManifest | None = None,
         rewrite_from: int = 0,
+        check_budget: CheckBudget | None = None,
     ) -> None:
         """`is_new` says that there is nothing in the directory yet. `Log.open` explains the other arguments."""
         self._files = files
@@ -103,6 +104,8 @@ class LogLoader:
         self._clean_shutdown = clean_shutdown
         self._recovery_point = recovery_point
         self._rewrite_from = max(rewrite_from, recovery_point)
+        self._rewritten = RewrittenData(files)
+        self._check_budget = check_budget
         self._log_start_offset = log_start_offset
         self._synced = range(log_start_offset, recovery_point)
         self._randrange = randrange
@@ -126,6 +129,7 @@ class LogLoader:
             self._producer_state.remove_stray_snapshots({segment.base_offset for segment in segments})
         if log_end_offset is None:
             log_end_offset = self._recover(segments)
+            self._check_rewritten()
             recovery_point = min(self._recovery_point, log_end_offset)
             self._sync_roll_at(recovery_point, segments)
         else:
@@ -159,7 +163,10 @@ class LogLoader:
         tails = filter(None, (self._unconfirmed, self._manifest.unconfirmed_tail))
         tail = next((each for each in tails if each.next_offset == log_end_offset), None)
         offsets = log_start_offset, log_end_offset, recovery_point
-        return LoadedLog(segments, *offsets, self._truncated_bytes, self._has_cut_whole_batches, replay_offset, tail)
+        unchecked = None if self._rewritten.is_empty else self._rewritten
+        return LoadedLog(
+            segments, *offsets, self._truncated_bytes, self._has_cut_whole_batches, replay_offset, tail, unchecked
+        )
 
     # files
 
@@ -370,7 +377,7 @@ class LogLoader:
                 buffer,
                 following,
                 rewrite_from=self._rewrite_from,
-                rewrite=partial(rewrite_range, self._files, segments[number].path()),
+                rewrite=partial(self._rewritten.rewrite_batches, segments[number]),
             )
             next_offset = scan.run()
             for hole in segments[number].holes:
@@ -406,12 +413,22 @@ class LogLoader:
     def _rewrite_small_files(self, segments: list[Segment], first_scanned: int) -> None:
         """Rewrites the files whose sync may have failed, and that the scan does not rebuild."""
         if self._rewrite_from == 0:
-            rewrite_file(self._files, topic_id_path(self._directory))
+            if any(each.size for each in segments):  # Otherwise no flush has tried to sync it.
+                self._rewritten.rewrite_small_file(topic_id_path(self._directory))
         elif first_scanned and self._rewrite_from == segments[first_scanned].base_offset:
             # A segment that was rolled when it was already synced gets its indexes synced by the next flush.
             for suffix in (INDEX, TIME_INDEX, TRANSACTION_INDEX):
-                rewrite_file(self._files, segments[first_scanned - 1].path(suffix))
-            rewrite_file(self._files, self._producer_state.snapshots.path(self._rewrite_from))
+                self._rewritten.rewrite_small_file(segments[first_scanned - 1].path(suffix))
+            self._rewritten.rewrite_small_file(self._producer_state.snapshots.path(self._rewrite_from))
+
+    def _check_rewritten(self) -> None:
+        try:
+            self._rewritten.check_or_copy(self._directory, self._check_budget)
+        except NoSpaceForCopyError as error:
+            if not self._is_partition:
+                raise
+            # The node starts without this log, so that its own commands can free the space.
+            raise UnrecoveredLogError(self._directory, str(error.strerror)) from error
 
     def _sync_roll_at(self, recovery_point: int, segments: list[Segment]) -> None:
         """The next manifest lists the segment that ends at the recovery point as closed. If the process died between
@@ -444,7 +461,8 @@ class LogLoader:
         # A process that dies can leave only a part of one batch, at the very end.
         self._has_cut_whole_batches = scan.fault is not BatchFault.TORN or lost_bytes > self._config.max_message_bytes
         if self._has_cut_whole_batches and self._is_partition:
-            self._withdraw_run_state()
+            # If the node were killed after the truncation, the next start would find no damage, and believe the file.
+            withdraw_run_state(self._files, self._directory.rpartition("/")[0])
         for later in segments[number + 1 :]:
             later.mark_deleted()
             self._producer_state.snapshots.mark_for_deletion(later.base_offset)
@@ -453,16 +471,6 @@ class LogLoader:
         del segments[number + 1 :]
         segment.cut_at(scan.valid_bytes)
         self._truncated_bytes += lost_bytes
-
-    def _withdraw_run_state(self) -> None:
-        """Removes the file that claims that the crash lost nothing (broker/node/run_state.py).
-
-        This must precede the truncation. If the node were killed after it, the next start would find a log without
-        damage, and believe the file."""
-        log_dir = self._directory.rpartition("/")[0]
-        with suppress(FileNotFoundError):
-            self._files.remove(f"{log_dir}/{RUN_STATE}")
-            self._files.sync_dir(log_dir)
 
     # producers
 

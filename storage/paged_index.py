@@ -227,6 +227,8 @@ class PagedIndex(Generic[Entries]):
         """If somebody has deleted the file, the new one begins with zeros, which searches take for damage."""
         file = self._removed_file or self._segment.files.open(self._segment.path(self.SUFFIX), create=True)
         position = first * entries.ENTRY.size
+        if not position and file.size():
+            file.truncate(0)  # After a failed sync, ext4 may lose writes to the blocks that the file already has.
         end = position + file.pwritev([entries.encode()], position)
         if file.size() > end:
             file.truncate(end)

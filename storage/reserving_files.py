@@ -16,7 +16,7 @@ from protocol.wire import Buffer
 from storage.disk_space import DiskSpace
 from storage.failures import DISK_FULL
 from storage.files import File, Files
-from storage.segment import LOG
+from storage.segment import CLEANED, LOG
 
 T = TypeVar("T")
 
@@ -40,7 +40,7 @@ class _ReservingFiles:
 
     def open(self, path: str, *, create: bool = False, exclusive: bool = False) -> File:
         file = self.retry(path, 0, partial(self._files.open, path, create=create, exclusive=exclusive))
-        is_metadata_segment = path.endswith(LOG) and f"/{_METADATA_LOG}" in path
+        is_metadata_segment = path.endswith((LOG, LOG + CLEANED)) and f"/{_METADATA_LOG}" in path
         return cast(File, _ReservingFile(self, path, file)) if is_metadata_segment else file
 
     def make_dirs(self, path: str) -> None:

@@ -1,46 +1,227 @@
-"""Writes unsynced data again in place, so that the next sync really brings it to the disk.
+"""Brings the data that recovery has found to the disk, in case a sync of it has failed before.
 
 When a sync fails, Linux marks the pages as clean and keeps them in the page cache. They can still be read, even by a
-new process, and every later sync succeeds without writing them. They are gone after the next reboot. Dropping the cache
-is no remedy, because it may hold the only copy of acknowledged records.
+new process, and every later sync succeeds without writing them. They are gone after the next reboot. A process can be
+killed between a failed sync and any note of it, so only a clean shutdown rules one out. After any other stop, the data
+beyond the recovery point goes through these steps:
 
-A process can be killed between a failed sync and any note of it, so only a clean shutdown rules one out. After any
-other stop, recovery rewrites what lies beyond the recovery point. It does not wait for the disk: the recovery point
-stays, so everything that needs this data on disk first flushes the log.
+1. It is written again in place. That is cheap, needs no space, and is enough on XFS and Btrfs.
+2. It is synced, and read back past the page cache. ext4 may still count the blocks as unwritten, and return zeros.
+3. After a mismatch, the file is copied. The copy is synced and read back, and only then takes the file's name.
+
+Dropping the cached pages, truncating, or writing with O_DIRECT would also work on ext4. But the cache may hold the only
+copy of acknowledged records, and each of these discards it before the disk has another.
+
+Step 2 waits for the disk. So after an ordinary kill, a start does it only within a `CheckBudget`, and leaves the rest
+to each log's first flush, which moves the recovery point. A file that is in use cannot be replaced, so a mismatch there
+fails the directory like a failed sync. The next start then has no budget, and checks everything.
 """
 
 from __future__ import annotations
 
+import errno
+import logging
+import posixpath
+from collections.abc import Callable, Sequence
 from contextlib import suppress
+from functools import partial
+from typing import Final
 
+from protocol.errors import StorageError
+from protocol.extensions.files import RUN_STATE
 from protocol.wire import Buffer
-from storage.damage.uncached_file import open_uncached
 from storage.failures import DISK_FULL, UNREADABLE
 from storage.files import Files
+from storage.leftovers import copy_range
+from storage.range_checksums import RangeChecksum, checksum_range, is_on_disk
+from storage.segment import CLEANED, LOG, Segment
+
+logger = logging.getLogger(__name__)
+
+START_CHECK_BYTES: Final = 16 << 20
+LOG_CHECK_BYTES_MIN: Final = 1 << 20
+"""The sync of a log takes about as long as the check of this many bytes."""
 
 
-def rewrite_range(files: Files, path: str, position: int, data: Buffer) -> None:
-    """`data` is what the caller has read there, and checked. A second read could already find the pages evicted."""
+class CheckBudget:
+    """How much a start may check in one log directory. Threads share it: a lost update only allows one more log."""
+
+    def __init__(self, size: int) -> None:
+        self._left_bytes = size
+
+    def take(self, size: int) -> bool:
+        size = max(size, LOG_CHECK_BYTES_MIN)
+        if size > self._left_bytes:
+            return False
+        self._left_bytes -= size
+        return True
+
+
+def choose_check_budget(files: Files, log_dir: str) -> CheckBudget | None:
+    """Returns None if everything has to be checked. A node removes its run state when a disk fails."""
+    return CheckBudget(START_CHECK_BYTES) if files.exists(f"{log_dir}/{RUN_STATE}") else None
+
+
+def withdraw_run_state(files: Files, log_dir: str) -> None:
+    """Removes the file that claims that a crash lost nothing (broker/node/run_state.py)."""
+    with suppress(FileNotFoundError):
+        files.remove(f"{log_dir}/{RUN_STATE}")
+        files.sync_dir(log_dir)
+
+
+class NoSpaceForCopyError(OSError):
+    """The disk lacks a file's data, and has no space for a copy. The file is unchanged."""
+
+
+class RewrittenData:
+    """The data of one log that recovery has written again, and that the disk is not yet known to have."""
+
+    def __init__(self, files: Files) -> None:
+        self._files = files
+        self._segments: list[Segment] = []
+        self._small_files: list[str] = []
+        """By name, because the log's folder may be renamed."""
+        self._size = 0
+
+    @property
+    def is_empty(self) -> bool:
+        return not (self._segments or self._small_files)
+
+    def rewrite_batches(self, segment: Segment, position: int, data: Buffer) -> None:
+        """`data` is what the caller has read there, and checked. A second read could already find the pages evicted."""
+        if not segment.rewritten:
+            self._segments.append(segment)
+        segment.rewritten += (checksum_range(position, data),)
+        self._write_in_place(segment.path(), position, data)
+
+    def rewrite_small_file(self, path: str) -> None:
+        if data := _read_small_file(self._files, path):
+            self._small_files.append(posixpath.basename(path))
+            self._write_in_place(path, 0, data)
+
+    def _write_in_place(self, path: str, position: int, data: Buffer) -> None:
+        self._size += len(data)
+        modified_ms = self._files.modified_ms(path)
+        try:
+            self._files.open(path).pwritev([data], position)
+        except OSError as error:
+            # A copy-on-write file system needs space even for this, but a node has to start on a full disk. The check
+            # shows whether the write was needed.
+            if error.errno not in DISK_FULL:
+                raise
+        _keep_modified_time(self._files, path, modified_ms)
+
+    def check_or_copy(self, directory: str, budget: CheckBudget | None) -> None:
+        """Does steps 2 and 3 while the log is not in use yet, unless the budget is too small. Raises OSError."""
+        if self.is_empty or (budget is not None and not budget.take(self._size)):
+            return
+        files = self._files
+        for name in self._small_files:
+            path = f"{directory}/{name}"
+            if data := _read_small_file(files, path):
+                ranges = [checksum_range(0, data)]
+                if not _sync_and_check(files, path, ranges):
+                    _replace(files, path, f"{path}.tmp", ranges, partial(files.write_bytes, data=data, sync=True))
+        for segment in self._segments:
+            bring_to_disk(files, segment.path(), segment.rewritten)
+            segment.close_file()
+        self.clear()
+
+    def check(self, directory: str, log_dir: str) -> None:
+        """Does step 2 for a log that is in use, on any thread. Raises StorageError after a mismatch, and OSError."""
+        paths = (f"{directory}/{name}" for name in self._small_files)
+        lost = [path for path in paths if _is_small_file_lost(self._files, path)]
+        lost += [segment.path() for segment in self._segments if _is_segment_lost(segment)]
+        if lost:
+            with suppress(OSError):
+                withdraw_run_state(self._files, log_dir)
+            raise StorageError(
+                log_dir,
+                f"the disk lacks data of {lost[0]}, because an earlier sync has failed. Restart the node before you "
+                "reboot the machine: it then copies the data from the page cache",
+            )
+
+    def clear(self) -> None:
+        for segment in self._segments:
+            segment.rewritten = ()
+        self._segments, self._small_files = [], []
+
+
+def bring_to_disk(files: Files, path: str, ranges: Sequence[RangeChecksum]) -> None:
+    """Does steps 2 and 3 for a file that nothing else uses, and whose ranges were just written. Raises OSError."""
+    if not _sync_and_check(files, path, ranges):
+        # Every start removes a leftover with this suffix, also one of Apache Kafka.
+        copy = partial(copy_range, files, files.open(path), start=0, end=files.file_size(path))
+        _replace(files, path, path + CLEANED, ranges, copy)
+
+
+def _sync_and_check(files: Files, path: str, ranges: Sequence[RangeChecksum]) -> bool:
     file = files.open(path)
     try:
-        file.pwritev([data], position)
+        file.sync()
     except OSError as error:
+        if error.errno not in DISK_FULL:  # As for the write in place.
+            raise
+    return is_on_disk(file, ranges)
+
+
+def _replace(files: Files, path: str, copy: str, ranges: Sequence[RangeChecksum], write: Callable[[str], None]) -> None:
+    """`write` creates and syncs the copy."""
+    logger.warning("The disk lacks data of %s, because a sync has failed. The file is replaced with a copy.", path)
+    try:
+        with suppress(FileNotFoundError):
+            files.remove(copy)
+        write(copy)
+        if not is_on_disk(files.open(copy), ranges):
+            raise OSError(errno.EIO, "the disk does not return the data that was copied", path)
+        _keep_modified_time(files, copy, files.modified_ms(path))
+        files.rename(copy, path)
+    except OSError as error:
+        with suppress(OSError):
+            files.remove(copy)
         if error.errno not in DISK_FULL:
             raise
-        # A copy-on-write file system needs space even for this, but a node has to start on a full disk.
-        file.sync()
-        if open_uncached(files, path).pread(len(data), position) != data:
+        raise NoSpaceForCopyError(
+            error.errno,
+            f"after a failed sync, the end of {path} is only in the page cache, and the disk has no space for a copy. "
+            f"Free {files.file_size(path):,} bytes, and restart the node before you reboot the machine",
+        ) from error
+    files.sync_dir(posixpath.dirname(path))
+
+
+def _keep_modified_time(files: Files, path: str, modified_ms: int) -> None:
+    """Retention and the expiry of producers go by that time. Only a file's owner may set it."""
+    with suppress(OSError):
+        files.set_modified_ms(path, modified_ms)
+
+
+def _read_small_file(files: Files, path: str) -> bytes:
+    """A file that is missing or unreadable counts as empty, and is left to the code that rebuilds it."""
+    try:
+        return files.read_bytes(path)
+    except OSError as error:
+        if error.errno not in (errno.ENOENT, *UNREADABLE):
             raise
+        return b""
 
 
-def rewrite_file(files: Files, path: str) -> None:
-    """Rewrites a small file. One that is missing or unreadable is left to the code that rebuilds it."""
-    with suppress(FileNotFoundError):
-        try:
-            data = files.read_bytes(path)
-        except OSError as error:
-            if error.errno not in UNREADABLE:
-                raise
-            return
-        if data:
-            rewrite_range(files, path, 0, data)
+def _is_small_file_lost(files: Files, path: str) -> bool:
+    """The log's owner may delete or replace the file meanwhile, and that is no loss."""
+    data = _read_small_file(files, path)
+    try:
+        file = files.open(path)
+    except FileNotFoundError:
+        return False
+    file.sync()
+    return not is_on_disk(file, [checksum_range(0, data)]) and _read_small_file(files, path) == data
+
+
+def _is_segment_lost(segment: Segment) -> bool:
+    """The log's owner may delete or truncate the segment meanwhile. After a truncation, the next flush checks again."""
+    ranges = segment.rewritten
+    try:
+        file = segment.open_file(LOG)
+    except FileNotFoundError:
+        return False
+    file.sync()
+    return not is_on_disk(file, ranges) and segment.rewritten is ranges

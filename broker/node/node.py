@@ -669,6 +669,9 @@ class Node:
         is_flushed = await logs.close(self.broker.lifecycle.broker_epoch)
         if not is_flushed or max(self.broker.lifecycle.broker_epoch, logs.previous_broker_epoch) >= 0:
             await self.broker.run_state.withdraw()
+        if (failure := logs.close_failure) is not None:
+            advice = "Start the node again before you reboot the machine, because only the page cache may have the data"
+            raise StorageError(failure.directory, f"{failure.message}. {advice}")
 
     def _on_fault(self, fault: BaseException) -> None:
         if self._fault is not None:

@@ -59,6 +59,7 @@ class NodeLogs:
         self.previous_broker_epoch = NO_EPOCH
         """The broker epoch of the previous run, if it shut down cleanly."""
         self.is_loaded = False
+        self.close_failure: StorageError | None = None
         self.has_load_failure = False
         """Whether a disk has failed during the load, even if the load was then given up."""
 
@@ -139,6 +140,7 @@ class NodeLogs:
         await asyncio.gather(*(executor.run(_run_jobs, part) for part in slices(jobs, LOADED_AT_ONCE)))
         # Until this incarnation is registered, the controller knows the previous epoch.
         await executor.run(directories.end_close, jobs, max(broker_epoch, self.previous_broker_epoch))
+        self.close_failure = next((job.failure for job in jobs if is_disk_failure(job.failure)), None)
         return all(job.failure is None for job in jobs)
 
 

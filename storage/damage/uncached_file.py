@@ -6,21 +6,18 @@ import errno
 import fcntl
 import mmap
 import os
-from contextlib import suppress
 
 from storage.files import BLOCK_BYTES, File, Files, PositionalReader
 
 
 def open_uncached(files: Files, path: str) -> PositionalReader:
-    file = files.open(path)
-    if file.fileno() < 0:
-        return file  # A simulated disk has no cache.
-    with suppress(OSError):  # Some file systems, such as tmpfs, have only buffered reads.
-        if hasattr(os, "O_DIRECT"):
-            fcntl.fcntl(file.fileno(), fcntl.F_SETFL, os.O_DIRECT)
-        elif hasattr(fcntl, "F_NOCACHE"):
-            fcntl.fcntl(file.fileno(), fcntl.F_NOCACHE, 1)
-    return _AlignedReader(file)
+    return read_uncached(files.open(path))
+
+
+def read_uncached(file: File) -> PositionalReader:
+    """Takes over a file that nothing else uses."""
+    file.bypass_cache()
+    return file if file.fileno() < 0 else _AlignedReader(file)  # A simulated disk needs no alignment.
 
 
 class _AlignedReader:

@@ -24,6 +24,12 @@ class DiskImage:
     def mount(self):
         _run("mount", "-o", self._options, self.image, self.path)
 
+    def remount(self):
+        """Writes everything back, and empties the page cache, as a reboot does."""
+        with suppress(subprocess.CalledProcessError):  # It reports an earlier failed write once more.
+            self.write_back_all()
+        self.cut_power()  # Another mount namespace may keep the cache of the same image.
+
     def write_back(self, file):
         """Syncs one file, as the kernel does for each in its own time."""
         with suppress(FileNotFoundError), file.open("rb") as opened:

@@ -124,7 +124,8 @@ class LogMaintenance:
             await asyncio.sleep(0)
 
     async def flush_largest(self) -> None:
-        """Syncs the logs with the most unsynced bytes, until each directory is within `UNSYNCED_BYTES_MAX`."""
+        """Syncs the logs with the most unsynced bytes, until each directory is within `UNSYNCED_BYTES_MAX`. It
+        also syncs recovered logs that await their check, before the page cache drops data that the disk may lack."""
         unsynced: dict[str, dict[Replica, int]] = {}
         for path, replicas in self._by_directory():
             unsynced.setdefault(path, {}).update((each, each.log.unflushed_bytes) for each in replicas)
@@ -133,11 +134,11 @@ class LogMaintenance:
 
     async def _flush_largest_in(self, path: str, sizes: dict[Replica, int]) -> None:
         excess = sum(sizes.values()) - UNSYNCED_BYTES_MAX
-        if excess <= 0:
+        if excess <= 0 and not any(each.log.has_unchecked_data for each in sizes):
             return
         # One log at a time, because requests that wait for a sync share the flusher's rounds with these.
         for replica in sorted(sizes, key=sizes.__getitem__, reverse=True):
-            if excess > 0 and not replica.is_stopped:
+            if (excess > 0 or replica.log.has_unchecked_data) and not replica.is_stopped:
                 await sync_replicas([replica], SYNC_INTERVAL_S)
             excess -= sizes[replica]
         self._manager.checkpoints.write(path, [each.log for each in sizes])

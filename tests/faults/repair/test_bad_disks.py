@@ -9,6 +9,7 @@ import pytest
 
 from broker.replication.directories import maintenance
 from protocol.errors import ErrorCode
+from storage import rewrite
 from tests.faults.repair.cluster import VALUES, on_cluster
 from tests.faults.simulation.power_cluster import DURABLE
 from tests.faults.simulation.repair import run_fsck
@@ -64,6 +65,24 @@ async def test_records_that_only_the_page_cache_has_survive_a_failed_sync(cluste
     await cluster.damage("stopped", lambda: None)
     await reboot(cluster)
     assert cluster.nodes[1].disk.failed_syncs == 1
+    assert await cluster.read() == VALUES
+
+
+@on_cluster(1)
+async def test_a_failed_sync_that_the_killed_node_has_not_noticed_is_found_within_a_minute(cluster, monkeypatch):
+    monkeypatch.setattr(rewrite, "START_CHECK_BYTES", 0)
+    await cluster.fill()
+    disk, path = cluster.nodes[1].disk, cluster.folder(1).files()[-1]
+
+    def fail_sync():
+        disk.fail("sync", path=path)
+        with pytest.raises(OSError, match="Input/output"):
+            disk.sync_file(path)
+
+    await cluster.damage("killed", fail_sync)
+    await asyncio.sleep(maintenance.SYNC_INTERVAL_S)
+    await restart_after_failure(cluster)
+    await reboot(cluster)
     assert await cluster.read() == VALUES
 
 

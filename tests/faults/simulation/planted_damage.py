@@ -9,7 +9,7 @@ from unittest.mock import patch
 
 from broker.coordinator.groups import group_shard, offset_requests
 from protocol.ids import Uuid
-from storage import log_loader
+from storage import rewrite
 from storage.damage import load_damage
 from storage.log import Log
 from tests.faults.simulation.plan import COMBINED_PROPERTIES, COMBINED_SETTINGS
@@ -26,7 +26,11 @@ def _lost_segments_overlooked() -> AbstractContextManager[Any]:
 
 
 def _page_cache_trusted() -> AbstractContextManager[Any]:
-    return patch.object(log_loader, "rewrite_range", lambda *_: None)
+    return patch.object(rewrite.RewrittenData, "rewrite_batches", lambda *_: None)
+
+
+def _rewrite_trusted() -> AbstractContextManager[Any]:
+    return patch.object(rewrite, "is_on_disk", lambda *_: True)
 
 
 def _trims_too_far() -> AbstractContextManager[Any]:
@@ -54,6 +58,10 @@ DAMAGE_BUGS: Final = (
     ),
     Bug(
         "page-cache-trusted", "recovery does not write the unsynced end again", _page_cache_trusted, ("fail_sync",),
+        changes={**COMBINED, "faults": 8},
+    ),
+    Bug(
+        "rewrite-trusted", "recovery does not read the rewritten end back", _rewrite_trusted, ("fail_sync",),
         changes={**COMBINED, "faults": 8},
     ),
     Bug("trims-too-far", "DeleteRecords deletes one record too many", _trims_too_far, ("trim",), changes=COMBINED),

@@ -147,6 +147,7 @@ CAUGHT_BY: Final = {
     "remote-metadata-not-synced": 2,
     "lost-segments-overlooked": 6,
     "page-cache-trusted": 2,
+    "rewrite-trusted": 2,
     "trims-too-far": 1,
     "offsets-belong-to-names": 1,
     "impairment-overlooked": 1,

@@ -161,6 +161,17 @@ def test_an_interrupted_download_continues_and_no_node_starts_meanwhile(monkeypa
     assert values(machine.disk) == [b"a", b"b", b"c"]
 
 
+def test_a_download_whose_sync_has_failed_is_on_the_disk_after_the_next_attempt():
+    backup, files = orders(), MemoryFiles()
+    files.fail("sync", path=".download")
+    with pytest.raises(OSError, match="Input/output"):
+        restore_node(backup.store, files, force=True)
+    files.kill()
+    restore_node(backup.store, files, force=True)
+    files.power_cut()
+    assert values(files) == [b"a", b"b", b"c"]
+
+
 def test_a_repeated_restore_with_an_age_continues_with_its_point(monkeypatch):
     backup, files = orders(), MemoryFiles()
     first, second = (Chain(backup.store).point(number).header.time_ms for number in (2, 3))

@@ -631,7 +631,8 @@ class TestFailures:
         files.fail("sync", path="topic-0", times=None)
         made.close(NOW)
         assert not files.exists(f"{A}/.kafka_cleanshutdown")
-        directories(files)
+        files.heal()
+        assert directories(files).logs[T0].log_end_offset == 1
 
     def test_full_disk_refuses_a_new_log_and_nothing_else(self) -> None:
         files = MemoryFiles()

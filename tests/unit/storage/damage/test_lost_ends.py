@@ -7,6 +7,7 @@ from storage.damage.lost_ends import accept_lost_end, count_lost_first_segments,
 from storage.directory_jobs import _manifest_of
 from storage.log_config import LogConfig
 from storage.manifest import LogManifest
+from storage.rewrite import CheckBudget
 from storage.segment import SUFFIXES
 from tests.support.memory_files import MemoryFiles
 from tests.unit.storage.logs import NOW, append, batch, open_log
@@ -97,7 +98,8 @@ def test_a_kill_and_then_a_power_cut_after_such_a_roll_are_no_loss_of_files(is_s
     for crash in (files.kill, files.power_cut):
         manifest = _manifest_of(log, 0)
         crash()
-        log = open_log(files, CONFIG, recovery_point=log.recovery_point, manifest=manifest)
+        # Without a budget, recovery would sync the successor.
+        log = open_log(files, CONFIG, recovery_point=log.recovery_point, manifest=manifest, check_budget=CheckBudget(0))
         assert not find_lost_end(log, high_watermark=4)
     assert (log.log_end_offset, log.holes, manifest.sizes) == (3, [], ((0, 3 * SIZE),))
 

@@ -1,0 +1,50 @@
+"""A real file system on a loop device that can refuse writes. It needs root."""
+
+import ctypes
+import fcntl
+import os
+import struct
+from contextlib import contextmanager
+
+from tests.support.disk_images import mounted_image
+
+_GET_FLAGS, _SET_FLAGS, _IMMUTABLE = 0x80086601, 0x40086602, 0x10
+_FIBMAP = 1
+_WRITE_AND_WAIT = 7
+BLOCK_BYTES = 4096
+
+
+@contextmanager
+def mounted_failing_disk(path, kind):
+    """The image lies on another one with ext4, where even an open file refuses writes once it is immutable."""
+    with mounted_image(path) as outer, mounted_image(outer.path / "disk", kind) as disk:
+        yield disk
+
+
+@contextmanager
+def _refusing_writes(disk):
+    with disk.image.open("rb") as image:
+        flags = fcntl.ioctl(image, _GET_FLAGS, bytes(4))
+        fcntl.ioctl(image, _SET_FLAGS, struct.pack("i", struct.unpack("i", flags)[0] | _IMMUTABLE))
+        try:
+            yield
+        finally:
+            fcntl.ioctl(image, _SET_FLAGS, flags)
+
+
+def fail_write_back(disk, path):
+    """Lets the device fail the write of this file's unsynced pages. Nothing else may sync meanwhile.
+
+    Unlike fsync, sync_file_range leaves the journal alone, whose failure would shut the file system down."""
+    sync_file_range = ctypes.CDLL(None, use_errno=True).sync_file_range
+    sync_file_range.argtypes = ctypes.c_int, ctypes.c_int64, ctypes.c_int64, ctypes.c_uint
+    with path.open("rb") as file, _refusing_writes(disk):
+        assert sync_file_range(file.fileno(), 0, 0, _WRITE_AND_WAIT) == -1, f"{path} had no unsynced pages"
+
+
+def erase_block(disk, path, number):
+    """Zeroes a block of a synced file on the device. The page cache keeps its content."""
+    with path.open("rb") as file, disk.image.open("r+b") as image:
+        [block] = struct.unpack("i", fcntl.ioctl(file, _FIBMAP, struct.pack("i", number)))
+        assert block
+        os.pwrite(image.fileno(), bytes(BLOCK_BYTES), block * BLOCK_BYTES)
