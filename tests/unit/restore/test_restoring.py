@@ -164,7 +164,7 @@ def test_an_interrupted_download_continues_and_no_node_starts_meanwhile(monkeypa
 def test_a_download_whose_sync_has_failed_is_on_the_disk_after_the_next_attempt():
     backup, files = orders(), MemoryFiles()
     files.fail("sync", path=".download")
-    with pytest.raises(OSError, match="Input/output"):
+    with pytest.raises(RestoreError, match="Input/output"):
         restore_node(backup.store, files, force=True)
     files.kill()
     restore_node(backup.store, files, force=True)
