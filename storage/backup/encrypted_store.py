@@ -9,7 +9,7 @@ chunks cannot be moved or cut off. Salts come from the operating system even in 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from cryptography.exceptions import InvalidTag
@@ -31,10 +31,11 @@ from storage.backup.envelope import (
     read_secret_id,
 )
 from storage.backup.secret_check import check_secret_id
-from storage.remote.errors import CorruptObjectError, PartlyCorruptError
+from storage.remote.errors import CorruptObjectError, PartlyCorruptError, StoreUnavailableError
 from storage.remote.object_store import ObjectInfo, ObjectStore
 
 _KEY_BYTES: Final = 32
+_READ_ATTEMPTS: Final = 3
 _INFO: Final = b"barnabas backup object "
 _PART_BYTES: Final = 1 << 20
 """An upload is encrypted in parts of this size, so it needs little more memory than a plain one."""
@@ -75,11 +76,7 @@ class EncryptedStore:
         if not size:
             return b""
         first, skipped = divmod(position, CHUNK_BYTES)
-        start, end = chunk_position(first), chunk_position((position + size - 1) // CHUNK_BYTES + 1)
-        head = memoryview(self._store.get_at_most(key, 0, HEADER_BYTES if first else end))
-        cipher = self._open_cipher(key, head)
-        stored = memoryview(self._store.get_at_most(key, start, end - start)) if first else head[start:]
-        plain, damaged = _decrypt_chunks(cipher, first, stored)
+        plain, damaged = self._read_chunks(key, first, (position + size - 1) // CHUNK_BYTES)
         data = plain[skipped : skipped + size]
         if damaged:
             starts = (number * CHUNK_BYTES - position for number in damaged)
@@ -95,6 +92,24 @@ class EncryptedStore:
 
     def copy(self, source: str, target: str) -> None:
         self.put(target, (self.get(source),))  # The key depends on the name.
+
+    def _read_chunks(self, key: str, first: int, last: int) -> tuple[memoryview, Sequence[int]]:
+        start, end = chunk_position(first), chunk_position(last + 1)
+        if not first:
+            stored = memoryview(self._store.get_at_most(key, 0, end))
+            return _decrypt_chunks(self._open_cipher(key, stored), first, stored[start:])
+        header = self._read_header(key)
+        for _ in range(_READ_ATTEMPTS):
+            cipher = self._open_cipher(key, header)
+            stored = memoryview(self._store.get_at_most(key, start, end - start))
+            plain, damaged = _decrypt_chunks(cipher, first, stored)
+            # An upload that had timed out may land between the two reads, with the same content and another salt.
+            if not damaged or header == (header := self._read_header(key)):
+                return plain, damaged
+        raise StoreUnavailableError(f"{key} keeps changing while it is read")
+
+    def _read_header(self, key: str) -> memoryview:
+        return memoryview(self._store.get_at_most(key, 0, HEADER_BYTES))
 
     def _derive_cipher(self, key: str, header: bytes) -> AESGCM:
         return AESGCM(HKDF(SHA256(), _KEY_BYTES, header, _INFO + key.encode()).derive(self._secret.value))

@@ -82,12 +82,17 @@ class BackupCheck(Check):
         elif data is None:
             self.world.counts["expired objects"] += 1
             self._on_deletion(name.removeprefix(BACKUP_PREFIX))
-        elif self.store.objects.get(name, data) != data:
+        elif name in self.store.objects and not self._has_content(name, data):
             self.violation(f"{name} is overwritten")
         elif POINTS in name:
             header, latest = self._decode_point(name, data).header, self._latest
             if latest is None or header.number >= latest.oldest:  # Otherwise a write has landed after its expiry.
                 self._on_point(header, latest)
+
+    def _has_content(self, name: str, data: bytes) -> bool:
+        """A repeated upload is encrypted with another salt."""
+        key = name.removeprefix(BACKUP_PREFIX)
+        return self._decrypt(key, self.store.objects[name]) == self._decrypt(key, data)
 
     def _decode_point(self, name: str, data: bytes) -> Point:
         key = name[name.index(POINTS) :]

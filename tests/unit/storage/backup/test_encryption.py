@@ -129,6 +129,21 @@ def test_a_damaged_chunk_leaves_the_others_readable():
     assert (error.data[: hole.start], error.data[hole.stop :]) == (expected[: hole.start], expected[hole.stop :])
 
 
+def test_an_upload_that_lands_again_during_a_read_is_no_damage(monkeypatch):
+    raw, store = stores()
+    store.put("data/a", [DATA])
+    read, late_uploads = raw.get_at_most, [DATA]
+
+    def read_before_upload(*arguments):
+        data = read(*arguments)
+        if late_uploads:
+            store.put("data/a", [late_uploads.pop()])
+        return data
+
+    monkeypatch.setattr(raw, "get_at_most", read_before_upload)
+    assert store.get_range("data/a", CHUNK_BYTES, 10) == DATA[CHUNK_BYTES:][:10] and not late_uploads
+
+
 def backup_with(secret, keys=KEYS):
     raw = new_store()
     for key in keys:
