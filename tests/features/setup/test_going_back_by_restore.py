@@ -43,7 +43,8 @@ def test_three_hosts_go_back_to_a_point_from_before_the_level_was_raised(tmp_pat
         operator.install(build_package_with_next_level("90.0.1"))
         for name in NAMES:
             operator.run(name, "barnabas service restart")
-        operator.await_health(FIRST)
+        # `doctor` warns until the level is raised.
+        operator.await_output(FIRST, "barnabas cluster health && echo passed", "passed\n")
         orders = read_orders(operator)
         await_backup(operator)
         before = datetime.now(UTC).isoformat(timespec="milliseconds")

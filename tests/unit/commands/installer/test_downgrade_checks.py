@@ -6,16 +6,18 @@ import subprocess
 import sys
 
 import pytest
+from msgspec.structs import replace
 
 from commands.connecting.target import DIRECTORY, SYSTEM_DIRECTORY
 from commands.installer import downgrade_checks
-from commands.installer.downgrade_checks import CHECKS_FILE, SECRET_KEY, check
+from commands.installer.downgrade_checks import CHECKS_FILE, check
 from commands.installer.releases import Releases
 from commands.installer.rules import Phase, Upgrade
 from commands.setup.cluster_key import create_key
 from commands.setup.plan import SetupError
 from commands.setup.services import NODE_UNIT
 from commands.setup.units import UNIT_FOLDER
+from config.backup_secret import SECRET_KEY, SECRET_VARIABLE
 from tests.support.waiting import DEADLINE_S
 from tests.unit.commands.installer.machine import A, C, Machine, write
 
@@ -26,6 +28,11 @@ UNIT = "units/barnabas.service"
 
 def test_its_copies_of_names_are_right():
     assert (downgrade_checks.SYSTEM_DIRECTORY, downgrade_checks.UNIT) == (SYSTEM_DIRECTORY, UNIT_FOLDER / NODE_UNIT)
+
+
+def test_this_release_passes(tmp_path, monkeypatch, encrypted_node):
+    monkeypatch.setattr(sys, "path", list(sys.path))
+    check(tmp_path, warns_of_levels=False)
 
 
 @pytest.fixture
@@ -48,14 +55,15 @@ def host(tmp_path, monkeypatch):
 @pytest.mark.parametrize(
     ("file", "text", "encoding"),
     [
-        ("etc/cluster.key", f'{{"format": 2, "backup_secret": "{SECRET}"}}', "utf-8"),
+        ("etc/cluster.key", replace(create_key("id"), backup_secret=SECRET).encode().decode(), "utf-8"),
         ("etc/server.properties", f"# K\xf6ln\r{SECRET_KEY} : ${{file:secret}}", "latin-1"),
         ("etc/server.properties", SETTING, "utf-16"),
-        ("etc/node.env", f"BARNABAS_BACKUP_SECRET={SECRET}", "utf-8-sig"),
+        ("etc/node.env", f"{SECRET_VARIABLE}={SECRET}", "utf-8-sig"),
         ("own.env", f"KAFKA_BARNABAS_BACKUP_SECRET={SECRET}", "utf-8"),
         ("work/my node.properties", SETTING, "utf-8"),
         (f"{UNIT}.d/override.conf", f"Environment=BARNABAS_BACKUP_SECRET={SECRET}", "utf-8"),
     ],
+    ids=["key", "latin-1", "utf-16", "node.env", "own variables", "own settings", "drop-in"],
 )
 def test_it_finds_the_secret_wherever_the_service_gets_it(host, prefix, file, text, encoding):
     check(host / prefix, warns_of_levels=False)
