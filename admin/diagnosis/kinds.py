@@ -486,9 +486,18 @@ RECORDS_EXPIRED: Final = _declare(
     "records-expired",
     Area.REFUSALS,
     Urgency.SENT_NOTE,
-    "Records were deleted before a group had read them.",
+    "Records [were deleted](lag.md#losses) before a group had read them.",
     impact=Impact.APPLICATION,
     headline="unread records were deleted",
+    alerts="RefusedOrDropped",
+)
+OFFSETS_EXPIRED: Final = _declare(
+    "offsets-expired",
+    Area.REFUSALS,
+    Urgency.SENT_NOTE,
+    "The offsets of a stopped group [have expired](lag.md#losses) while its records wait.",
+    impact=Impact.APPLICATION,
+    headline="a stopped consumer has lost its position",
     alerts="RefusedOrDropped",
 )
 GROUP_NEAR_RETENTION: Final = _declare(

@@ -1,7 +1,8 @@
 """Decides whether the records of one group in one topic have waited too long. A pure state machine.
 
 Members do not matter, because a crashed consumer is none. A group is watched once it has consumed steadily, which batch
-jobs and tests never do, or if it has its own limit. A stall lasts until the offset moves or no record is left.
+jobs and tests never do, or if it has its own limit. A stall lasts until the offset moves, no record is left, or the
+total backlog of the partition's member reaches a new low.
 """
 
 from __future__ import annotations
@@ -40,6 +41,8 @@ class BacklogTracker:
         self._active_s = -math.inf
         self._consumed_s = 0.0
         self._subscriptions_changed_s = math.inf
+        self._limit_s = math.inf
+        self._is_limit_raised = False
 
     def note_subscriptions(self, has_own_members: bool, thresholds: Thresholds, now_s: float) -> None:
         """Members also differ during a deployment that drops the topic, so only a lasting change counts."""
@@ -54,6 +57,8 @@ class BacklogTracker:
     ) -> Verdict | None:
         """Is called after each sample, with the cluster's thresholds. Returns the worst partition."""
         is_steady = self.state.is_steady or self._count_activity(positions.values(), thresholds, now_s)
+        self._is_limit_raised |= policy.limit_s > self._limit_s
+        self._limit_s = policy.limit_s
         stalls = {}
         verdicts = []
         for number, position in positions.items():
@@ -62,14 +67,14 @@ class BacklogTracker:
             if (stall := _find_stall(position, known, policy.limit_s, now_s, now_ms)) is not None:
                 stalls[number] = stall
                 verdicts.append(Verdict(_name_stall(position, policy), number, stall.measure_wait_s(now_ms)))
-            elif position.is_watched and (verdict := _judge_speed(number, position, policy, now_s)):
+            elif position.is_watched and (verdict := self._judge_speed(number, position, policy, now_s)):
                 verdicts.append(verdict)
         self.state = replace(self.state, is_steady=is_steady, stalls=stalls)
         return max(verdicts, key=lambda each: (RANKS[each.kind], each.waited_s), default=None)
 
     def _count_activity(self, positions: Collection[Position], thresholds: Thresholds, now_s: float) -> bool:
         """Returns whether the group is steady. Working off a backlog does not count, because batch jobs do that."""
-        if any(each.has_members or (each.has_moved and each.moved_s > self._active_s) for each in positions):
+        if any(each.has_members or each.commit_s > self._active_s for each in positions):
             pause_s = now_s - self._active_s
             self._active_s = now_s
             if pause_s > thresholds.stuck_s:
@@ -77,6 +82,21 @@ class BacklogTracker:
             elif not any(_is_working_off_backlog(each, thresholds) for each in positions):
                 self._consumed_s += pause_s
         return self._consumed_s >= STEADY_AFTER_LIMITS * thresholds.stuck_s
+
+    def _judge_speed(self, number: int, position: Position, policy: GroupPolicy, now_s: float) -> Verdict | None:
+        if position.history.end is None:
+            return Verdict(BacklogKind.UNDECIDED, number)
+        waited = position.history.measure_wait(position.next_offset, now_s)
+        # A higher limit is the owner's answer to the problem, which must not stay undecided for as long.
+        may_be_late = waited.seconds >= policy.limit_s or (waited.is_lower_bound and not self._is_limit_raised)
+        is_waiting = position.is_member_catching_up and position.idle_s >= policy.limit_s / 2
+        if position.trend is Progress.CATCHING_UP or is_waiting or not may_be_late:
+            return None
+        is_moving = position.trend is Progress.FALLING_BEHIND and position.idle_s < policy.limit_s / 2
+        if waited.seconds >= policy.limit_s and is_moving and position.is_readable:
+            kind = BacklogKind.QUEUE_TOO_SLOW if policy.is_queue else BacklogKind.TOO_SLOW
+            return Verdict(kind, number, waited.seconds)
+        return Verdict(BacklogKind.UNDECIDED, number)
 
 
 def _is_working_off_backlog(position: Position, thresholds: Thresholds) -> bool:
@@ -87,6 +107,8 @@ def _is_working_off_backlog(position: Position, thresholds: Thresholds) -> bool:
 
 def _find_stall(position: Position, known: Stall | None, limit_s: float, now_s: float, now_ms: int) -> Stall | None:
     blocked_s = _measure_blocked_s(position, now_s)
+    if position.is_member_catching_up and blocked_s is None:
+        return None
     if known is not None and known.offset == position.committed:
         # A low end alone does not show that the record is gone, because a new leader's may be behind.
         may_wait = (
@@ -123,15 +145,3 @@ def _name_stall(position: Position, policy: GroupPolicy) -> BacklogKind:
     if not position.has_commit:
         return BacklogKind.WITHOUT_COMMIT
     return BacklogKind.STUCK if position.has_members else BacklogKind.STOPPED
-
-
-def _judge_speed(number: int, position: Position, policy: GroupPolicy, now_s: float) -> Verdict | None:
-    if position.history.end is None:
-        return Verdict(BacklogKind.UNDECIDED, number)
-    waited = position.history.measure_wait(position.next_offset, now_s)
-    if position.trend is Progress.CATCHING_UP or (waited.seconds < policy.limit_s and not waited.is_lower_bound):
-        return None
-    is_moving = position.trend is Progress.FALLING_BEHIND and position.idle_s < policy.limit_s / 2
-    if waited.seconds >= policy.limit_s and is_moving and position.is_readable:
-        return Verdict(BacklogKind.QUEUE_TOO_SLOW if policy.is_queue else BacklogKind.TOO_SLOW, number, waited.seconds)
-    return Verdict(BacklogKind.UNDECIDED, number)

@@ -14,8 +14,11 @@ from broker.coordinator.share_state.values import SharePartitionKey
 from broker.lag.backlog import GroupPolicy
 from broker.metadata.image import ConfigResource, MetadataImage, ResourceType
 from config.definition import as_int
+from protocol.errors import DecodeError
 from protocol.extensions.group_backlog import LIMIT_KEY
 from protocol.ids import TopicPartition, Uuid
+from protocol.messages.consumer_protocol import ConsumerProtocolAssignment
+from protocol.versioned import decode_versioned
 
 if TYPE_CHECKING:
     from broker.coordinator.groups.group_coordinator import GroupCoordinator
@@ -56,6 +59,31 @@ def find_partly_subscribed(shard: GroupShard, group_id: str) -> Collection[str] 
         metadata = {each.metadata(classic.protocol_name) for each in islice(classic.members.values(), MEMBERS_COMPARED)}
         subscriptions = [topics for each in metadata if (topics := subscribed_topics([each])) is not None]
     return {name for name in _read_subscriptions(shard, group_id) if not all(name in each for each in subscriptions)}
+
+
+def read_assignments(shard: GroupShard, group_id: str, image: MetadataImage) -> Iterator[list[TopicPartition]]:
+    """Yields the partitions of each member. Those of a queue's workers overlap, so it has none."""
+    if (classic := shard.classic.groups.get(group_id)) is not None:
+        for each in list(classic.members.values()):
+            yield _decode_assignment(each.assignment)
+    elif (consumer := shard.consumer.groups.get(group_id)) is not None:
+        topics = image.topics.by_id
+        for member in list(consumer.members.values()):
+            owned = ((topics[each].name, numbers) for each, numbers in member.assigned.items() if each in topics)
+            yield [TopicPartition(name, number) for name, numbers in owned for number in numbers]
+    elif (streams := shard.streams.groups.get(group_id)) is not None and streams.topology:
+        readers = streams.topology.readers
+        for tasks in [each.assigned.active for each in streams.members.values()]:
+            yield [TopicPartition(name, number) for part, number in tasks for name in readers if readers[name] == part]
+
+
+def _decode_assignment(data: bytes) -> list[TopicPartition]:
+    """A client chooses these bytes, and they are empty during a rebalance."""
+    try:
+        assignment, _ = decode_versioned(ConsumerProtocolAssignment, data, allow_newer=True)
+    except DecodeError:
+        return []
+    return [TopicPartition(each.topic, n) for each in assignment.assigned_partitions for n in each.partitions]
 
 
 def read_commits(shard: GroupShard, group_id: str, image: Callable[[], MetadataImage]) -> Iterator[tuple[Key, int]]:

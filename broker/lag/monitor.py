@@ -19,6 +19,7 @@ from broker.lag.position import Position, Thresholds, summarize
 from broker.lag.retention import RetentionUsage
 from broker.lag.sampled_group import SampledGroup
 from broker.lag.watched_groups import WatchedGroupStore
+from protocol.acls import ResourceType
 from protocol.extensions.group_backlog import Backlog, BacklogKind, WatchedGroup, WatchedShards
 from protocol.extensions.group_lag import Age, GroupLag, TimeLag
 from protocol.extensions.refusals import RefusalKey, RefusalKind
@@ -118,7 +119,17 @@ class LagMonitor:
                     due.append(group)
                     yield from self._read_group(group)
                 yield
+        for group in self._sampled.values():
+            if shards.get(group.shard.topic_partition.partition) is group.shard:
+                self._report_expired_offsets(group)
+                yield
         self._sampled = sampled
+
+    def _report_expired_offsets(self, group: SampledGroup) -> None:
+        for topic, count in group.expiry.take_expired(self._image(), self._clock.wall_ms()).items():
+            # It has no kind of its own, because release 0.5 reads only the kinds that it knows.
+            key = RefusalKey(RefusalKind.EXPIRED, name=topic, group=group.id, resource=ResourceType.GROUP)
+            self._refusals.add(key, count)
 
     def _read_group(self, group: SampledGroup) -> Iterator[None]:
         group.policy = read_policy(group.id, group.id in group.shard.share.groups, self._image(), self._layers())
@@ -175,10 +186,8 @@ class LagMonitor:
         for group in groups:
             own = Thresholds(interval_s, group.policy.limit_s)
             yield from group.sample(self._histories, self._find_stored(group), own, now_s)
+            yield from group.sample_members(self._image(), now_s)
             doubtful += [(key[0], each) for key, each in group.positions.items() if each.needs_search(now_s, own)]
-            for (partition, _), position in group.positions.items():
-                if count := position.take_expired():
-                    self._refusals.add(RefusalKey(RefusalKind.EXPIRED, name=partition.topic, group=group.id), count)
 
     def _judge(self, shards: dict[int, GroupShard], groups: list[SampledGroup]) -> Iterator[None]:
         thresholds = self._thresholds()
@@ -189,6 +198,8 @@ class LagMonitor:
             stored = self._find_stored(group)
             if (state := group.judge(stored, thresholds, self._clock)) != stored:
                 changes[group.shard.topic_partition.partition][group.id] = state
+            for topic, count in group.lost_records.items():
+                self._refusals.add(RefusalKey(RefusalKind.EXPIRED, name=topic, group=group.id), count)
             yield
         for number, shard in self._find_shards().items():
             if shards.get(number) is shard and changes[number]:
@@ -255,6 +266,7 @@ class LagMonitor:
             if partitions:
                 lag = summarize(group_id, partitions)
                 lag.unmeasured = unmeasured
+                lag.has_verdict = True
                 lag.partitions = {} if only is None else partitions
                 yield lag
 
@@ -290,7 +302,7 @@ class LagMonitor:
         waited = position.measure_wait(now_s)
         moved = Age(now_s - position.moved_s, not position.has_moved)
         # Consumers that assign their partitions themselves are no members.
-        is_active = position.has_members or (position.has_moved and moved.seconds < thresholds.stuck_s)
+        is_active = position.has_members or now_s - position.commit_s < thresholds.stuck_s
         used = 0.0
         if is_active and waited is not None and waited.seconds > thresholds.interval_s:
             used = retention.measure(partition, position.next_offset, waited.seconds)

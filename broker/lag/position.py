@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from broker.lag.deleted_records import DeletedRecords
 from broker.lag.history import EndOffsetHistory
 from broker.lag.trend import LagTrend
 from protocol.extensions.group_lag import Age, GroupLag, Progress, TimeLag
@@ -20,8 +21,6 @@ TREND_INTERVALS: Final = 2.5
 FEW_OFFSETS: Final = 100
 """A lag up to this may well consist of transaction markers and aborted records."""
 FAILURES_TOLERATED: Final = 3
-JUMP_STEPS: Final = 2
-"""A commit has skipped deleted offsets if they are more than so many times those of the commit before."""
 _RANKS: Final = {each: rank for rank, each in enumerate(Progress)}
 
 
@@ -30,12 +29,23 @@ class Thresholds(NamedTuple):
     stuck_s: float
 
 
+class Move(NamedTuple):
+    pause_s: float
+    """The time since the move before."""
+    is_backwards: bool
+
+
 class Position(msgspec.Struct, eq=False, gc=False):
     history: EndOffsetHistory
     committed: int
     moved_s: float
     """When `committed` was first seen."""
     has_moved: bool = False
+    commit_s: float = -math.inf
+    """When the last commit was seen, even if it has repeated the offset."""
+    commit_id: int | None = None
+    """The place of that commit in the coordinator's log."""
+    had_members: bool = False
     has_members: bool = False
     """Whether members subscribe to the topic."""
     has_commit: bool = True
@@ -58,14 +68,28 @@ class Position(msgspec.Struct, eq=False, gc=False):
     """Whether the last search has found a record."""
     searched_s: float = -math.inf
     failed_searches: int = 0
-    expired: int = 0
-    """The unread offsets that the last sample has found deleted."""
-    expired_to: int = 0
-    step: int = 0
-    """How far the last commit has moved, if it has left the group behind."""
+    deleted: DeletedRecords = msgspec.field(default_factory=DeletedRecords)
+    uncommitted_s: float = 0.0
+    """Like `idle_s`, but it goes on when the records are deleted."""
     sampled_start: int = 0
     earlier_start: int = 0
     """The log start offsets of the last two samples. Only the earlier one was read before `committed`."""
+    sampled_end: int | None = None
+    sampled_wait_s: float = 0.0
+
+    # What the last sample has found, for `member_backlog.py`.
+    last_move: Move | None = None
+    growth: int = 0
+    """The offsets that have arrived, less those that were committed. Deleted ones do not count."""
+    longest_wait_s: float = 0.0
+    """That of the oldest unread record, before or after the move."""
+
+    # What that module concludes.
+    above_low: int = 0
+    """This partition's growth since the total backlog of its member was lowest."""
+    new_low_s: float = -math.inf
+    is_member_catching_up: bool = False
+    """Whether that was within the limit, and since this partition's last move."""
 
     @property
     def next_offset(self) -> int:
@@ -91,11 +115,18 @@ class Position(msgspec.Struct, eq=False, gc=False):
 
     def is_unused(self, now_s: float, thresholds: Thresholds) -> bool:
         """Whether nobody seems to read here. Consumers that assign their partitions themselves are no members."""
-        return not self.is_expected_to_read and now_s - self.moved_s > thresholds.stuck_s
+        return not self.is_expected_to_read and now_s - max(self.moved_s, self.commit_s) > thresholds.stuck_s
+
+    def note_commit(self, commit_id: int, now_s: float) -> None:
+        """The age of the first one is unknown."""
+        if self.commit_id not in (None, commit_id):
+            self.commit_s = now_s
+        self.commit_id = commit_id
 
     def sample(self, committed: int, now_s: float, thresholds: Thresholds) -> None:
         """Is called once per interval, after the history has its sample."""
         end = self.history.end
+        self._sample_growth(committed, now_s)
         if committed != self.committed:
             self._sample_commit(committed, now_s, thresholds)
         elif end is not None:
@@ -104,18 +135,37 @@ class Position(msgspec.Struct, eq=False, gc=False):
             stalled_s = self.stalled_s + thresholds.interval_s * self.has_members
             self.stalled_s = min(self._limit_stall(stalled_s, waited_s), now_s - self.moved_s)
             self.idle_s = min(self._limit_stall(self.idle_s + thresholds.interval_s, waited_s), now_s - self.moved_s)
-        self.earlier_start, self.sampled_start = self.sampled_start, self.history.start
+        self._sample_deletions(thresholds)
+        earlier_wait_s = self.sampled_wait_s if self.last_move else 0.0
+        self.sampled_wait_s = self.history.measure_wait(self.next_offset, now_s).seconds
+        self.longest_wait_s = max(self.sampled_wait_s, earlier_wait_s)
+
+    def _sample_growth(self, committed: int, now_s: float) -> None:
+        self.last_move = None if committed == self.committed else Move(now_s - self.moved_s, committed < self.committed)
+        self.growth = max(self.committed, self.sampled_start) - max(committed, self.sampled_start)
+        if (end := self.history.end) is not None:
+            self.growth += 0 if self.sampled_end is None else end - self.sampled_end
+            self.sampled_end = end
+
+    def _sample_deletions(self, thresholds: Thresholds) -> None:
+        start, first_unread = self.history.start, max(self.committed, self.skipped_to)
+        if self.is_watched and self.has_commit:
+            self.deleted.note_start(start, first_unread, is_readable=self.is_readable)
+        else:
+            self.deleted.skip_to(start)
+        if self.history.end is not None and self.last_move is None:
+            is_waiting = self.has_unread_offsets or self.deleted.pending or self.is_readable
+            self.uncommitted_s = self.uncommitted_s + thresholds.interval_s if is_waiting else 0.0
+        self.had_members |= self.has_members
+        self.earlier_start, self.sampled_start = self.sampled_start, start
 
     def _sample_commit(self, committed: int, now_s: float, thresholds: Thresholds) -> None:
         if self.idle_s >= thresholds.stuck_s:  # The lag from before such a pause says nothing about the speed.
             self.trend, self.lag_trend = Progress.UNKNOWN, None
         waited_s = self.history.measure_wait(committed, now_s).seconds
         is_behind = waited_s > KEEPING_UP_INTERVALS * thresholds.interval_s
-        self.expired_to -= self.expired  # Those were not confirmed.
-        skipped = self._count_skipped(committed)
-        self.step = max(0, committed - self.committed - skipped) if is_behind else 0
+        self.deleted.note_commit(self.committed, committed, self.earlier_start, is_behind=is_behind)
         self.move(committed, now_s)
-        self.expired = skipped
         end = self.history.end
         # The lag is compared just after commits, because it always grows between them.
         if end is not None and now_s - self.trend_s > TREND_INTERVALS * thresholds.interval_s:
@@ -126,16 +176,6 @@ class Position(msgspec.Struct, eq=False, gc=False):
                 self.lag_trend = LagTrend.begin(lag, now_s)
             self.trend_s = now_s
 
-    def _count_skipped(self, committed: int) -> int:
-        """Returns the deleted offsets that a new commit jumps over.
-
-        A commit below the log's start is no loss in itself, because consumers fetch long before they commit."""
-        if not (self.is_watched and self.step and committed >= self.earlier_start):
-            return 0
-        # `skipped_to` says nothing here, because a search begins at the log's start.
-        deleted = self.earlier_start - max(self.committed, self.expired_to)
-        return deleted if deleted > JUMP_STEPS * self.step else 0
-
     def _limit_stall(self, stalled_s: float, waited_s: float) -> float:
         """A stall is no older than the oldest unread record, unless retention keeps deleting unread ones."""
         loses_records = self.committed < self.history.start and (self.is_readable or not self.skipped_to)
@@ -143,25 +183,19 @@ class Position(msgspec.Struct, eq=False, gc=False):
 
     def move(self, committed: int, now_s: float) -> None:
         self.committed = committed
-        self.moved_s = now_s
+        self.moved_s = self.commit_s = now_s
         self.has_moved = True
         self.last_stall_s = self.stalled_s
-        self.stalled_s = self.idle_s = 0.0
-        self.skipped_to = self.expired = 0
+        self.stalled_s = self.idle_s = self.uncommitted_s = 0.0
+        self.skipped_to = 0
         self.is_readable = False
         self.failed_searches = 0
         self.wait_after_move = self.history.measure_wait(self.next_offset, now_s)
 
-    def take_expired(self) -> int:
-        """Is called after `sample`. Returns how many offsets were deleted unread, each only once.
-
-        A deletion counts one sample later, because Kafka Streams deletes what it has committed a moment ago."""
-        confirmed, self.expired = self.expired, 0
-        if self.is_watched and self.is_readable and self.has_commit:
-            self.expired = max(0, self.history.start - max(self.committed, self.skipped_to, self.expired_to))
-            if self.expired:
-                self.expired_to = self.history.start
-        return confirmed
+    def take_lost(self, limit_s: float, *, is_reported: bool = False) -> int:
+        """Is called after `sample`. Returns how many offsets were deleted unread, each only once."""
+        has_lost_members = self.had_members and not self.has_members  # Nobody is left who could have fetched them.
+        return self.deleted.take(is_commit_overdue=is_reported or has_lost_members or self.uncommitted_s >= limit_s)
 
     def needs_search(self, now_s: float, thresholds: Thresholds) -> bool:
         """Whether to look for a readable record. That costs a read, so it is done only where it matters."""
@@ -175,9 +209,9 @@ class Position(msgspec.Struct, eq=False, gc=False):
         if self.is_watched and (is_late or self.idle_s > thresholds.stuck_s / 2):
             return True
         waited_s = min(waited_s, now_s - self.moved_s)
-        is_doubtful = (
-            end - self.next_offset <= FEW_OFFSETS and waited_s > SEARCH_AFTER_INTERVALS * thresholds.interval_s
-        )
+        # Once the offsets of a watched group are deleted, nothing shows whether they had records.
+        is_doubtful = self.is_watched or end - self.next_offset <= FEW_OFFSETS
+        is_doubtful &= waited_s > SEARCH_AFTER_INTERVALS * thresholds.interval_s
         return is_doubtful or self.stalled_s > thresholds.stuck_s / 2
 
     def record_search(self, result: tuple[int, bool] | None, now_s: float) -> None:
@@ -202,9 +236,11 @@ class Position(msgspec.Struct, eq=False, gc=False):
         if waited is None:
             return Progress.UNKNOWN
         stalled_s = self._limit_stall(self.stalled_s, waited.seconds)
+        tolerated_s = KEEPING_UP_INTERVALS * thresholds.interval_s
+        if self.is_member_catching_up and stalled_s >= min(tolerated_s, thresholds.stuck_s):
+            return Progress.CATCHING_UP
         if stalled_s >= thresholds.stuck_s:
             return Progress.STUCK if self.is_readable else Progress.UNKNOWN
-        tolerated_s = KEEPING_UP_INTERVALS * thresholds.interval_s
         if waited.seconds > tolerated_s and self.is_blocked:
             return Progress.FALLING_BEHIND
         if stalled_s > max(tolerated_s, 2 * self.last_stall_s):

@@ -55,4 +55,6 @@ class GroupLag(msgspec.Struct, kw_only=True, omit_defaults=True):
     """The partition with the highest `retention_used`."""
     unmeasured: str | None = None
     """A partition that the group reads, and for which several samples in a row have failed."""
+    has_verdict: bool = False
+    """Whether the coordinator's list of `Backlog` alone says if the group's records wait too long."""
     partitions: dict[str, TimeLag] = {}

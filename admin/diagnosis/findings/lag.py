@@ -97,5 +97,5 @@ def find_undecided(snapshot: Snapshot) -> Iterator[FindingKey]:
             has_members = lag.progress is not Progress.NO_MEMBERS
             if has_members or not lag.moved.is_lower_bound:
                 yield kinds.GROUP_NEAR_RETENTION, "", each.group
-            if lag.progress in (Progress.UNKNOWN, Progress.FALLING_BEHIND):
+            if not each.has_verdict and lag.progress in (Progress.UNKNOWN, Progress.FALLING_BEHIND):
                 yield kinds.GROUP_STUCK, "", each.group

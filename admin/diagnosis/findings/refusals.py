@@ -18,7 +18,7 @@ from admin.diagnosis.grants import CommandFormatter, is_of_registry, name_resour
 from admin.diagnosis.snapshot import Broker, Snapshot
 from admin.revocation import ADMIN_USER, REGISTRY_USER
 from common.quantities import duration_text, pluralize
-from protocol.acls import Operation
+from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.extensions.refusals import Refusal, RefusalKey, RefusalKind
 
@@ -88,20 +88,25 @@ def describe_refusals(
     rows: Iterable[Refusal], command: CommandFormatter, *, has_client_folders: bool = False
 ) -> Iterator[Finding]:
     """Yields one finding for each kind and user, group or transactional id. Crashes are left out."""
-    related: dict[tuple[RefusalKind, str], list[Refusal]] = {}
+    related: dict[tuple[RefusalKind, str, bool], list[Refusal]] = {}
     for each in rows:
         key = each.key
         if key.kind is not RefusalKind.CRASH:
-            related.setdefault((key.kind, key.principal or key.group or key.name), []).append(each)
-    for (kind, owner), alike in sorted(related.items()):
+            is_of_offsets = key.kind is RefusalKind.EXPIRED and key.resource is ResourceType.GROUP
+            related.setdefault((key.kind, key.principal or key.group or key.name, is_of_offsets), []).append(each)
+    for (kind, owner, is_of_offsets), alike in sorted(related.items()):
         key = alike[0].key
+        found = kinds.find_kind(kind, like=kinds.REQUESTS_INVALID)
         if kind is RefusalKind.LOGIN:
             text, remedy = _describe_logins(alike, command, has_client_folders)
+        elif is_of_offsets:
+            found = kinds.OFFSETS_EXPIRED
+            text, remedy = _describe_expired_offsets(alike, command)
         else:
             text, remedy = _DESCRIPTIONS[kind](alike, command)
         is_only_recent = kind is RefusalKind.DENIAL and not any(each.is_problem for each in alike)
         yield Finding(
-            kinds.DENIED_RECENTLY if is_only_recent else kinds.find_kind(kind, like=kinds.REQUESTS_INVALID),
+            kinds.DENIED_RECENTLY if is_only_recent else found,
             Severity.NOTE,
             f"{text}, last {duration_text(min(each.last_age_s for each in alike))} ago",
             remedy,
@@ -215,13 +220,29 @@ def _describe_timeouts(rows: Sequence[Refusal], command: CommandFormatter) -> tu
 
 
 def _describe_expired(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
-    key = rows[0].key
+    group = rows[0].key.group
+    keep = [
+        command("config", "set", "topic", names=[topic, "retention.ms=-1", "retention.bytes=-1"])
+        for topic in sorted({each.key.name for each in rows})
+    ]
     return (
-        f"the group {key.group} has lost up to {_count(rows, 'record')} of {_name_topics(rows)}, "
+        f"the group {group} has lost up to {_count(rows, 'record')} of {_name_topics(rows)}, "
         "which were deleted before it had read them",
-        f"start or repair its consumers: {command('explain', 'group', names=[key.group])}\n"
-        "Until they have caught up, keep all records if the disk has room: "
-        + command("config", "set", "topic", names=[key.name, "retention.ms=-1", "retention.bytes=-1"]),
+        f"start or repair its consumers: {command('explain', 'group', names=[group])}\n"
+        f"Until they have caught up, keep all records if the disk has room: {' && '.join(keep)}",
+    )
+
+
+def _describe_expired_offsets(rows: Sequence[Refusal], command: CommandFormatter) -> tuple[str, str]:
+    group = rows[0].key.group
+    topics = [f"--topic={topic}" for topic in sorted({each.key.name for each in rows})]
+    return (
+        f"the stopped group {group} has lost its position in {_name_topics(rows)}, where up to "
+        f"{_count(rows, 'record')} waited for it: its offsets have expired",
+        "its next start follows auto.offset.reset, and may skip those records. The log of its coordinator has the old "
+        "offsets, in a line with 'have expired while records wait'.\n"
+        "To read all remaining records, even the processed ones, run this before that start: "
+        + command("group", "seek", *topics, "--to=start", names=[group]),
     )
 
 

@@ -99,12 +99,21 @@ class OffsetExpiry:
         return () if self._store.has_pending(*place) else (offset_tombstone(*place),)
 
     def _has_expired(self, group: Group | None, offset: OffsetAndMetadata, now_ms: int) -> bool:
+        return now_ms >= self._find_due_ms(group, offset)
+
+    def _find_due_ms(self, group: Group | None, offset: OffsetAndMetadata) -> int:
         if offset.expire_timestamp_ms != NO_EXPIRY:
-            return now_ms >= offset.expire_timestamp_ms
+            return offset.expire_timestamp_ms
         since_ms = offset.commit_timestamp_ms
         if group is not None:
             since_ms = group.retained_since_ms(since_ms)
-        return now_ms - since_ms >= self._settings.offsets_retention_ms
+        return since_ms + self._settings.offsets_retention_ms
+
+    def find_expiry_ms(self, place: OffsetKey) -> int | None:
+        """Returns the time from which an offset may expire; None if there is none, or members may want it."""
+        offset = self._store.committed.get(*place)
+        group = self._groups.get(place.group_id)
+        return None if offset is None or _is_wanted(group, place.topic) else self._find_due_ms(group, offset)
 
     # ---- groups
 

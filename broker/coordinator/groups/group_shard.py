@@ -23,7 +23,7 @@ from broker.coordinator.groups.lost_offsets import LostOffsets
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
 from broker.coordinator.groups.offset_records import offset_tombstones
 from broker.coordinator.groups.offset_requests import OffsetRequests
-from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, OffsetStore, is_valid_for
+from broker.coordinator.groups.offsets import NO_EXPIRY, OffsetAndMetadata, OffsetKey, OffsetStore, is_valid_for
 from broker.coordinator.groups.settings import GroupSettings
 from broker.coordinator.groups.stale_commits import StaleCommits
 from broker.coordinator.runtime.shard import CoordinatorResult, ShardTimers
@@ -272,6 +272,9 @@ class GroupShard:
         too."""
         group = self.consumer.groups.get(group_id)
         return self.classic.membership if group is None or group.is_empty else self.consumer.classic_members
+
+    def find_expiry_ms(self, place: OffsetKey) -> int | None:
+        return self._expiry.find_expiry_ms(place)
 
     def with_members(self) -> list[ClassicGroup | ConsumerGroup | ShareGroup | StreamsGroup]:
         """Returns the groups of all kinds, for the pages about a node."""

@@ -109,7 +109,12 @@ GUARDS = [
         [
             *_of("broker.coordinator.groups.offsets", "is_valid_for"),
             *_of("broker.coordinator.groups.expiry", "_is_wanted", "_Removal._are_gone", "_Removal._tombstones"),
-            *_of("broker.coordinator.groups.expiry", "OffsetExpiry._has_expired", "OffsetExpiry._is_over"),
+            *_of(
+                "broker.coordinator.groups.expiry",
+                "OffsetExpiry._has_expired",
+                "OffsetExpiry._find_due_ms",
+                "OffsetExpiry._is_over",
+            ),
             *_of("broker.coordinator.groups.expiry", "OffsetExpiry._tombstones_if_expired"),
         ],
     ),

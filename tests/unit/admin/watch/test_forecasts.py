@@ -77,6 +77,12 @@ def test_a_new_coordinator_does_not_rule_out_the_problems_of_a_group():
     assert not keys & evaluate_snapshot(with_lag(TimeLag(Progress.KEEPING_UP, Age(0), Age(9, True))), ()).undecided
 
 
+def test_the_verdict_of_a_coordinator_ends_the_problem_of_a_group_that_is_behind():
+    [before] = evaluate_snapshot(with_lag(TimeLag(Progress.STUCK, Age(900), Age(900))), ()).problems
+    after = with_lag(TimeLag(Progress.FALLING_BEHIND, Age(910, True), Age(910, True)), has_verdict=True)
+    assert before.key not in evaluate_snapshot(after, ()).undecided
+
+
 def certificate(text):
     """Takes SUBJECT/ISSUER/DAYS, and optionally /LIFETIME."""
     subject, issuer, days, lifetime = f"{text}/365".split("/")[:4]

@@ -14,7 +14,15 @@ HOUR = 3600
 DEFAULT = GroupPolicy(900)
 
 
-def follow(committed, members=lambda t: False, end=lambda t: t, start=lambda t: 0, stable=None, policy=DEFAULT):
+def follow(
+    committed,
+    members=lambda t: False,
+    end=lambda t: t,
+    start=lambda t: 0,
+    stable=None,
+    policy=DEFAULT,
+    commit=lambda t: 0,
+):
     """Returns each change of the verdict, with its minute."""
     history = EndOffsetHistory()
     position = Position(history, committed(0), 0)
@@ -28,6 +36,7 @@ def follow(committed, members=lambda t: False, end=lambda t: t, start=lambda t: 
         history.forget_before(max(committed(now_s), history.start))
         position.has_members = members(now_s)
         position.sample(committed(now_s), now_s, own)
+        position.note_commit(commit(now_s), now_s)
         if position.needs_search(now_s, own):
             position.record_search((position.next_offset, True), now_s)
         verdict = tracker.update({0: position}, policy, Thresholds(10, 900), now_s, now_s * 1000)
@@ -48,7 +57,14 @@ def always(t):
     return True
 
 
+def rarely(t):
+    return t // 1800
+
+
 CASES = {
+    "a job on a quiet topic": ("", rarely, {"end": rarely, "commit": lambda t: t // 60}),
+    "it dies": ("group-stopped@105", lambda t: rarely(for_an_hour(t)), {"end": rarely, "commit": for_an_hour}),
+    "a rare job on a quiet topic": ("", lambda t: rarely(for_an_hour(t)), {"end": rarely, "commit": rarely}),
     "healthy": ("", lambda t: t, {"members": always}),
     "a test": ("", lambda t: min(t, 600), {"members": lambda t: t < 600}),
     "an hourly job": ("", hourly, {"members": lambda t: t % HOUR < 300}),
@@ -88,6 +104,17 @@ def test_only_lasting_subscriptions_show_that_services_share_a_group(minutes, ex
         for minute in range(length + 1):
             tracker.note_subscriptions(turn % 2 == 0, Thresholds(60, 900), 60 * (sum(minutes[:turn]) + minute))
     assert tracker.state.has_own_members is expected
+
+
+@pytest.mark.parametrize("limit_s", [2 * HOUR, math.inf])
+def test_a_higher_limit_ends_the_problem_of_a_record_whose_age_is_unknown(limit_s):
+    history = EndOffsetHistory()
+    history.add(5, 0)
+    position = Position(history, 4, 0, has_members=True, is_readable=True, idle_s=900, stalled_s=900)
+    tracker = BacklogTracker(WatchedTopic("id"))
+    assert tracker.update({0: position}, DEFAULT, Thresholds(10, 900), 900, 900_000).kind == "group-stuck"
+    for now_s in (910, 920):
+        assert not tracker.update({0: position}, GroupPolicy(limit_s, True), Thresholds(10, 900), now_s, now_s * 1000)
 
 
 def bursts(period_s, imported=0):

@@ -1,29 +1,58 @@
+"""Which deletions are a loss for a group, at the default times."""
+
 import pytest
 
 from broker.lag.history import EndOffsetHistory
 from broker.lag.position import Position, Thresholds
 
+
+def follow(committed, end, start, members=lambda t: True, last_record=None, is_watched=lambda t: True):
+    """Returns the minute and the size of each loss. The offsets after `last_record` have no records."""
+    history = EndOffsetHistory()
+    position = Position(history, committed(0), 0)
+    losses = []
+    for now_s in range(0, 3600, 10):
+        history.add(end(now_s), now_s)
+        history.forget_before(max(committed(now_s), history.start))
+        history.start = start(now_s)
+        position.has_members = members(now_s)
+        position.sample(committed(now_s), now_s, Thresholds(10, 900))
+        if position.needs_search(now_s, Thresholds(10, 900)):
+            is_readable = last_record is None or position.next_offset <= last_record
+            position.record_search((position.next_offset if is_readable else history.end, is_readable), now_s)
+        position.is_watched = is_watched(now_s)
+        if count := position.take_lost(900):
+            losses.append((now_s // 60, count))
+    return losses
+
+
+def rises(at_s, offset, before=0):
+    return lambda t: offset if t >= at_s else before
+
+
+IMPORTED, DELETED = rises(60, 3000), rises(300, 3000)
 CASES = {
-    "a stopped consumer": ({}, 10, 40),
-    "a batch job": ({"is_watched": False}, 10, 0),
-    "only transaction markers": ({"is_readable": False}, 10, 0),
-    "the first record is beyond the deleted ones": ({"skipped_to": 60}, 10, 0),
-    "the application deletes what it has just committed": ({}, 50, 0),
+    "the consumer has died": ([(5, 3000)], rises(0, 0), IMPORTED, DELETED, {"members": lambda t: t < 30}),
+    "a member stands still": ([(15, 3000)], rises(0, 0), IMPORTED, DELETED, {}),
+    "it had read a part": ([(20, 2700)], lambda t: min(t, 300), IMPORTED, DELETED, {}),
+    "an import is deleted at once": ([(19, 50)], rises(0, 0), rises(300, 50), rises(300, 50), {}),
+    "a single record": ([(15, 1)], rises(0, 0), rises(60, 1), rises(300, 1), {}),
+    "a batch job": ([], rises(0, 0), IMPORTED, DELETED, {"is_watched": lambda t: False}),
+    "it becomes steady later": ([], rises(0, 0), IMPORTED, DELETED, {"is_watched": lambda t: t > 600}),
+    "before the coordinator's start": ([], rises(0, 0), rises(0, 3000), rises(0, 3000), {}),
+    "aborted records": ([], rises(0, 1), IMPORTED, DELETED, {"last_record": 0}),
+    "a marker is deleted at once": ([], rises(300, 50), rises(300, 51), rises(300, 51), {"last_record": 49}),
+    "a checkpoint every ten minutes": ([], rises(660, 3000), IMPORTED, DELETED, {"members": lambda t: False}),
+    "it works through its buffer": ([], lambda t: min(t, 2999), IMPORTED, DELETED, {"last_record": 2998}),
+    "it deletes, commits and leaves": ([], rises(310, 3000), IMPORTED, DELETED, {"members": lambda t: t < 300}),
+    "it deletes before it commits": ([], rises(2060, 50), rises(2000, 50), rises(2030, 50), {}),
 }
 
 
 @pytest.mark.parametrize("case", CASES)
 def test_deleted_records_count_once_if_a_group_was_to_read_them(case):
-    fields, later_commit, expected = CASES[case]
-    history = EndOffsetHistory()
-    history.add(100, 0)
-    history.start = 50
-    position = Position(history, 10, 0, **{"is_watched": True, "is_readable": True} | fields)
-    expired = position.take_expired()
-    for now_s in (10, 20, 30):
-        position.sample(later_commit, now_s, Thresholds(10, 900))
-        expired += position.take_expired()
-    assert expired == expected
+    expected, committed, end, start, options = CASES[case]
+    assert follow(committed, end, start, **options) == expected
 
 
 def delete_once(t):
@@ -51,5 +80,5 @@ def test_a_moving_group_loses_the_deleted_records_that_it_jumps_over(case):
         history.forget_before(max(committed(now_s), history.start))
         history.start = start(now_s)
         position.sample(committed(now_s), now_s, Thresholds(10, 900))
-        expired += position.take_expired()
+        expired += position.take_lost(900)
     assert expired == expected

@@ -1,0 +1,71 @@
+"""Counts the records of one partition that were deleted before a watched group had read them. Pure.
+
+A commit below the log's start is no loss in itself, because consumers fetch long before they commit. So deleted offsets
+count once the group's commit is overdue, or if a commit jumps over them. Compaction does not move the log's start.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+MARKERS_MAX: Final = 10
+"""So many deleted offsets may all have been transaction markers, unless a search had found a record."""
+JUMP_STEPS: Final = 2
+"""A commit has skipped deleted offsets if they are more than so many times those of the commit before."""
+
+
+class DeletedRecords(msgspec.Struct, eq=False, gc=False):
+    lost: int = 0
+    """The offsets that are certainly lost, and not yet reported."""
+    pending: int = 0
+    """The deleted offsets that the group may still commit."""
+    has_record: bool = False
+    """Whether a search had found a record among those."""
+    is_confirmed: bool = False
+    """Whether they were pending at the sample before. Kafka Streams deletes what it has committed a moment ago."""
+    pending_to: int = 0
+    settled_to: int = 0
+    """The offsets before this one are reported, or were deleted while the group was not watched."""
+    step: int = 0
+    """How far the last commit has moved, if it has left the group behind."""
+
+    def note_commit(self, before: int, after: int, start: int, *, is_behind: bool) -> None:
+        """`start` is a log start offset that was read earlier than the commit `before` was last seen."""
+        deleted = start - max(before, self.settled_to)
+        has_jumped = self.step > 0 and after >= start and deleted > JUMP_STEPS * self.step
+        skipped = deleted if has_jumped else 0
+        self.lost += skipped
+        self.step = max(0, after - before - skipped) if is_behind else 0
+        self._settle(self.settled_to)
+
+    def note_start(self, start: int, first_unread: int, *, is_readable: bool) -> None:
+        """`is_readable` says whether a record is known to be at `first_unread`."""
+        self.is_confirmed = self.pending > 0
+        if (count := start - max(first_unread, self.pending_to)) > 0:
+            self.pending += count
+            self.pending_to = start
+            self.has_record |= is_readable
+
+    def skip_to(self, start: int) -> None:
+        """Takes the place of `note_start` while the group is not watched. Earlier deletions stay pending."""
+        self.is_confirmed = self.pending > 0
+        self.settled_to = self.pending_to = max(start, self.pending_to)
+
+    def discard(self) -> None:
+        self.lost = 0
+        self._settle(self.pending_to)
+
+    def take(self, *, is_commit_overdue: bool) -> int:
+        """Returns how many offsets are lost, each only once."""
+        lost, self.lost = self.lost, 0
+        if is_commit_overdue and self.is_confirmed and (self.has_record or self.pending > MARKERS_MAX):
+            lost += self.pending
+            self._settle(self.pending_to)
+        return lost
+
+    def _settle(self, offset: int) -> None:
+        self.settled_to = self.pending_to = offset
+        self.pending = 0
+        self.has_record = self.is_confirmed = False

@@ -1,0 +1,45 @@
+"""Decides whether one member of a group works off its total backlog. Pure.
+
+A client library hands its application one partition's fetch after the other. During a replay, a partition can therefore
+wait for longer than the limit although its member works at full speed.
+
+The state is in the positions, so it survives rebalances and restarts of the application.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from broker.lag.position import Position
+
+
+def has_old_records(position: Position, limit_s: float) -> bool:
+    """Only commits of such records count. Otherwise the ups and downs of busy partitions would hide a stuck one."""
+    return position.longest_wait_s >= limit_s / 2
+
+
+def note_progress(positions: Collection[Position], limit_s: float, now_s: float) -> None:
+    """Takes the partitions of one member after a sample. Marks them if a commit takes their backlog to a new low."""
+    moved = [each for each in positions if each.last_move is not None]
+    if _begins_again(positions, moved, limit_s, now_s):
+        for each in positions:
+            each.above_low = 0
+    for each in positions:
+        each.above_low += each.growth
+    has_rewound = any(each.last_move and each.last_move.is_backwards for each in moved)
+    is_replay = has_rewound and all(each.idle_s < limit_s for each in positions)
+    is_new_low = sum(each.above_low for each in positions) < 0
+    if is_new_low or is_replay:
+        is_progress = is_new_low and any(has_old_records(each, limit_s) for each in moved)
+        for each in positions:
+            each.above_low = 0
+            if is_progress:
+                each.new_low_s = now_s
+
+
+def _begins_again(positions: Collection[Position], moved: list[Position], limit_s: float, now_s: float) -> bool:
+    """Whether the earlier low says nothing about the member's speed: it is from before an import, or a long pause."""
+    if all(each.longest_wait_s < limit_s for each in positions):
+        return True
+    pause_s = min(each.last_move.pause_s if each.last_move else now_s - each.moved_s for each in positions)
+    return pause_s >= limit_s and any(each.longest_wait_s >= limit_s for each in moved)
