@@ -15,6 +15,7 @@ from broker.security import denials
 from protocol.acls import Operation, PatternType, ResourceType
 from protocol.errors import ErrorCode
 from protocol.extensions.refusals import DenyAcl, Refusal, RefusalKey, RefusalKind
+from protocol.sasl.scram import MECHANISMS
 
 if TYPE_CHECKING:
     from broker.api.handlers.context import NodeServices
@@ -85,7 +86,20 @@ class RefusalMonitor:
     def report(self) -> list[Refusal]:
         """The problems come first, because a response drops the last rows if they do not fit."""
         rows = sorted(self.find_unsolved(), key=lambda each: not each.is_problem)
-        return [msgspec.structs.replace(each, deny_acls=self._find_deny_acls(each)) for each in rows]
+        return [
+            msgspec.structs.replace(
+                each, deny_acls=self._find_deny_acls(each), scram_iterations=self._find_iterations(each.key)
+            )
+            for each in rows
+        ]
+
+    def _find_iterations(self, key: RefusalKey) -> dict[str, int] | None:
+        """They show which command gives the user a new password."""
+        if key.kind is not RefusalKind.LOGIN:
+            return None
+        credentials, user = self._node.metadata.image.scram.credentials, key.principal.removeprefix("User:")
+        found = {name: credentials.get((mechanism.type, user)) for name, mechanism in MECHANISMS.items()}
+        return {name: each.iterations for name, each in found.items() if each is not None}
 
     def _find_session_ages_s(self) -> dict[tuple[str, str], float]:
         """Returns the age of the newest connection's login, by principal and address."""

@@ -7,6 +7,7 @@ import os
 from collections.abc import Mapping, Set
 from pathlib import Path
 
+from admin.generated_passwords import is_generated_password
 from admin.revocation import describe_open_sessions
 from client.acls import EVERYTHING, create_all_acls, delete_acls, describe_acls
 from client.client import Client
@@ -126,7 +127,7 @@ def _change_acls(client: Client, name: str, before: Set[Rule], after: Set[Rule])
 def _check_name(installation: Installation, client: Client, name: str) -> bool:
     """Returns whether this command has created the user. Raises SetupError if the name is someone else's."""
     passwords = describe_passwords(client, [name]).get(name)
-    if passwords and users.is_generated(passwords):
+    if passwords and is_generated_password(passwords):
         return True
     if passwords or f"User:{name}" in super_users(load_config(installation)):
         raise SetupError(f"the user {name} exists, and `barnabas client` has not set its password: choose another name")

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from typing import Final
 
+from admin.generated_passwords import GENERATED_ITERATIONS, is_generated_password
 from broker.metadata.image import MetadataImage
 from client.acls import Entry, Pattern, create_all_acls
 from client.addresses import Address
@@ -21,9 +22,6 @@ from protocol.acls import Operation, PatternType, Permission, ResourceType
 from protocol.internal_topics import REGISTRY_GROUP_ID, SCHEMAS_TOPIC
 from protocol.sasl.scram import SCRAM_SHA_512
 
-GENERATED_ITERATIONS: Final = 4127
-"""This unusual SCRAM iteration count marks a generated password. The mark is part of Kafka's own metadata, so all hosts
-see it, a restore keeps it, and it disappears when someone sets a password by hand."""
 _SERIALS: Final = range(1, 800)
 """Other iteration counts, such as 5000 or 8192, were set by hand."""
 BUILT_IN_USERS: Final = (ADMIN_USER, REGISTRY_USER)
@@ -35,14 +33,10 @@ def generate_password() -> str:
     return secrets.token_hex(PASSWORD_BYTES)
 
 
-def is_generated(iterations: Mapping[str, int]) -> bool:
-    return iterations.get(SCRAM_SHA_512.name) == GENERATED_ITERATIONS
-
-
 def list_users(client: Client) -> tuple[list[str], list[str]]:
     """Returns the users of `barnabas client`, and those whose passwords were set by hand."""
     users = {name: each for name, each in sorted(describe_passwords(client).items()) if name not in BUILT_IN_USERS}
-    generated = [name for name, each in users.items() if is_generated(each)]
+    generated = [name for name, each in users.items() if is_generated_password(each)]
     return generated, [name for name in users if name not in generated]
 
 

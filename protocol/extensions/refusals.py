@@ -38,6 +38,7 @@ class RefusalKey(msgspec.Struct, frozen=True, omit_defaults=True):
     group: str = ""
     """The group that has lost records or jobs of the topic, or whose member is refused."""
     resource: ResourceType = ResourceType.TOPIC
+    """With the kind EXPIRED, GROUP says that the group's offsets in the topic have expired, rather than records."""
     operation: Operation = Operation.ANY
     is_optional: bool = False
     """Whether many applications work without it, so that it never is a problem."""
@@ -66,3 +67,5 @@ class Refusal(msgspec.Struct, frozen=True, omit_defaults=True):
     """Those that would override a new permission for the resource."""
     is_client_working: bool = False
     """Whether the client only looks the name up, and writes or reads records without it."""
+    scram_iterations: dict[str, int] | None = None
+    """For a login, the user's iteration count in each mechanism. It is empty for a user of PLAIN, and None from 0.5."""

@@ -26,7 +26,7 @@ _REMEDIES: Final = {
     "by itself afterwards",
     "incomplete": "start the missing brokers, so that all partitions have a leader",
     "damaged": "the cluster uploads again what the store has lost. For offsets that are damaged on a disk, let another "
-    "replica lead, or run `barnabas fsck`. For tiered storage, run `barnabas topic verify`",
+    "replica lead, or run `barnabas fsck LOG_DIR`. For tiered storage, run `barnabas topic verify`",
     "fenced": "another cluster owns this backup. Stop this one if it was replaced by a restore; otherwise give it a "
     "barnabas.backup.url of its own, unless the two share tiered segments",
     "unsupported": "a backup needs Barnabas on all brokers, and a store with conditional writes",

@@ -14,7 +14,7 @@ from config import authorizer
 _TEXTS: Final = {
     OpenAccess.WITHOUT_ACL: (
         f"has {authorizer.ALLOW_EVERYONE}=true, so every user can use and delete all topics and groups without an ACL",
-        "give the applications their ACLs with `barnabas acl allow`. Then remove that line",
+        "give the applications their ACLs with `barnabas acl allow USER OPERATIONS topic NAME`. Then remove that line",
     ),
     OpenAccess.NO_AUTHORIZER: (
         f"has no {authorizer.CLASS}, so every user can do everything",

@@ -16,6 +16,7 @@ from admin.diagnosis.findings.addresses import suggest_command
 from admin.diagnosis.findings.generated import is_generated
 from admin.diagnosis.grants import CommandFormatter, is_of_registry, name_resource, suggest_grants
 from admin.diagnosis.snapshot import Broker, Snapshot
+from admin.generated_passwords import is_generated_password
 from admin.revocation import ADMIN_USER, REGISTRY_USER
 from common.quantities import duration_text, pluralize
 from protocol.acls import Operation, ResourceType
@@ -134,9 +135,15 @@ def _describe_logins(rows: Sequence[Refusal], command: CommandFormatter, has_cli
     remedy = "give that application the user's current password and SASL mechanism, and restart it"
     if user in (ADMIN_USER, REGISTRY_USER):
         return text, remedy  # The nodes' own files have these passwords too.
-    renew = command("user", "password", names=[user])
-    if has_client_folders:
-        renew = f"sudo barnabas client {shlex.quote(user)} --new-password"
+    by_hand = command("user", "password", names=[user])
+    by_client = f"sudo barnabas client {shlex.quote(user)} --new-password"
+    iterations = next((each.scram_iterations for each in rows if each.scram_iterations is not None), None)
+    if iterations == {}:
+        return text, f"{remedy}. The user has no SCRAM password: that of PLAIN is in the brokers' JAAS configuration"
+    if iterations is None and has_client_folders:  # Release 0.5 does not say which command has set the password.
+        renew = f"{by_client}\nIf that refuses, because the password was set by hand: {by_hand}"
+    else:
+        renew = by_client if has_client_folders and is_generated_password(iterations or {}) else by_hand
     return text, f"{remedy}.\nIf the password is lost, make a new one for all applications of this user: {renew}"
 
 

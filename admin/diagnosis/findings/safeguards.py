@@ -54,7 +54,8 @@ def _return_log_directory(case: Case) -> str:
     elect = case.command("cluster", "elect", "--unclean", names=(f"{topic}:{partition}",))
     return (
         f"repair or mount the log directory of broker {case.broker}, list it in log.dirs, and restart the broker. "
-        "If only the partition's folder is gone, stop the broker, and put it back or run barnabas fsck --repair. "
+        "If only the partition's folder is gone, stop the broker, and put it back or run "
+        "barnabas fsck --repair LOG_DIR. "
         f"If the directory is lost and the partition has no leader, accept the loss of records: {elect}, "
         "or delete the topic"
     )

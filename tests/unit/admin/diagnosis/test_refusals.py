@@ -1,9 +1,13 @@
+import re
+
 import pytest
 from msgspec.structs import replace
 
 from admin.diagnosis.finding import is_ignored
 from admin.diagnosis.findings import refusals
+from admin.diagnosis.findings.generated import CLUSTER_ID
 from admin.diagnosis.snapshot import Broker, Snapshot
+from admin.generated_passwords import GENERATED_ITERATIONS
 from admin.watch.checks import is_urgent
 from protocol.acls import Operation, ResourceType
 from protocol.extensions.refusals import Refusal, RefusalKey, RefusalKind
@@ -36,6 +40,22 @@ def test_a_user_has_one_finding_for_all_brokers_which_can_be_ignored():
 def test_a_client_cannot_choose_a_wildcard_for_the_command(name):
     [finding] = find([deny_group(name)])
     assert "acl allow" not in finding.remedy
+
+
+@pytest.mark.parametrize(
+    ("iterations", "expected"),
+    [
+        ({"SCRAM-SHA-512": GENERATED_ITERATIONS}, ["client"]),
+        ({"SCRAM-SHA-512": 4096}, ["user"]),
+        pytest.param({}, [], id="PLAIN"),
+        pytest.param(None, ["client", "user"], id="release 0.5"),
+    ],
+)
+def test_a_new_password_comes_from_the_command_that_has_set_the_old_one(iterations, expected):
+    row = Refusal(RefusalKey(RefusalKind.LOGIN, "User:shop"), 5, 60, 1, True, scram_iterations=iterations)
+    broker = Broker(id=1, host="host", port=9092, configs={CLUSTER_ID: "id"}, refusals=[row])
+    [finding] = refusals.find(Snapshot(taken_ms=0, brokers=[broker]))
+    assert re.findall(r"barnabas (\w+)", finding.remedy) == expected
 
 
 def test_an_old_single_denial_and_a_broker_without_a_table_give_no_note():
