@@ -49,7 +49,7 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
             self.has_record |= is_readable
 
     def skip_to(self, start: int) -> None:
-        """Takes the place of `note_start` while the group is not watched. Earlier deletions stay pending."""
+        """Ignores the deletions up to `start`, as while the group is not watched. Pending ones stay."""
         self.is_confirmed = self.pending > 0
         self.settled_to = self.pending_to = max(start, self.pending_to)
 

@@ -165,6 +165,8 @@ class Position(msgspec.Struct, eq=False, gc=False):
         waited_s = self.history.measure_wait(committed, now_s).seconds
         is_behind = waited_s > KEEPING_UP_INTERVALS * thresholds.interval_s
         self.deleted.note_commit(self.committed, committed, self.earlier_start, is_behind=is_behind)
+        if committed < self.committed:  # A seek to offsets that are already deleted loses nothing.
+            self.deleted.skip_to(self.history.start)
         self.move(committed, now_s)
         end = self.history.end
         # The lag is compared just after commits, because it always grows between them.

@@ -5,7 +5,7 @@ import math
 import time
 from contextlib import closing, contextmanager
 
-from confluent_kafka import AcknowledgeType, Consumer, Producer, ShareConsumer, TopicPartition
+from confluent_kafka import OFFSET_END, AcknowledgeType, Consumer, Producer, ShareConsumer, TopicPartition
 from confluent_kafka.admin import NewTopic
 
 from protocol.extensions.files import WATCHED_GROUPS
@@ -38,9 +38,11 @@ class Application:
         self.inputs = []
         """The partitions that get a record every second."""
         self.successes = 0
-        """The records that it has read, written with its own producer, or kept as dead letters."""
+        """The records that it has read, accepted, written with its own producer, or kept as dead letters."""
         self.ended_by_itself = []
         """The findings that had ended before any repair."""
+        self.is_repaired = False
+        """Whether the test has begun to follow the remedy."""
         self._admin = admin
         self._producer = producer
         self._messages = messages
@@ -55,6 +57,10 @@ class Application:
     def write(self, partitions):
         for topic, number in partitions:
             self._producer.produce(topic, b"order", b"key", partition=number)
+
+    def delete_records(self):
+        for each in self._admin.delete_records([TopicPartition(self.name, 0, OFFSET_END)]).values():
+            each.result(DEADLINE_S)
 
     def count_delivery(self, error, _):
         self.successes += error is None
@@ -120,7 +126,9 @@ class Application:
             worker.subscribe([self.name])
             while not until() and self.pause(0):
                 for job in worker.poll(1):
-                    worker.acknowledge(job, results[job.offset() % len(results)])
+                    result = results[job.offset() % len(results)]
+                    worker.acknowledge(job, result)
+                    self.successes += result is AcknowledgeType.ACCEPT
                 worker.commit_sync()
 
     def open_transactional_producer(self, timeout_ms=900_000):

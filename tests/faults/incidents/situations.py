@@ -13,7 +13,7 @@ from commands.setup.users import can_log_in
 from protocol.messages.produce import ProduceRequest, ProduceResponse
 from protocol.records.builder import build_batch
 from protocol.records.record import Record
-from tests.faults.incidents.application import LIMIT_S, after
+from tests.faults.incidents.application import LIMIT_S, after, never
 from tests.support.waiting import DEADLINE_S
 
 ACCEPT, RELEASE, REJECT = AcknowledgeType.ACCEPT, AcknowledgeType.RELEASE, AcknowledgeType.REJECT
@@ -80,6 +80,58 @@ def consume_slowly(app, config=None):
     app.create_topic(config)
     with app.open_consumer() as consumer:
         app.consume(consumer, pause_s=4)
+
+
+def commit_checkpoints_on_quiet_topic(app, until=never):
+    """Its offset never moves."""
+    app.create_topic(has_input=False)
+    with app.open_consumer(is_member=False) as consumer:
+        while not until() and app.pause(LIMIT_S / 6):
+            consumer.commit(offsets=[TopicPartition(app.name, 0, 0)], asynchronous=False)
+
+
+def die_on_quiet_topic(app):
+    commit_checkpoints_on_quiet_topic(app, app.is_steady)
+    app.write([(app.name, 0)])
+
+
+def lose_all_unread_records(app):
+    """No later record arrives."""
+    app.create_topic(has_input=False)
+    app.write([(app.name, 0)])
+    with app.open_consumer() as consumer:
+        app.consume(consumer, app.is_steady)
+        consumer.pause(consumer.assignment())
+        app.write([(app.name, 0)] * 20)
+        app.consume(consumer, after(LIMIT_S / 3))
+        app.delete_records()
+        app.consume(consumer)
+
+
+def replay_in_turn(app):
+    """The last partition waits for more than two limits."""
+    app.create_topic(partitions=4, has_input=False)
+    partitions = [TopicPartition(app.name, number, 0) for number in range(4)]
+    with app.open_consumer() as consumer:
+        while not consumer.assignment() and app.pause(0):
+            consumer.poll(1)
+        consumer.pause(partitions)
+        consumer.commit(offsets=partitions, asynchronous=False)
+        app.write([(app.name, number) for number in range(4)] * LIMIT_S)
+        for each in partitions:
+            consumer.resume([each])
+            app.consume(consumer, count=LIMIT_S, pause_s=0.8)
+        app.consume(consumer)
+
+
+def purge_committed_records(app):
+    app.create_topic(has_input=False)
+    with app.open_consumer() as consumer:
+        while app.pause(2):
+            app.write([(app.name, 0)] * 20)
+            for record in app.read(consumer, count=20):
+                consumer.commit(record, asynchronous=False)
+            app.delete_records()
 
 
 def keep_producing(app, size=1):
@@ -168,10 +220,18 @@ def work(app, results=(ACCEPT,)):
     app.run_worker(results)
 
 
-def write_dead_letters(app, results=(REJECT,)):
+def write_dead_letters(app, results):
     app.create_topic({"errors.deadletterqueue.group.enable": "true"}, has_input=False, prefix="dlq.")
     app.node.run("config", "set", "group", app.name, f"errors.deadletterqueue.topic.name=dlq.{app.name}")
     work(app, results)
+
+
+def fail_until_repaired(app):
+    app.create_topic({"errors.deadletterqueue.group.enable": "true"}, has_input=False, prefix="dlq.")
+    app.node.run("config", "set", "group", app.name, f"errors.deadletterqueue.topic.name=dlq.{app.name}")
+    app.create_topic()
+    app.run_worker([REJECT], lambda: app.is_repaired)
+    app.run_worker()
 
 
 def consume(app, **options):
@@ -257,8 +317,9 @@ def delay_records(app):
         app.consume(consumer)
 
 
-def commit_one_too_few(app):
-    set_limit(app, -1)
+def commit_one_too_few(app, has_limit=False):
+    if not has_limit:
+        set_limit(app, -1)
     app.create_topic(has_input=False)
     app.write([(app.name, 0)] * 3)
     with app.open_consumer() as consumer:
@@ -279,6 +340,9 @@ INCIDENTS = {
     "then_dies": (die_once_reported, "group-stopped"),
     "too_slow": (consume_slowly, "group-too-slow"),
     "job_dies": (partial(crash, is_member=False), "group-stopped"),
+    "quiet_job": (die_on_quiet_topic, "group-stopped"),
+    "one_too_few": (partial(commit_one_too_few, has_limit=True), "group-stuck"),
+    "all_deleted": (lose_all_unread_records, "records-expired"),
     "expired": (partial(crash, config=keep_for(LIMIT_S // 2)), "records-expired"),
     "near_end": (partial(consume_slowly, config=keep_for(LIMIT_S)), "group-near-retention"),
     "old_password": (use_old_password, "login-refused"),
@@ -289,7 +353,7 @@ INCIDENTS = {
     "txn_open": (leave_transaction_open, "group-blocked"),
     "txn_timeouts": (let_transactions_time_out, "transactions-time-out"),
     "no_workers": (lose_workers, "queue-stopped"),
-    "dead_letters": (write_dead_letters, "jobs-failing"),
+    "dead_letters": (fail_until_repaired, "jobs-failing"),
     "jobs_dropped": (partial(work, results=[RELEASE]), "jobs-dropped"),
 }
 """Each has the kind that names its cause. In a crash loop, that depends on the moment."""
@@ -302,6 +366,9 @@ NORMAL = {
     "no_input": lose_input,
     "nightly": run_batches,
     "checkpoints": commit_at_checkpoints,
+    "idle_job": commit_checkpoints_on_quiet_topic,
+    "replay": replay_in_turn,
+    "purged": purge_committed_records,
     "markers": end_with_aborted_records,
     "compacted": partial(run_batches, config=keep_for(5) | {"cleanup.policy": "compact"}),
     "abandoned": partial(consume, count=1),

@@ -25,8 +25,13 @@ SETTINGS = {
     "transaction.abort.timed.out.transaction.cleanup.interval.ms": 1000,
     "transaction.partition.verification.enable": "false",
 }
-REPAIRED = ("old_password", "write_denied", "read_denied", "too_large", "jobs_dropped")
-"""At the end, the test runs the commands that the watcher has sent for these."""
+REPAIRED = ("old_password", "write_denied", "read_denied", "too_large", "jobs_dropped", "dead_letters")
+"""At the end, the test runs the commands that the watcher has sent for these, and they work again."""
+ACCEPTED = {"one_too_few": "", "quiet_job": "If it will never read", "no_workers": ""}
+"""For these it runs a command that accepts the wait, from the line that begins so or else the last one."""
+SINGLE_LOSSES = ("all_deleted",)
+"""These end by themselves, after one limit."""
+ENDING = (*REPAIRED, *ACCEPTED)
 
 
 def set_up(node, receiver):
@@ -46,10 +51,21 @@ def find_causes(applications, case, part="findings"):
 def repair(applications, case):
     app = applications[case]
     app.successes = 0
+    app.is_repaired = True
     for finding in find_causes(applications, case)[-1:]:
-        for words in read_commands(finding["remedy"]):
+        for words in read_commands(finding["remedy"], ACCEPTED.get(case, "")):
             app.node.run(*words)
     app.login = read_login(app.node, app.login["sasl.username"])
+
+
+def run_explanations(node, receiver):
+    """Runs one `explain` command for each kind."""
+    remedies = {each["kind"]: each["remedy"] for message in list(receiver.messages) for each in message["findings"]}
+    for remedy in remedies.values():
+        if "barnabas explain" in (line := remedy.splitlines()[0]):
+            for words in read_commands(line):
+                done = node.run(*words, code=None)
+                assert done.stdout and done.returncode in (0, 1), done
 
 
 @pytest.fixture(scope="module")
@@ -65,7 +81,7 @@ def applications(tmp_path_factory, receiver):
     stopping = threading.Event()
     with (
         folder_nodes(tmp_path_factory.mktemp("incidents"), 1) as (node,),
-        ThreadPoolExecutor(len(plays) + len(REPAIRED)) as pool,
+        ThreadPoolExecutor(len(plays) + len(ENDING)) as pool,
     ):
         set_up(node, receiver)
         admin, producer = AdminClient(read_login(node, "shop")), Producer(read_login(node, "shop"))
@@ -87,11 +103,12 @@ def applications(tmp_path_factory, receiver):
             feed(after(LIMIT_S))  # A false alarm may come later than the true ones.
             for app in apps.values():
                 app.ended_by_itself = app.find_reports("ended")
-            repairs = [pool.submit(repair, apps, case) for case in REPAIRED]
+            repairs = [pool.submit(repair, apps, case) for case in ENDING]
             is_overdue = after(2 * LIMIT_S + DEADLINE_S)
-            feed(lambda: all(find_causes(apps, case, "ended") for case in REPAIRED) or is_overdue())
+            feed(lambda: all(find_causes(apps, case, "ended") for case in ENDING + SINGLE_LOSSES) or is_overdue())
             for each in repairs:
                 each.result()
+            run_explanations(node, receiver)
             queue = apps["jobs_dropped"]
             queue.successes = node.read_values(f"dlq.{queue.name}").count("order")
         finally:
@@ -99,17 +116,23 @@ def applications(tmp_path_factory, receiver):
     return apps
 
 
-@pytest.mark.parametrize("case", INCIDENTS)
+@pytest.mark.parametrize("case", SINGLE_LOSSES)
+def test_a_single_loss_is_reported_and_ends(applications, case):
+    assert {each["kind"] for each in applications[case].find_reports()} == {INCIDENTS[case][1]}
+    assert find_causes(applications, case, "ended")
+
+
+@pytest.mark.parametrize("case", [each for each in INCIDENTS if each not in SINGLE_LOSSES])
 def test_an_incident_is_reported_with_its_cause_and_does_not_end(applications, case):
     assert find_causes(applications, case), applications[case].find_reports()
     ended = {each["kind"] for each in applications[case].ended_by_itself}
     assert ended.isdisjoint(["group-stuck", *INCIDENTS[case][1].split("|")])
 
 
-@pytest.mark.parametrize("case", REPAIRED)
+@pytest.mark.parametrize("case", ENDING)
 def test_the_command_in_the_message_ends_the_problem(applications, case):
     assert find_causes(applications, case, "ended")
-    assert applications[case].successes
+    assert case in ACCEPTED or applications[case].successes
 
 
 @pytest.mark.parametrize("case", NORMAL)

@@ -9,7 +9,9 @@ from confluent_kafka import Consumer, KafkaException, Producer
 from confluent_kafka.admin import AdminClient, ConfigResource, NewTopic
 from confluent_kafka.schema_registry import Schema, SchemaRegistryClient, SchemaRegistryError
 
+from admin.diagnosis.findings.refusals import describe_refusals
 from client.addresses import Address
+from client.advice import command
 from client.broker_status import ask_status
 from client.client import Client
 from client.settings import settings_of
@@ -68,9 +70,9 @@ def follow_advice(node, named, choice=""):
     wait_until(lambda: not read_table(node, RefusalKind.DENIAL))
 
 
-def write(node, topic, value=b"order"):
+def write(node, topic, value=b"order", login=None):
     errors = []
-    producer = Producer(read_settings(node))
+    producer = Producer(login or read_settings(node))
     producer.produce(topic, value, on_delivery=lambda error, _: errors.append(error))
     producer.flush(DEADLINE_S)
     return errors[0] is None
@@ -168,6 +170,41 @@ def test_only_logins_of_existing_users_are_stored(node):
     assert [(each.key.principal, each.is_problem) for each in read_table(node, RefusalKind.LOGIN)] == [
         ("User:shop", False)
     ]
+
+
+def read_remedy(node, kind, user):
+    """`doctor` prints the same once the refusal has lasted for 20 seconds."""
+    rows = [each for each in read_table(node, kind) if each.key.principal == f"User:{user}"]
+    [finding] = describe_refusals(rows, command, has_client_folders=True)
+    return finding.remedy
+
+
+@pytest.mark.parametrize("user", ["by-hand", pytest.param("generated", marks=pytest.mark.long)])
+def test_the_commands_for_a_lost_password_a_denial_and_large_records(node, user):
+    def read_login(password):
+        if user == "generated":
+            return json.loads((node.folder.parent / user / "confluent-kafka.json").read_text())
+        return read_settings(node) | {"sasl.username": user, "sasl.password": password}
+
+    def follow(kind, choice=""):
+        for words in read_commands(read_remedy(node, kind, user), choice):
+            node.run(*words, stdin="second\n")
+
+    def is_refused(kind):
+        return any(each.key.principal == f"User:{user}" for each in read_table(node, kind))
+
+    node.run(*(["client", user] if user == "generated" else ["user", "create", user]), stdin="first\n")
+    node.run("topic", "create", f"of-{user}", "-c", "max.message.bytes=500")
+    old = read_login("first")
+    assert not can_log_in(Address("127.0.0.1", node.port), old["ssl.ca.pem"], user, "wrong")
+    follow(RefusalKind.LOGIN)
+    login = read_login("second")
+    assert login != old
+    for kind, choice in ((RefusalKind.DENIAL, "If it writes"), (RefusalKind.TOO_LARGE, "")):
+        assert not write(node, f"of-{user}", os.urandom(1000), login)
+        follow(kind, choice)
+        wait_until(lambda kind=kind: not is_refused(kind))
+    assert write(node, f"of-{user}", os.urandom(1000), login)
 
 
 def test_only_administrators_read_the_table(node):

@@ -121,7 +121,7 @@ def read_call(call):
     if texts[:2] == ["config", "set"]:
         texts[2] = "topic" if texts[2] == "1" else texts[2]
         texts[-1] = "key=1" if texts[-1] == "1" else texts[-1]
-    return None if "1" in texts[:1] else shlex.join(texts)
+    return None if "1" in texts[:2] else shlex.join(texts)
 
 
 def test_the_commands_in_the_source():

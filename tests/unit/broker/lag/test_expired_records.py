@@ -40,6 +40,7 @@ CASES = {
     "a batch job": ([], rises(0, 0), IMPORTED, DELETED, {"is_watched": lambda t: False}),
     "it becomes steady later": ([], rises(0, 0), IMPORTED, DELETED, {"is_watched": lambda t: t > 600}),
     "before the coordinator's start": ([], rises(0, 0), rises(0, 3000), rises(0, 3000), {}),
+    "a seek to records that it had read": ([], lambda t: 3000 * (60 <= t < 600), IMPORTED, DELETED, {}),
     "aborted records": ([], rises(0, 1), IMPORTED, DELETED, {"last_record": 0}),
     "a marker is deleted at once": ([], rises(300, 50), rises(300, 51), rises(300, 51), {"last_record": 49}),
     "a checkpoint every ten minutes": ([], rises(660, 3000), IMPORTED, DELETED, {"members": lambda t: False}),
