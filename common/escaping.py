@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from typing import Final
 
 _CONTROL: Final = re.compile("[\x00-\x1f\x7f-\x9f\u2028\u2029\ud800-\udfff]")
@@ -24,6 +25,11 @@ def escape_lines(text: str) -> str:
 def escape_surrogates(text: str) -> str:
     """Escapes only the characters that UTF-8 cannot encode, such as the bytes of a file name in Latin-1."""
     return text.encode(errors="backslashreplace").decode()
+
+
+def find_escaped(text: str, originals: Iterable[str]) -> str:
+    """Returns the original that `escape_surrogates` shows as `text`, or else `text` itself."""
+    return next((each for each in originals if escape_surrogates(each) == text), text)
 
 
 def _escape_character(character: str) -> str:

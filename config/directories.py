@@ -3,11 +3,14 @@
 Kafka reads a file as ISO-8859-1, so `Málaga` saved as UTF-8 becomes the directory `MÃ¡laga`. Its data must be found
 there with the same file. If both directories exist, the one with more content wins. On a tie, or if neither exists, the
 written name wins, so data under that name stays in use.
+
+The same holds for a name that is not UTF-8. Releases before 0.6.0 read the escapes of its bytes as U+FFFD.
 """
 
 from __future__ import annotations
 
 import os.path
+import re
 from pathlib import Path
 
 from config.definition import ConfigError, Type, as_list
@@ -15,6 +18,8 @@ from config.keys import BROKER_KEYS
 
 PATH_KEYS = ("log.dirs", "log.dir", "metadata.log.dir", "cordoned.log.dirs")
 
+_SURROGATE = re.compile("[\ud800-\udfff]")
+_OTHER_THAN_BYTE = re.compile("[\ud800-\udc7f\udd00-\udfff]")
 _META_PROPERTIES = "meta.properties"
 _QUOTES = {'"': '"', "'": "'", "“": "”", "„": "“”", "”": "”", "‘": "’", "’": "’", "«": "»"}
 
@@ -37,9 +42,22 @@ def choose_folders(key: str, written: str, as_latin_1: str | None) -> tuple[str,
             is_theirs = _content(theirs) > _content(ours)
             folders[number] = theirs if is_theirs else ours
             notices.append(_describe(ours, theirs, is_theirs=is_theirs))
+        if (former := replace_surrogates(ours)) != ours and _content(former) > _content(folders[number]):
+            folders[number] = former
+            notices.append(f"{former} is used, and not {ours}, because an earlier release has put the data there")
         if is_quoted(folders[number]) and not os.path.exists(folders[number]):
             raise ConfigError(f"{key} = {written}: the quotes would be part of the directory name; leave them out")
     return ",".join(folders) if notices else written, notices
+
+
+def replace_surrogates(text: str) -> str:
+    return _SURROGATE.sub("\ufffd", text)
+
+
+def keep_path_bytes(key: str, value: str) -> str:
+    """Replaces lone surrogates, except in a path those that stand for the bytes of a name that is not UTF-8."""
+    is_path = key in PATH_KEYS or key.endswith((".location", ".file"))
+    return (_OTHER_THAN_BYTE if is_path else _SURROGATE).sub("\ufffd", value)
 
 
 def is_quoted(text: str) -> bool:

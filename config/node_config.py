@@ -12,6 +12,7 @@ import os.path
 from collections.abc import Collection, Mapping
 from functools import cache
 
+from common.escaping import find_escaped
 from config import tiered_storage
 from config.attributes import BrokerAttributes
 from config.definition import ConfigError, ConfigValue, Type, as_int, as_list, as_str
@@ -261,9 +262,8 @@ class NodeConfig(BrokerAttributes):
         values = self.values
         self.log_dirs = [os.path.abspath(path) for path in as_list(values["log.dirs"] or values["log.dir"])]
         cordoned = as_list(values["cordoned.log.dirs"] or [])
-        self.cordoned_log_dirs = (
-            self.log_dirs if cordoned == [_ALL_DIRECTORIES] else [os.path.abspath(path) for path in cordoned]
-        )
+        named = [find_escaped(os.path.abspath(path), self.log_dirs) for path in cordoned]
+        self.cordoned_log_dirs = self.log_dirs if cordoned == [_ALL_DIRECTORIES] else named
         metadata_log_dir = values["metadata.log.dir"]
         self.metadata_log_dir = os.path.abspath(as_str(metadata_log_dir)) if metadata_log_dir else self.log_dirs[0]
 

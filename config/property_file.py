@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from config.definition import ConfigError
+from config.directories import keep_path_bytes, replace_surrogates
 from config.property_text import parse_properties
 from config.text_file import decode_text
 
@@ -65,10 +66,13 @@ def _entries(data: bytes) -> Iterator[FileProperty]:
         raise ConfigError(f"this is {markup}, and not a properties file with a line KEY=VALUE for each setting")
     by_kafka: dict[int, str] = {}
     if is_utf_8 and not text.isascii():
-        by_kafka = {entry.line: entry.value for entry in parse_properties(data.decode("latin-1"))}
+        by_kafka = {
+            entry.line: keep_path_bytes(entry.key, entry.value) for entry in parse_properties(data.decode("latin-1"))
+        }
     for key, value, line in parse_properties(text):
         if not key.isascii() or not value.isascii():
-            key, value = _ODD_EDGES.sub("", key), _ODD_EDGES.sub("", value)
+            key = replace_surrogates(_ODD_EDGES.sub("", key))
+            value = keep_path_bytes(key, _ODD_EDGES.sub("", value))
             if (key[:1] in ("", "#", "!") and not value) or key[:1] in ("#", "!"):
                 continue
         other = by_kafka.get(line)

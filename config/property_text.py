@@ -107,4 +107,4 @@ def _unescape(text: str, line: int) -> str:
         else:
             parts.append(_ESCAPES.get(escaped, escaped))
     # Java's characters are UTF-16: two escapes may make one.
-    return "".join(parts).encode("utf-16", "surrogatepass").decode("utf-16", "replace")
+    return "".join(parts).encode("utf-16", "surrogatepass").decode("utf-16", "surrogatepass")

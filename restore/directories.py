@@ -28,6 +28,7 @@ from broker.process.format_command import check_new
 from broker.process.process_folders import problem_without_processes
 from config.node_config import NodeConfig
 from protocol.extensions.files import RESTORE_GENERATION, RESTORE_IN_PROGRESS
+from protocol.extensions.serialization import to_json
 from protocol.ids import TopicPartition
 from raft.quorum_state import FILE_NAME as QUORUM_STATE
 from raft.quorum_state import ElectionState, QuorumStateFile
@@ -116,7 +117,7 @@ class NodeDirectories:
         return is_of_plan and not self.files.exists(self._progress_path)
 
     def write_progress(self, progress: Progress) -> None:
-        self.files.write_atomically(self._progress_path, msgspec.json.encode(progress))
+        self.files.write_atomically(self._progress_path, to_json(progress))
 
     def write_checkpoints(self, path: str, logs: Mapping[TopicPartition, BuiltLog], plan: RestorePlan) -> None:
         """Marks a log directory as cleanly shut down, with all its records committed."""

@@ -11,8 +11,10 @@ from msgspec.structs import replace
 
 from broker.metadata.image import MetadataImage
 from broker.replication.topic_settings import effective_overrides, topic_settings
+from common.escaping import find_escaped
 from config.dynamic import ConfigLayers
 from protocol.ids import TopicIdPartition, TopicPartition
+from protocol.wire import Buffer
 from raft.voters import VoterSet
 from restore.damage import Losses, RangeContent
 from restore.directories import NodeDirectories, Progress
@@ -143,7 +145,9 @@ class NodeRestore:
         if interrupted is not None and interrupted.plan == self._plan:
             # A run that skips no damage begins again, because the store may have been repaired.
             if interrupted.layout == self.progress.layout and (self.losses.skips_damage or not interrupted.losses):
-                self.progress, self._holes = interrupted, dict(interrupted.holes)
+                paths = {destination.path for read in self._reads for _, destination in read.ranges}
+                self._holes = {find_escaped(path, paths): some for path, some in interrupted.holes.items()}
+                self.progress = interrupted
                 self._may_repeat_writes = True
                 for loss in interrupted.losses:
                     self.losses.add(loss)
@@ -205,7 +209,7 @@ class NodeRestore:
                 self._save(reads_done=done)
                 unsynced, unsynced_bytes = {}, 0
 
-    def _write(self, content: RangeContent, destination: _Destination) -> bytes:
+    def _write(self, content: RangeContent, destination: _Destination) -> Buffer:
         """Returns the bytes written."""
         for damage in content.damage:
             self.losses.report(destination.name, damage, destination.start_offset)

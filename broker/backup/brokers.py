@@ -15,6 +15,7 @@ from broker.metadata.registrations import Endpoint
 from broker.network.peer import Peer
 from protocol.errors import ErrorCode
 from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
+from protocol.extensions.serialization import to_msgpack
 from protocol.schema import UnsupportedVersionError
 
 T = TypeVar("T")
@@ -39,7 +40,7 @@ class Brokers:
         return reply
 
     async def _send(self, broker_id: int, call: Call) -> Reply:
-        request = BarnabasBackupRequest(call=msgspec.msgpack.encode(call))
+        request = BarnabasBackupRequest(call=to_msgpack(call))
         try:
             response = await self._peer(broker_id).send(request, timeout_s=TIMEOUT_S)
             assert isinstance(response, BarnabasBackupResponse)

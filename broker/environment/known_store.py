@@ -10,6 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from broker.environment.environment import Executor
+from common.escaping import escape_surrogates
 from storage.files import Files
 from storage.remote.location import StoreLocation
 
@@ -34,7 +35,8 @@ class KnownStoreFile:
         self._files = files
         self._executor = executor
         self._path = path
-        self.store = KnownStore(f"{location} at {location.endpoint}" if location.endpoint else str(location))
+        url = f"{location} at {location.endpoint}" if location.endpoint else str(location)
+        self.store = KnownStore(escape_surrogates(url))
         # Without the file, the contents of the store decide, as on a new broker.
         with suppress(OSError, ValueError, msgspec.DecodeError):
             found = msgspec.json.decode(files.read_bytes(path), type=KnownStore)

@@ -29,7 +29,7 @@ class SharedSegments:
         self._files, self._executor = environment.files, environment.executor
         self._safeguards = replicas.safeguards
         self._backup = backup
-        self._url = (config.barnabas_backup_url or "").encode()
+        self._url = (config.barnabas_backup_url or "").encode(errors="surrogateescape")
         self._path = f"{config.metadata_log_dir}/{SHARED_REMOTE_SEGMENTS}"
         self._noted_url = self._read()
 

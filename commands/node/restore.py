@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from commands.node import Commands
 from commands.node.backup_access import add_key_option, find_secret
 from commands.node.serve import data_directory
+from common.escaping import escape_surrogates
 from common.exits import FAILED, OK, unusable
 
 if TYPE_CHECKING:
@@ -198,7 +199,7 @@ def run(options: argparse.Namespace) -> int:
         point=options.point,
         brokers=options.brokers,
         force=options.force,
-        fork_url="" if fork is None else str(fork),
+        fork_url="" if fork is None else escape_surrogates(str(fork)),
         initial_controllers=options.initial_controllers,
         schemas_topics=options.schemas_topic,
         topics=options.topics,

@@ -70,7 +70,7 @@ def _add_init(commands: Commands) -> None:
     )
     _add_node_options(parser)
     parser.add_argument(
-        "--backup", metavar="URL", type=_parse_text, help="back up continuously to a bucket or a shared folder"
+        "--backup", metavar="URL", type=_parse_backup_url, help="back up continuously to a bucket or a shared folder"
     )
     _add_credentials(parser)
     parser.add_argument(
@@ -209,6 +209,11 @@ def _parse_text(text: str) -> str:
     if not text.strip():
         raise argparse.ArgumentTypeError("it is empty")
     return text
+
+
+def _parse_backup_url(text: str) -> str:
+    """The cluster key and the settings hold only text, so the bytes of a name that is not UTF-8 are percent-encoded."""
+    return re.sub("[\udc80-\udcff]", lambda byte: f"%{ord(byte[0]) & 0xFF:02X}", _parse_text(text))
 
 
 def parse_retention(text: str) -> int:

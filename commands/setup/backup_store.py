@@ -170,7 +170,7 @@ def record_move(installation: Installation, old: ClusterKey, new: ClusterKey) ->
     """Saved keys still name the old backup, which would restore the cluster without its later records."""
     try:
         with open_backup(installation, old) as store:
-            store.put(BACKUP_MOVED, [str(new.backup_url).encode()])
+            store.put(BACKUP_MOVED, [str(new.backup_url).encode(errors="backslashreplace")])
     except SetupError as error:  # Its failure may be the reason for the move.
         warn(f"{error}. Save the key again, because older copies would restore that outdated backup")
     with open_backup(installation, new) as store:  # The backup may return to a former place.

@@ -164,6 +164,7 @@ def run_as_service(installation: Installation, *words: str, variables: Mapping[s
         umask=0o027,
         stdout=subprocess.PIPE,
         text=True,
+        errors="backslashreplace",  # It may print a path that is not UTF-8.
         check=False,
     )
     if done.returncode:

@@ -17,6 +17,7 @@ from typing import Final, TypeVar
 
 import msgspec
 
+from protocol.extensions.serialization import to_msgpack
 from protocol.ids import Uuid
 from protocol.records.crc import crc32c
 from protocol.wire import Buffer
@@ -94,7 +95,7 @@ def check_header(kind: bytes, key: str, data: Buffer) -> None:
 
 
 def _encode(kind: bytes, value: msgspec.Struct) -> bytes:
-    covered = encode_header(kind) + zlib.compress(msgspec.msgpack.encode(value), 1)
+    covered = encode_header(kind) + zlib.compress(to_msgpack(value), 1)
     return covered + CHECKSUM.pack(crc32c(covered))
 
 

@@ -73,7 +73,7 @@ def parse_url(url: str) -> StoreLocation:
     if parts.scheme not in _URL_OPTIONS or "://" not in url:
         raise InvalidLocationError(f"expected a URL such as {_EXAMPLES}")
     options = _parse_options(parts.scheme, parts.query)
-    path = unquote(parts.path)
+    path = unquote(parts.path, errors="surrogateescape" if parts.scheme == "file" else "replace")
     if parts.scheme == "file":
         if parts.netloc not in ("", "localhost") or not path:
             raise InvalidLocationError("a folder needs an absolute path after file://, as in file:///var/lib/objects")

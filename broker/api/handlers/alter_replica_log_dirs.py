@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from broker.api.handlers.context import RequestContext
 from broker.security.audit import change, log_changes
+from common.escaping import find_escaped
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import TopicPartition
 from protocol.messages.alter_replica_log_dirs import AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse
@@ -36,6 +37,7 @@ def _requested_paths(request: AlterReplicaLogDirsRequest) -> dict[TopicPartition
 
 
 def _move(topic_partition: TopicPartition, path: str, context: RequestContext) -> ErrorCode:
+    path = find_escaped(path, context.node.config.log_dirs)
     try:
         if path in context.node.config.cordoned_log_dirs:
             raise ApiError(ErrorCode.INVALID_REPLICA_ASSIGNMENT, f"{path} is cordoned")

@@ -101,3 +101,12 @@ def test_quotes_are_no_part_of_a_folder_unless_kafka_has_made_it(
     name = quoted.format("data")
     (tmp_path / name).mkdir()
     assert load(tmp_path, f"log.dirs={name}").config.log_dirs == [f"{tmp_path}/{name}"]
+
+
+def test_a_name_that_is_not_utf8_reads_back_unless_an_earlier_release_has_used_another_folder(tmp_path: Path) -> None:
+    lines = f"log.dirs={tmp_path}/d\\udce4t", "broker.rack=r\\udce4"
+    config, warnings = load(tmp_path, *lines)
+    assert (config.log_dirs, config.broker_rack, warnings) == ([f"{tmp_path}/d\udce4t"], "r\ufffd", [])
+    make(tmp_path / "d\ufffdt", "meta.properties")
+    config, [warning] = load(tmp_path, *lines)
+    assert config.log_dirs == [f"{tmp_path}/d\ufffdt"] and "an earlier release has put the data there" in warning

@@ -12,7 +12,7 @@ from protocol.records.builder import build_batch
 from protocol.records.record import Record
 from restore import node_restore
 from restore.damage import checked_range
-from restore.errors import DamagedLogError
+from restore.errors import DamagedLogError, RestoreError
 from restore.verification import verify
 from storage.backup.chain import Chain
 from storage.backup.points import Gap
@@ -28,6 +28,7 @@ from tests.unit.restore.backups import (
     contents,
     damage,
     member_config,
+    node_config,
     open_log,
     records_of,
     restore_node,
@@ -56,6 +57,20 @@ def offsets(files, name="orders"):
 
 def all_but(*lost):
     return {offset: value for offset, value in enumerate(VALUES) if offset not in lost}
+
+
+def test_an_interrupted_restore_remembers_its_holes_in_a_folder_whose_name_is_not_utf8():
+    backup, files = orders(), MemoryFiles()
+    damage(backup.store, VALUES[4])
+    config = node_config(log_dirs="/d\udce4t")
+    files.fail("create", path="partition.metadata")
+    with pytest.raises(RestoreError, match="Input/output"):
+        restore_skipping_damage(backup.store, files, config)
+    files.kill()
+    restore_skipping_damage(backup.store, files, config)
+    segments = (path for path in files.file_paths("/d\udce4t/orders-0") if path.endswith(".log"))
+    batches = [batch for path in segments for batch in iter_batches(files.read_bytes(path))]
+    assert {record.offset: record.value for batch in batches for record in batch.records()} == all_but(4)
 
 
 def test_any_flipped_bit_costs_one_batch_and_changes_no_other():
