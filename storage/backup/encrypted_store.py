@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import count, islice
 from typing import Final
 
 from cryptography.exceptions import InvalidTag
@@ -37,8 +38,8 @@ from storage.remote.object_store import ObjectInfo, ObjectStore
 _KEY_BYTES: Final = 32
 _READ_ATTEMPTS: Final = 3
 _INFO: Final = b"barnabas backup object "
-_PART_BYTES: Final = 1 << 20
-"""An upload is encrypted in parts of this size, so it needs little more memory than a plain one."""
+_CHUNKS_PER_PART: Final = 16
+"""An upload is encrypted in parts, so it needs little more memory than a plain one."""
 
 
 class EncryptedStore:
@@ -125,12 +126,12 @@ class EncryptedStore:
         header = encode_envelope_header(key, self._secret_id, os.urandom(SALT_BYTES))
         cipher = self._derive_cipher(key, header)
         yield header
-        encrypted: list[bytes] = []
-        for number, chunk in enumerate(_split_into_chunks(parts)):
-            encrypted.append(cipher.encrypt(_nonce(number, len(chunk)), chunk, None))
-            if len(chunk) < CHUNK_BYTES or len(encrypted) * CHUNK_BYTES >= _PART_BYTES:
-                yield b"".join(encrypted)
-                encrypted.clear()
+        chunks = enumerate(_split_into_chunks(parts))
+        while some := tuple(islice(chunks, _CHUNKS_PER_PART)):
+            part = memoryview(bytearray(sum(len(chunk) + TAG_BYTES for _, chunk in some)))
+            for start, (number, chunk) in zip(count(0, STORED_CHUNK_BYTES), some):
+                cipher.encrypt_into(_nonce(number, len(chunk)), chunk, None, part[start : start + STORED_CHUNK_BYTES])
+            yield part
 
 
 def _split_into_chunks(parts: Iterable[Buffer]) -> Iterator[Buffer]:
