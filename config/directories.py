@@ -18,6 +18,7 @@ from config.keys import BROKER_KEYS
 
 PATH_KEYS = ("log.dirs", "log.dir", "metadata.log.dir", "cordoned.log.dirs")
 
+_FILE_KEY = re.compile(r".*\.(location|file)|(gateway\..*|java\.security\.auth\.login)\.config")
 _SURROGATE = re.compile("[\ud800-\udfff]")
 _OTHER_THAN_BYTE = re.compile("[\ud800-\udc7f\udd00-\udfff]")
 _META_PROPERTIES = "meta.properties"
@@ -56,7 +57,7 @@ def replace_surrogates(text: str) -> str:
 
 def keep_path_bytes(key: str, value: str) -> str:
     """Replaces lone surrogates, except in a path those that stand for the bytes of a name that is not UTF-8."""
-    is_path = key in PATH_KEYS or key.endswith((".location", ".file"))
+    is_path = key in PATH_KEYS or _FILE_KEY.fullmatch(key)
     return (_OTHER_THAN_BYTE if is_path else _SURROGATE).sub("\ufffd", value)
 
 

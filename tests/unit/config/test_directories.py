@@ -9,6 +9,7 @@ import pytest
 from config.definition import ConfigError
 from config.node_config import NodeConfig
 from config.properties import LoadedConfig, load_node_config
+from config.property_file import read_properties
 from tests.unit.config.files import COMBINED
 
 WRITTEN, BY_KAFKA = "Málaga", "MÃ¡laga"
@@ -101,6 +102,12 @@ def test_quotes_are_no_part_of_a_folder_unless_kafka_has_made_it(
     name = quoted.format("data")
     (tmp_path / name).mkdir()
     assert load(tmp_path, f"log.dirs={name}").config.log_dirs == [f"{tmp_path}/{name}"]
+
+
+@pytest.mark.parametrize("key", ["ssl.keystore.location", "gateway.registry.config"])
+def test_a_file_in_a_folder_whose_name_is_not_utf8_reads_back(tmp_path: Path, key: str) -> None:
+    (file := tmp_path / "server.properties").write_text(f"{key}=/d\\udce4t/file")
+    assert [entry.value for entry in read_properties(file)] == ["/d\udce4t/file"]
 
 
 def test_a_name_that_is_not_utf8_reads_back_unless_an_earlier_release_has_used_another_folder(tmp_path: Path) -> None:
