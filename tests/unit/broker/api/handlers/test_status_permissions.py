@@ -12,6 +12,7 @@ from protocol.acls import ANONYMOUS, CLUSTER_NAME, Operation, Permission, Resour
 from protocol.errors import ErrorCode
 from protocol.extensions.apply_status import ApplyState, ApplyStatus
 from protocol.extensions.log_recovery import RecoveryStatus
+from protocol.extensions.node_status import REMOTE_CALLS, STATUSES, find_status
 from protocol.extensions.refusals import RefusalKey, RefusalKind
 from protocol.extensions.safeguards import Reason
 from protocol.extensions.saturation_status import Saturation
@@ -119,6 +120,10 @@ async def permit(cluster, operations):
 
 def find_saturation(history, with_users):
     return Saturation(1.0, {DETAIL: 1.0} if with_users else {})
+
+
+def test_the_permissions_of_each_row_are_pinned():
+    assert {find_status(key) for key in OUTCOMES} == {*STATUSES, *REMOTE_CALLS}
 
 
 @pytest.mark.parametrize("user", USERS)
