@@ -137,7 +137,7 @@ def begin_charges(context: AnyContext, body_bytes: int, begun_s: float, is_follo
         quota_client(connection.principal, context.client_id),
         body_bytes if key == PRODUCE else 0,
         # Before authentication there is no user to charge.
-        is_follower or key in _EXEMPT or connection.authentication is not None,
+        is_follower or key in _EXEMPT or connection.login.authentication is not None,
     )
 
 

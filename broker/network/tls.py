@@ -5,6 +5,10 @@ plaintext after the handshake. Earlier writes are buffered. Incoming data is dec
 as many TLS records as are available. All connections share one ciphertext buffer, so idle and half-open connections use
 little memory.
 
+The layer reads from the socket only what the owner's buffer can take, and one TLS record more. It reports the input
+that it holds, and reads no more until the owner has taken that. The peer's close reaches the owner after all earlier
+bytes, and only while the owner reads, as it does without TLS.
+
 A handshake costs a millisecond of CPU time, so a server queues them (`schedule`). Counterpart: SslTransportLayer.
 """
 
@@ -14,14 +18,16 @@ import asyncio
 import ssl
 from collections.abc import Callable, Iterable
 from contextlib import suppress
+from enum import Enum
 from typing import Any, Final, Protocol, cast
 
+from broker.network.unread_input import take_over_input
 from credentials.errors import AuthenticationError
 from credentials.handshakes import describe_handshake_error
 from protocol.wire import Buffer
 
-HANDSHAKE_BYTES_MAX: Final = 256 * 1024
-"""The maximum unread input before the handshake completes."""
+RECORD_BYTES_MAX: Final = 17 * 1024
+"""A TLS record has at most 16 KiB of data, and can be decrypted only as a whole."""
 PIECE_BYTES: Final = 64 * 1024
 """The bytes encrypted or decrypted per call. OpenSSL keeps buffers of this size per connection, and is fastest when
 they fit in the CPU cache."""
@@ -30,10 +36,19 @@ GATHERED_BYTES_MAX: Final = 16 * 1024
 
 _RECEIVED: Final = memoryview(bytearray(256 * 1024))
 """Received ciphertext, valid until the end of the callback."""
+_ONE_RECORD: Final = _RECEIVED[:RECORD_BYTES_MAX]
 _NOTHING: Final = memoryview(b"")
-_NO_MORE: Final = "it has stopped sending"
 _HANDSHAKE: Final = 0x16
 _ALERT: Final = 0x15
+
+
+class _Input(Enum):
+    OPEN = "more bytes may arrive"
+    ENDED = "the peer has closed, and the owner does not know yet"
+    DONE = "the owner knows"
+
+
+_OPEN: Final = _Input.OPEN
 
 
 class TlsOwner(Protocol):
@@ -43,6 +58,8 @@ class TlsOwner(Protocol):
     def secured(self) -> None: ...
     def get_buffer(self, sizehint: int) -> memoryview: ...
     def buffer_updated(self, nbytes: int) -> None: ...
+    def on_tls_input(self, held_bytes: int) -> None: ...
+    def eof_received(self) -> bool: ...
     def pause_writing(self) -> None: ...
     def resume_writing(self) -> None: ...
     def connection_lost(self, exc: Exception | None) -> None: ...
@@ -61,13 +78,19 @@ class TlsTransport(asyncio.BufferedProtocol):
         "_context",
         "_decrypt",
         "_early",
+        "_encrypted_bytes",
         "_failure",
         "_has_begun",
         "_has_bytes",
+        "_held_bytes",
         "_incoming",
+        "_input",
+        "_is_closed",
         "_is_paused",
         "_is_secured",
         "_is_server",
+        "_is_socket_paused",
+        "_last_read_bytes",
         "_outgoing",
         "_owner",
         "_raw",
@@ -97,6 +120,16 @@ class TlsTransport(asyncio.BufferedProtocol):
         self._raw: asyncio.Transport | None = None
         self._is_secured = False
         self._is_paused = False
+        """Whether the owner has paused reading."""
+        self._is_socket_paused = False
+        self._is_closed = False
+        """Whether the owner has closed the connection."""
+        self._input = _OPEN
+        self._last_read_bytes = 0
+        self._held_bytes = 0
+        """The input that the owner has not got yet."""
+        self._encrypted_bytes = 0
+        """The part of that in `_incoming`, or in an incomplete record that OpenSSL has taken out of it."""
         self._has_bytes = False
         self._has_begun = False
         self._early: list[bytes] = []
@@ -111,10 +144,14 @@ class TlsTransport(asyncio.BufferedProtocol):
             self._step_handshake()
 
     def get_buffer(self, sizehint: int) -> memoryview:
-        return _RECEIVED
+        # Most reads are small, and need not ask the owner.
+        if self._last_read_bytes < RECORD_BYTES_MAX:
+            return _ONE_RECORD
+        return _RECEIVED[: len(self._owner.get_buffer(-1)) + RECORD_BYTES_MAX]
 
     def buffer_updated(self, nbytes: int) -> None:
         if self._is_secured:
+            self._last_read_bytes = nbytes
             self._deliver(_RECEIVED[:nbytes])
             return
         if not self._has_bytes:
@@ -123,9 +160,9 @@ class TlsTransport(asyncio.BufferedProtocol):
                 self._fail("it sent plaintext to a TLS listener" if self._is_server else "it does not speak TLS")
                 return
         self._incoming.write(_RECEIVED[:nbytes])
-        if self._incoming.pending > HANDSHAKE_BYTES_MAX:
-            self._fail("it sent too much before the TLS handshake was done")
-            return
+        self._report_input(self._incoming.pending)
+        if self._held_bytes >= RECORD_BYTES_MAX:
+            self._pause_socket()  # Until the step has run. With less input, a disconnect is worth noticing.
         self._schedule(self._step_handshake, self._has_begun)
 
     def eof_received(self) -> bool:
@@ -135,7 +172,11 @@ class TlsTransport(asyncio.BufferedProtocol):
         if not self._is_secured and self._has_bytes and self._failure is None:
             # Some clients disconnect without an alert when they do not trust the certificate.
             self._failure = AuthenticationError("it disconnected during the TLS handshake")
-        return False
+        if not self._is_secured:
+            return False
+        self._end_input()
+        self._deliver()
+        return True
 
     def pause_writing(self) -> None:
         self._owner.pause_writing()
@@ -144,8 +185,15 @@ class TlsTransport(asyncio.BufferedProtocol):
         self._owner.resume_writing()
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._raw = None
-        self._owner.connection_lost(self._failure or exc)
+        lost, self._raw = self._raw, None
+        if lost is not None and self._is_secured and self._is_server and self._failure is None:
+            self._raw = None if self._is_closed else take_over_input(lost, exc, self)
+        if self._raw is None:
+            self._owner.connection_lost(self._failure or exc)
+            return
+        self._is_socket_paused = True
+        self._owner.resume_writing()
+        self._deliver()
 
     # The handshake.
 
@@ -157,11 +205,13 @@ class TlsTransport(asyncio.BufferedProtocol):
         except ssl.SSLWantReadError:
             self._has_begun = self._has_begun or self._outgoing.pending > 0
             self._flush()
+            self._report_input(0)
+            self._resume_socket()
             return
         except ssl.SSLError as error:
             self._fail(describe_handshake_error(error, is_server=self._is_server))
             return
-        self._is_secured = True
+        self._is_secured, self._encrypted_bytes = True, self._incoming.pending
         self._flush()
         self._owner.secured()
         if self.is_closing():
@@ -183,52 +233,92 @@ class TlsTransport(asyncio.BufferedProtocol):
 
     def _deliver(self, received: memoryview = _NOTHING) -> None:
         """Decrypts new and buffered input, and passes it to the owner while the owner is reading."""
-        owner, position, filled, size = self._owner, 0, 1, 1
-        incoming, decrypt, problem = self._incoming, self._decrypt, ""
-        while filled == size and not (problem or self._is_paused or self._raw is None):
+        owner, incoming, decrypt = self._owner, self._incoming, self._decrypt
+        has_more, problem, encrypted_bytes = True, "", self._encrypted_bytes
+        while has_more and not self._is_paused and self._raw is not None:
             buffer = owner.get_buffer(-1)
             filled, size = 0, len(buffer)
-            while filled < size:
-                # Decrypted bytes are left over only if they did not fit into the previous buffer.
-                if not incoming.pending and (filled or not self._tls.pending()):
-                    if position >= len(received):
+            while True:
+                if not incoming.pending:
+                    if received:
+                        encrypted_bytes += incoming.write(received[:PIECE_BYTES])
+                        received = received[PIECE_BYTES:]
+                    # Decrypted bytes are left over only if they did not fit into a buffer.
+                    elif 0 < filled < size or not self._tls.pending():
+                        has_more = False
                         break
-                    incoming.write(received[position : position + PIECE_BYTES])
-                    position += PIECE_BYTES
                 try:
-                    count = decrypt(size - filled, buffer[filled:])
+                    while count := decrypt(size, buffer[filled:]):  # It stops at the buffer's end.
+                        filled += count
+                        if not (encrypted_bytes := incoming.pending):
+                            break
                 except ssl.SSLWantReadError:
                     continue  # The TLS record is incomplete.
                 except ssl.SSLError as error:
-                    problem = describe_handshake_error(error, is_server=self._is_server)
+                    has_more, problem = False, describe_handshake_error(error, is_server=self._is_server)
                     break
                 if not count:
-                    problem = _NO_MORE
+                    if filled < size:
+                        has_more = False
+                        self._end_input()
                     break
-                filled += count
             del buffer  # The owner may need to resize it.
             if filled:
                 owner.buffer_updated(filled)
-        if position < len(received):
-            self._incoming.write(received[position:])
-        if problem == _NO_MORE:
-            self.close()
-        elif problem:
+        if has_more:
+            self._encrypted_bytes = encrypted_bytes + incoming.write(received)
+            self._report_input(self._encrypted_bytes + self._tls.pending())
+        elif encrypted_bytes or self._held_bytes:
+            # Only an incomplete record is left, but records without data would add up.
+            self._held_bytes = self._encrypted_bytes = min(encrypted_bytes, RECORD_BYTES_MAX)
+            owner.on_tls_input(self._held_bytes)
+        if problem:
             self._fail(problem)
-        elif self._outgoing.pending:
+        elif self._is_socket_paused and not has_more:
+            self._resume_or_end()
+        if self._outgoing.pending:
             self._flush()
+
+    def _report_input(self, held_bytes: int) -> None:
+        self._held_bytes = held_bytes
+        self._owner.on_tls_input(held_bytes)
+
+    def _end_input(self) -> None:
+        if self._input is _OPEN:
+            self._input = _Input.ENDED
+        self._pause_socket()
+
+    def _resume_or_end(self) -> None:
+        """Reads on, or reports the peer's close, if the owner is reading. It must have all earlier input."""
+        if self._is_paused or self._raw is None:
+            return
+        if self._input is _OPEN:
+            self._resume_socket()
+        elif self._input is _Input.ENDED:
+            self._input = _Input.DONE
+            if not self._owner.eof_received():
+                self.close()
 
     def pause_reading(self) -> None:
         self._is_paused = True
-        if self._raw is not None:
-            self._raw.pause_reading()
+        self._pause_socket()
 
     def resume_reading(self) -> None:
         self._is_paused = False
-        if self._raw is not None:
+        if self._is_secured and (self._held_bytes or self._input is not _OPEN):
+            asyncio.get_running_loop().call_soon(self._deliver)
+        elif self._held_bytes < RECORD_BYTES_MAX:
+            self._resume_socket()
+
+    def _pause_socket(self) -> None:
+        if not self._is_socket_paused and self._raw is not None:
+            self._is_socket_paused = True
+            self._raw.pause_reading()
+
+    def _resume_socket(self) -> None:
+        if self._is_socket_paused and not self._is_paused and self._raw is not None:
+            self._is_socket_paused = False
             self._raw.resume_reading()
-            if self._is_secured:
-                asyncio.get_running_loop().call_soon(self._deliver)
 
     # Bytes out.
 
@@ -272,6 +362,7 @@ class TlsTransport(asyncio.BufferedProtocol):
             self._raw.write(self._outgoing.read())
 
     def close(self) -> None:
+        self._is_closed = True
         if self._raw is None:
             return
         if self._is_secured and not self._raw.is_closing():
@@ -281,6 +372,7 @@ class TlsTransport(asyncio.BufferedProtocol):
         self._raw.close()
 
     def abort(self) -> None:
+        self._is_closed = True
         if self._raw is not None:
             self._raw.abort()
 

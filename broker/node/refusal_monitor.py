@@ -41,7 +41,7 @@ class RefusalMonitor:
 
     def add_login(self, connection: Connection) -> None:
         """An unknown name is not stored, because it may be a password in the wrong field."""
-        login = connection.authentication
+        login = connection.login.authentication
         if login is None:
             return
         if login.refused_mechanism in _MECHANISMS:
@@ -106,7 +106,9 @@ class RefusalMonitor:
         now_s = self._node.clock.monotonic()
         connections = self._server.connections
         return {
-            (each.principal, each.client_host): now_s - each.session.began_s for each in connections if each.session
+            (each.principal, each.client_host): now_s - each.login.session.began_s
+            for each in connections
+            if each.login.session
         }
 
     def _is_solved(self, row: Refusal, session_ages_s: dict[tuple[str, str], float]) -> bool:

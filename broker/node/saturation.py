@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from broker.environment.environment import resident_bytes, thread_cpu_s, thread_waits
 from broker.network.server.listeners import Server
-from broker.network.server.usage import RequestSampler, UserCounts
+from broker.network.server.usage import UserCounts
 from common.memory_limit import find_memory_limit
 from protocol.extensions.saturation_status import Saturation, SaturationStatus
 
@@ -58,7 +58,6 @@ class SaturationMonitor:
     def __init__(self, server: Server, new_producers: UserCounts) -> None:
         self._server = server
         self._new_producers = new_producers
-        self._sampler = RequestSampler(server)
         self._cpu = LevelHistory(CPU_HIGH)
         self._memory = LevelHistory(MEMORY_HIGH)
         self._request_memory = LevelHistory(1)
@@ -86,9 +85,9 @@ class SaturationMonitor:
         busy_s = _measure_busy_s()
         level = min(1.0, (busy_s - self._busy_s) / elapsed_s)
         self._busy_s = busy_s
-        self._cpu.add(level, self._sampler.cpu_ns.take())
+        self._cpu.add(level, self._server.sampler.cpu_ns.take())
         if level >= CPU_HIGH:
-            self._sampler.start()
+            self._server.sampler.start()
 
     def _sample_memory(self) -> None:
         used_bytes = resident_bytes()
@@ -97,8 +96,8 @@ class SaturationMonitor:
         all_bytes, request_bytes = UserCounts(), UserCounts()
         if level >= MEMORY_HIGH or waiting_count:
             for each in self._server.connections:
-                all_bytes.add(each, CONNECTION_BYTES + each.charged_bytes + each.unsent_bytes)
-                request_bytes.add(each, each.charged_bytes)
+                all_bytes.add(each, CONNECTION_BYTES + each.reader.charged_bytes + each.unsent_bytes)
+                request_bytes.add(each, each.reader.charged_bytes)
         self._memory.add(level, all_bytes.take(), used_bytes)
         self._request_memory.add(waiting_count, request_bytes.take())
 

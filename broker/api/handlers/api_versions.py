@@ -15,6 +15,7 @@ from typing import Final
 from broker.api.api import BACKUP_API
 from broker.api.handlers.context import AnyContext, HandlerResult, NodeServices
 from broker.metadata.encoded import EncodedResponse, encode_response
+from broker.network.server.login_steps import refuse_login
 from protocol import apis
 from protocol.errors import ApiError, ErrorCode
 from protocol.features import supported_features
@@ -29,10 +30,10 @@ FeatureLevels = tuple[tuple[str, int], ...]
 
 
 def handle(request: ApiVersionsRequest, context: AnyContext) -> HandlerResult:
-    login = context.connection.authentication
+    login = context.connection.login.authentication
     if login is not None and login.has_handshake:
         refusal = ApiVersionsResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE)
-        return context.connection.refuse_login("ApiVersions where SaslAuthenticate was expected", refusal)
+        return refuse_login(context.connection, "ApiVersions where SaslAuthenticate was expected", refusal)
     version = context.api_version
     if version >= 3:
         _note_software(request, context)

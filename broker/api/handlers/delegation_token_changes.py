@@ -27,7 +27,7 @@ def handle(request: TokenRequest, context: AnyContext) -> HandlerResult:
         return not_allowed(request, version, origin)
     if refused := refusal(request, version, origin, context.node.authorizer):
         return refused
-    session = context.connection.session if context.node.config.barnabas_sasl_revocation_enable else None
+    session = context.connection.login.session if context.node.config.barnabas_sasl_revocation_enable else None
     if isinstance(request, CreateDelegationTokenRequest) and session is not None and session.credential is not None:
         return _create_unless_revoked(request, session.credential, context)
     return context.ask_controller(request)

@@ -10,6 +10,7 @@ from collections.abc import Coroutine
 from typing import TYPE_CHECKING, Any
 
 from broker.api.handlers.context import AnyContext
+from broker.network.server.login_steps import complete_login, refuse_login, run_login_step
 from broker.network.server.outcome import CloseConnectionError
 from protocol.errors import ErrorCode
 from protocol.messages.sasl_authenticate import SaslAuthenticateRequest, SaslAuthenticateResponse
@@ -22,7 +23,7 @@ def handle(
     request: SaslAuthenticateRequest, context: AnyContext
 ) -> SaslAuthenticateResponse | Coroutine[Any, Any, SaslAuthenticateResponse]:
     connection = context.connection
-    login = connection.authentication
+    login = connection.login.authentication
     if login is None:
         return SaslAuthenticateResponse(
             error_code=ErrorCode.ILLEGAL_SASL_STATE,
@@ -34,7 +35,7 @@ def handle(
     def attempt() -> SaslAuthenticateResponse | Coroutine[Any, Any, SaslAuthenticateResponse]:
         return _authenticate(login, request, context)
 
-    return connection.decide(attempt)
+    return run_login_step(connection, attempt)
 
 
 def _authenticate(
@@ -49,11 +50,11 @@ def _authenticate(
         response = SaslAuthenticateResponse(
             error_code=ErrorCode.SASL_AUTHENTICATION_FAILED, error_message=failure.client_message
         )
-        return connection.refuse_login(str(failure), response)
+        return refuse_login(connection, str(failure), response)
     response = SaslAuthenticateResponse(error_message=None, auth_bytes=result.token)
     if result.session is not None:
         can_renew = context.api_version >= 1
-        connection.admit(result.session, can_renew=can_renew)
+        complete_login(connection, result.session, can_renew=can_renew)
         if can_renew:
             response.session_lifetime_ms = result.lifetime_ms
     return response

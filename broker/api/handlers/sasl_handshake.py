@@ -10,6 +10,7 @@ from collections.abc import Coroutine
 from typing import Any
 
 from broker.api.handlers.context import AnyContext
+from broker.network.server.login_steps import find_or_begin_authentication, refuse_login
 from protocol.errors import ErrorCode
 from protocol.messages.sasl_handshake import SaslHandshakeRequest, SaslHandshakeResponse
 
@@ -18,7 +19,7 @@ def handle(
     request: SaslHandshakeRequest, context: AnyContext
 ) -> SaslHandshakeResponse | Coroutine[Any, Any, SaslHandshakeResponse]:
     connection = context.connection
-    login = connection.authentication or connection.begin_reauthentication()
+    login = find_or_begin_authentication(connection)
     if login is None:
         return SaslHandshakeResponse(error_code=ErrorCode.ILLEGAL_SASL_STATE)
     code = login.handshake(request.mechanism, context.api_version)
@@ -26,5 +27,5 @@ def handle(
     if code == ErrorCode.NONE:
         return response
     if not request.mechanism:  # as the gateway does
-        return connection.refuse_login("it has only asked which SASL mechanisms are enabled", response)
-    return connection.refuse_login(f"SASL mechanism {request.mechanism[:40]}: {code.message}", response)
+        return refuse_login(connection, "it has only asked which SASL mechanisms are enabled", response)
+    return refuse_login(connection, f"SASL mechanism {request.mechanism[:40]}: {code.message}", response)

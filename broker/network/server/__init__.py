@@ -3,7 +3,8 @@
 Everything that can grow has a limit: frames (`socket.request.max.bytes`), request memory (`queued.max.request.bytes`),
 pending responses and unsent bytes per connection (`barnabas.connection.*`), the number and rate of connections
 (`max.connections*`, `max.connection.creation.rate`), idle time (`connections.max.idle.ms`) and slow senders
-(`limits.py`). At a limit the server stops reading, rejects or disconnects.
+(`limits.py`). At a limit the server stops reading, rejects or disconnects. `reader.py` counts all input that a
+connection holds, also inside the TLS layer.
 
 Until a client is authenticated, it may use only the SASL APIs and ApiVersions, within a time limit
 (`handshake_queue.py`). Plaintext listeners pay nothing for this.

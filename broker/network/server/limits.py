@@ -8,26 +8,88 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Protocol
 
+TICK_S = 1.0
 SLOW_SENDER_GRACE_S = 30.0
-SLOW_SENDER_MIN_BYTES_PER_S = 4096
-"""The minimum rate at which a frame must arrive after the grace period."""
+SLOW_SENDER_MIN_BYTES_PER_S = 2000
+"""The minimum rate at which a frame must arrive: after the grace period, and always while others wait for memory."""
 STALLED_S = 5.0
-"""How long a peer may be silent while other connections wait for the memory of its request."""
+"""How far a peer may fall behind that rate while other connections wait for the memory of its request."""
+FAST_BYTES_PER_S = 1_000_000
+"""While memory is full, senders with at least this rate go first."""
+_TOO_SLOW = "it is too slow, and others wait for its request's memory (queued.max.request.bytes)"
+
+
+class SenderPace:
+    """How fast a frame arrives, over the time in which the node reads from its sender. Pure."""
+
+    __slots__ = ("_behind_s", "_checked_bytes", "_counted_s", "_reading_since_s", "_uncounted_s", "is_slow")
+
+    def __init__(self) -> None:
+        self.restart(None)
+
+    def restart(self, now_s: float | None) -> None:
+        """Begins a frame. `now_s` is None if the node is not reading."""
+        self._reading_since_s = now_s
+        self._counted_s = self._uncounted_s = self._behind_s = 0.0
+        self._checked_bytes = 0
+        self.is_slow = False
+        """Whether the sender has shown that it is below `FAST_BYTES_PER_S`."""
+
+    def set_reading(self, is_reading: bool, now_s: float) -> None:
+        if self._reading_since_s is not None:
+            self._uncounted_s += now_s - self._reading_since_s
+        self._reading_since_s = now_s if is_reading else None
+
+    def classify(self, now_s: float, arrived_bytes: int) -> None:
+        """A shorter time than a tick says more about the node's load than about the sender."""
+        self.set_reading(self._reading_since_s is not None, now_s)
+        reading_s = self._counted_s + min(self._uncounted_s, TICK_S)
+        if reading_s >= TICK_S and arrived_bytes < reading_s * FAST_BYTES_PER_S:
+            self.is_slow = True
+
+    def tick(self, now_s: float, arrived_bytes: int) -> None:
+        self.set_reading(self._reading_since_s is not None, now_s)
+        # If the tick is late, the node was busy or suspended, which is not the sender's fault.
+        reading_s, self._uncounted_s = min(self._uncounted_s, TICK_S), 0.0
+        self._counted_s += reading_s
+        earned_s = (arrived_bytes - self._checked_bytes) / SLOW_SENDER_MIN_BYTES_PER_S
+        # A single packet does not end a stall, but a sender that speeds up recovers soon.
+        self._behind_s = min(max(self._behind_s + reading_s - earned_s, 0.0), 2 * STALLED_S)
+        self._checked_bytes = arrived_bytes
+
+    @property
+    def is_stalled(self) -> bool:
+        """Earlier bytes earn no credit, so a sender that stops after a fast start is stalled too."""
+        return self._behind_s >= STALLED_S
+
+    @property
+    def is_overdue(self) -> bool:
+        return self._checked_bytes < (self._counted_s - SLOW_SENDER_GRACE_S) * SLOW_SENDER_MIN_BYTES_PER_S
+
+
+class WatchedSender(Protocol):
+    """A connection's reader, while a frame is incomplete."""
+
+    pace: SenderPace
+
+    @property
+    def arrived_bytes(self) -> int: ...
+
+    @property
+    def is_delaying_others(self) -> bool: ...
+
+    def close_for(self, reason: str) -> None: ...
 
 
 class WatchedConnection(Protocol):
     """The part of a connection that the wheel uses. Times are the wheel's."""
 
     last_active_s: float
-    receiving_since_s: float
 
     @property
     def is_waiting_for_peer(self) -> bool:
         """Whether the peer must act next: no request is in progress, or it is not reading a response."""
         ...
-
-    @property
-    def received_of_frame_bytes(self) -> int: ...
 
     def close_for(self, reason: str) -> None: ...
 
@@ -45,7 +107,7 @@ class IdleWheel:
         self._buckets: dict[int, dict[WatchedConnection, None]] = {}
         self._bucket_of: dict[WatchedConnection, int] = {}
         """The bucket of each connection; empty without an idle timeout."""
-        self._receiving: dict[WatchedConnection, None] = {}
+        self.receiving: dict[WatchedSender, None] = {}
         self._next_bucket = int(now_s)
         self.now_s = now_s
         """The time of the last tick: precise enough for the wheel, and cheaper than reading the clock."""
@@ -62,25 +124,16 @@ class IdleWheel:
             del self._buckets[bucket][connection]
             if not self._buckets[bucket]:
                 del self._buckets[bucket]
-        self._receiving.pop(connection, None)
 
-    def started_receiving(self, connection: WatchedConnection) -> None:
-        connection.receiving_since_s = self.now_s
-        self._receiving[connection] = None
-
-    def finished_receiving(self, connection: WatchedConnection) -> None:
-        self._receiving.pop(connection, None)
-
-    def close_stalled(self, connections: Iterable[WatchedConnection]) -> None:
-        """Applies stricter limits to connections whose request memory others wait for.
+    def close_silent(self, connections: Iterable[WatchedConnection]) -> None:
+        """Closes those that have been silent for `STALLED_S`. Others wait for the memory of their queued requests.
 
         Call it before `tick`: judging by the previous tick's time keeps a pause of the node from counting against them.
         """
         for each in connections:
-            is_late = each in self._receiving and self.now_s - each.receiving_since_s >= SLOW_SENDER_GRACE_S
-            if is_late or self.now_s - each.last_active_s >= STALLED_S:
+            if self.now_s - each.last_active_s >= STALLED_S:
                 self.slow_closed += 1
-                each.close_for("it is too slow, and others wait for its request's memory (queued.max.request.bytes)")
+                each.close_for(_TOO_SLOW)
 
     def tick(self, now_s: float) -> None:
         self.now_s = now_s
@@ -90,9 +143,14 @@ class IdleWheel:
             for connection in due:
                 del self._bucket_of[connection]
                 self._check(connection)
-        for connection in [each for each in self._receiving if self._is_slow(each)]:
-            self.slow_closed += 1
-            connection.close_for("a request came too slowly")
+        for sender in list(self.receiving):
+            sender.pace.tick(now_s, sender.arrived_bytes)
+            if sender.pace.is_overdue:
+                self.slow_closed += 1
+                sender.close_for("a request came too slowly")
+            elif sender.pace.is_stalled and sender.is_delaying_others:
+                self.slow_closed += 1
+                sender.close_for(_TOO_SLOW)
 
     def _check(self, connection: WatchedConnection) -> None:
         if not connection.is_waiting_for_peer:
@@ -109,7 +167,3 @@ class IdleWheel:
         bucket = max(int(connection.last_active_s + self._max_idle_s) + 1, self._next_bucket)
         self._buckets.setdefault(bucket, {})[connection] = None
         self._bucket_of[connection] = bucket
-
-    def _is_slow(self, connection: WatchedConnection) -> bool:
-        late_s = self.now_s - connection.receiving_since_s - SLOW_SENDER_GRACE_S
-        return late_s > 0 and connection.received_of_frame_bytes < late_s * SLOW_SENDER_MIN_BYTES_PER_S

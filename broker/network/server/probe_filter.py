@@ -11,8 +11,12 @@ import asyncio
 from collections.abc import Callable
 from typing import Final, cast
 
+from broker.network.server.receiver import SPARING_BYTES
+
 WAIT_S: Final = 1.0
 WAITING_MAX: Final = 32
+_FIRST_BYTES: Final = memoryview(bytearray(SPARING_BYTES))
+"""Small, because request memory may be full. Valid until the end of the callback."""
 
 ProtocolFactory = Callable[[], asyncio.BufferedProtocol]
 
@@ -34,7 +38,7 @@ class ProbeFilter:
             each.release()
 
 
-class _SilentConnection(asyncio.Protocol):
+class _SilentConnection(asyncio.BufferedProtocol):
     def __init__(self, make: ProtocolFactory, waiting: dict[_SilentConnection, None]) -> None:
         self._make = make
         self._waiting = waiting
@@ -49,8 +53,11 @@ class _SilentConnection(asyncio.Protocol):
     def connection_lost(self, exc: Exception | None) -> None:
         self._stop_waiting()
 
-    def data_received(self, data: bytes) -> None:
-        self.release(data)
+    def get_buffer(self, sizehint: int) -> memoryview:
+        return _FIRST_BYTES
+
+    def buffer_updated(self, nbytes: int) -> None:
+        self.release(bytes(_FIRST_BYTES[:nbytes]))
 
     def release(self, data: bytes = b"") -> None:
         self._stop_waiting()

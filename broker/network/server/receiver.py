@@ -3,7 +3,7 @@
 A frame is a big-endian int32 size followed by that many bytes. Reads go into a scratch buffer that all connections
 share and that is valid for one callback only, so complete frames are copied out. A larger or partial frame gets its own
 buffer, which receives the rest directly. That buffer grows as data arrives, so a peer that announces 100 MB and sends
-nothing costs nothing.
+nothing costs nothing. If the caller allows no spare bytes, the rest is appended from the scratch buffer instead.
 
 A negative or excessive size is a DecodeError, reported after the preceding frames. Counterpart: NetworkReceive.
 """
@@ -11,6 +11,7 @@ A negative or excessive size is a DecodeError, reported after the preceding fram
 from __future__ import annotations
 
 import struct
+import sys
 
 from protocol.errors import DecodeError
 
@@ -18,6 +19,7 @@ GROWTH_BYTES_MIN = 64 * 1024
 SPARING_BYTES = 4096
 FORESEEN = 4
 FORESEEN_BYTES_MAX = 4 << 20
+SIZE_PREFIX_BYTES = 4
 
 _API_KEY_BYTES = 2
 _SIZE = struct.Struct(">i")
@@ -44,18 +46,21 @@ class Receiver:
     __slots__ = (
         "_filled",
         "_frame",
-        "_max_bytes",
         "_previous_size",
         "_rest",
         "_scratch",
         "_size",
+        "allocated_bytes",
         "failure",
         "has_partial",
+        "has_room",
+        "max_bytes",
     )
 
     def __init__(self, scratch: memoryview, max_bytes: int) -> None:
         self._scratch = scratch
-        self._max_bytes = max_bytes
+        self.max_bytes = max_bytes
+        """The maximum size of subsequent frames."""
         self._rest = b""
         """An incomplete size prefix."""
         self._frame: bytearray | None = None
@@ -66,6 +71,10 @@ class Receiver:
         self.failure: DecodeError | None = None
         self.has_partial = False
         """Whether a frame or its size prefix is incomplete."""
+        self.allocated_bytes = 0
+        """The size of the incomplete frame's buffer."""
+        self.has_room = False
+        """Whether that buffer is larger than the bytes in it."""
 
     @property
     def partial_bytes(self) -> int:
@@ -73,8 +82,8 @@ class Receiver:
         return self._filled if self._frame is not None else len(self._rest)
 
     @property
-    def allocated_bytes(self) -> int:
-        return 0 if self._frame is None else len(self._frame)
+    def missing_bytes(self) -> int:
+        return 0 if self._frame is None else self._size - self._filled
 
     @property
     def announced_bytes(self) -> int:
@@ -86,20 +95,20 @@ class Receiver:
         assert self._frame is not None
         return int.from_bytes(self._frame[:_API_KEY_BYTES], "big")
 
-    def limit(self, max_bytes: int) -> None:
-        """Sets the maximum size of subsequent frames."""
-        self._max_bytes = max_bytes
+    def buffer(self, spare_bytes_max: int = sys.maxsize, *, sparing: bool = False) -> memoryview:
+        """Returns the buffer for the next read. The frame's own buffer grows by at most `spare_bytes_max`.
 
-    def buffer(self, *, sparing: bool = False) -> memoryview:
-        """Returns the buffer for the next read.
-
-        `received` must be called before another receiver uses the scratch buffer. With `sparing` the buffer for a new
-        frame is small, because request memory is exhausted and the data may have to be kept.
+        `received` must be called before another receiver uses the scratch buffer. With `sparing` the buffer is small,
+        because request memory is exhausted and the data may have to be kept.
         """
         frame = self._frame
         if frame is not None:
-            if self._filled == len(frame):
-                frame = self._frame = self._grow(frame)
+            if not self.has_room:
+                grown = self._grow(frame, spare_bytes_max)
+                if grown is None:
+                    return self._scratch[: min(self.missing_bytes, SPARING_BYTES) if sparing else self.missing_bytes]
+                frame = self._frame = grown
+                self.allocated_bytes, self.has_room = len(frame), True
             return memoryview(frame)[self._filled :]
         rest = self._rest
         if rest:
@@ -107,16 +116,33 @@ class Receiver:
             return self._scratch[len(rest) : SPARING_BYTES] if sparing else self._scratch[len(rest) :]
         return self._scratch[:SPARING_BYTES] if sparing else self._scratch
 
-    def _grow(self, frame: bytearray) -> bytearray:
-        if self._size <= min(FORESEEN * self._previous_size, FORESEEN_BYTES_MAX):
+    def _grow(self, frame: bytearray, spare_bytes_max: int) -> bytearray | None:
+        missing_bytes = self._size - self._filled
+        if self._size <= min(FORESEEN * self._previous_size, FORESEEN_BYTES_MAX) and missing_bytes <= spare_bytes_max:
             # A fast producer sends one such frame after another. Growing each in steps would copy it, and make
             # malloc return its pages to the kernel and fault them in again.
             whole = bytearray(self._size)
             whole[: len(frame)] = frame
             return whole
-        growth = max(len(frame), GROWTH_BYTES_MIN)
-        frame.extend(bytes(min(growth, self._size - len(frame))))
+        growth = min(max(len(frame), GROWTH_BYTES_MIN), missing_bytes)
+        if growth > spare_bytes_max:
+            return None
+        frame.extend(bytes(growth))
         return frame
+
+    def trim(self) -> int:
+        """Frees the part of the frame's buffer that no bytes have arrived for, and returns that part's size."""
+        if self._frame is None or not self.has_room:
+            return 0
+        # A copy, because the transport may still have a view of the buffer.
+        self._frame = self._frame[: self._filled]
+        freed_bytes, self.allocated_bytes, self.has_room = self.allocated_bytes - self._filled, self._filled, False
+        return freed_bytes
+
+    def clear(self) -> None:
+        """Drops the incomplete frame."""
+        self._frame, self._rest, self.allocated_bytes = None, b"", 0
+        self.has_partial = self.has_room = False
 
     def only_frame(self, count: int) -> memoryview | None:
         """Returns a view of the frame if exactly one arrived, which is the common case. The next read on any connection
@@ -125,7 +151,7 @@ class Receiver:
         If the result is None, call `received`. Do not call this method while a frame is incomplete.
         """
         scratch = self._scratch
-        if count < 4 or count > self._max_bytes or _SIZE.unpack_from(scratch)[0] != count - 4:
+        if count < 4 or count > self.max_bytes or _SIZE.unpack_from(scratch)[0] != count - 4:
             return None
         return scratch[4:count]
 
@@ -136,10 +162,16 @@ class Receiver:
             end = count + len(self._rest)
             self._rest = b""
             return self._split(end)
-        self._filled += count
-        if self._filled < self._size:
+        self._filled = filled = self._filled + count
+        if filled < self.allocated_bytes:
             return []
-        self._frame, self._previous_size = None, self._size
+        if not self.has_room:
+            frame += self._scratch[:count]
+        self.has_room = False
+        if filled < self._size:
+            self.allocated_bytes = filled
+            return []
+        self._frame, self._previous_size, self.allocated_bytes = None, self._size, 0
         self.has_partial = False
         return [frame]
 
@@ -149,9 +181,9 @@ class Receiver:
         position = 0
         while position + 4 <= end:
             (size,) = _SIZE.unpack_from(scratch, position)
-            if size < 0 or size > self._max_bytes:
+            if size < 0 or size > self.max_bytes:
                 self.failure = DecodeError(
-                    _other_protocol(size) or f"a request of {size} bytes, the limit is {self._max_bytes}"
+                    _other_protocol(size) or f"a request of {size} bytes, the limit is {self.max_bytes}"
                 )
                 self.has_partial = False
                 return frames
@@ -172,5 +204,5 @@ class Receiver:
         # Once a quarter of the frame has arrived, allocate all of it to avoid copies from growing.
         frame = bytearray(size if size <= FORESEEN * enough else enough)
         memoryview(frame)[: self._filled] = first  # A bytearray would copy the view once more.
-        self._frame = frame
-        self.has_partial = True
+        self._frame, self.allocated_bytes = frame, len(frame)
+        self.has_partial, self.has_room = True, self._filled < len(frame)

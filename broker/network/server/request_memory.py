@@ -1,16 +1,22 @@
 """Limits the bytes of the requests that a node holds in memory (`queued.max.request.bytes`).
 
-A connection reserves a large request whole before it reads on, so half-received requests cannot deadlock. One
-connection at a time may exceed the limit, so a request of any allowed size gets through. Small requests reserve
-nothing; while memory is exhausted, they wait only for the earlier requests of their own connection.
+Bytes are charged as they arrive, so a request that is only announced delays nobody. While the memory is full, large
+requests take turns (`overflow.py`), so half-received requests cannot deadlock, and a request of any allowed size gets
+through. Small requests wait only for the earlier requests of their own connection.
+
+While half of the memory is free, a frame's buffer may be larger than the bytes that have arrived, which saves copies.
+Such spare bytes are charged too, and are given up before anybody has to wait.
 
 Counterpart: MemoryPool, which has no limit by default, and makes all requests wait.
 """
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import Callable
 from typing import Final, NamedTuple, Protocol
 
+from broker.network.server.overflow import LargeRequestReader, OverflowQueue
 from protocol import apis
 
 SMALL_REQUEST_BYTES: Final = 64 * 1024
@@ -43,64 +49,44 @@ def choose_default_limit(machine_bytes: int) -> int:
 
 
 class MemoryUser(Protocol):
-    charged_bytes: int
-
-    def on_reserved(self) -> None:
-        """Must charge the reserved bytes with `RequestMemory.change`."""
+    def release_spare_bytes(self) -> int:
+        """Frees the part of its buffer that no bytes have arrived for, and returns that part's size."""
         ...
 
 
 class RequestMemory:
-    def __init__(self, limit_bytes: int, small_request_bytes: int = SMALL_REQUEST_BYTES) -> None:
+    def __init__(
+        self, limit_bytes: int, overflow: OverflowQueue, small_request_bytes: int = SMALL_REQUEST_BYTES
+    ) -> None:
         self.limit_bytes = limit_bytes
         self.small_request_bytes = small_request_bytes
         self.used_bytes = 0
         self.is_exhausted = False
-        self.waiting: dict[MemoryUser, int] = {}
-        """The bytes that each connection wants to reserve, in the order of arrival."""
-        self._exempt: MemoryUser | None = None
-        """The connection that may exceed the limit. Its bytes delay nobody, however slowly it sends."""
-
-    def reserve(self, user: MemoryUser, size: int) -> bool:
-        """Returns True if the user may charge the bytes now. Otherwise `on_reserved` is called when it may."""
-        if not self.waiting and self._admit(user, size):
-            return True
-        self.waiting[user] = size
-        return False
+        self.overflow = overflow
+        self.waiting = overflow.waiting
+        self.with_spare_bytes: dict[MemoryUser, None] = {}
+        """The users whose buffers may be larger than the bytes in them."""
 
     def change(self, bytes_more: int) -> None:
         self.used_bytes += bytes_more
-        if bytes_more < 0 and self.waiting:
-            self._admit_waiting()
-        self.is_exhausted = self.used_bytes > self.limit_bytes or self._exempt is not None
+        if self.used_bytes > self.limit_bytes or self.is_exhausted or self.waiting:
+            self._update_state(has_shrunk=bytes_more < 0)
 
-    def finish(self, user: MemoryUser) -> None:
-        """Records that the user has no complete or reserved request in memory any more."""
-        if user is self._exempt:
-            self._exempt = None
-            self._admit_waiting()
-            self.change(0)
+    def _update_state(self, *, has_shrunk: bool) -> None:
+        while self.used_bytes > self.limit_bytes and self.with_spare_bytes:
+            self.used_bytes -= self.with_spare_bytes.popitem()[0].release_spare_bytes()
+        was_exhausted, self.is_exhausted = self.is_exhausted, self.used_bytes > self.limit_bytes
+        if self.is_exhausted:
+            if not was_exhausted:
+                self.overflow.on_memory_full()
+        elif was_exhausted or has_shrunk:
+            self.overflow.on_memory_free(self.limit_bytes - self.used_bytes)
 
-    def cancel(self, user: MemoryUser) -> None:
-        if self.waiting.pop(user, None) is not None:
-            self._admit_waiting()
-
-    def _admit(self, user: MemoryUser, size: int) -> bool:
-        exempt_bytes = 0 if self._exempt is None else self._exempt.charged_bytes
-        if self.used_bytes - exempt_bytes + size <= self.limit_bytes:
-            return True
-        if self._exempt is not None:
-            return False
-        self._exempt, self.is_exhausted = user, True
-        return True
-
-    def _admit_waiting(self) -> None:
-        while self.waiting:
-            user, size = next(iter(self.waiting.items()))
-            if not self._admit(user, size):
-                return
-            del self.waiting[user]
-            user.on_reserved()
+    def may_read_large(self, reader: LargeRequestReader) -> bool:
+        """Returns whether a large request may be read on. If not, the reader is resumed later."""
+        if self.is_exhausted:
+            return self.overflow.request_turn(reader)
+        return reader not in self.waiting
 
 
 class MemoryPools(NamedTuple):
@@ -116,9 +102,12 @@ class MemoryPools(NamedTuple):
         return self.nodes if api_key in NODE_APIS else self.clients
 
 
-def create_pools(limit_bytes: int) -> MemoryPools:
+def create_pools(limit_bytes: int, loop: asyncio.AbstractEventLoop, monotonic: Callable[[], float]) -> MemoryPools:
+    def create(pool_bytes: int, small_request_bytes: int = SMALL_REQUEST_BYTES) -> RequestMemory:
+        return RequestMemory(pool_bytes, OverflowQueue(loop, monotonic), small_request_bytes)
+
     return MemoryPools(
-        clients=RequestMemory(limit_bytes),
-        nodes=RequestMemory(limit_bytes // 4),
-        logins=RequestMemory(min(limit_bytes, LOGIN_MEMORY_BYTES), SMALL_LOGIN_REQUEST_BYTES),
+        clients=create(limit_bytes),
+        nodes=create(limit_bytes // 4),
+        logins=create(min(limit_bytes, LOGIN_MEMORY_BYTES), SMALL_LOGIN_REQUEST_BYTES),
     )

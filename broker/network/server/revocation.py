@@ -30,7 +30,7 @@ class RevocationPublisher:
         for server in self._servers:
             for connection in list(server.connections):
                 # A login in progress has read its credential already, and would succeed with the old password.
-                login = connection.session or connection.authentication
+                login = connection.login.session or connection.login.authentication
                 if login is None or login.credential is None:
                     continue
                 if reason := explain_revocation(login.credential, delta.image, image):

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from broker.environment.environment import thread_cpu_s
-from broker.network.server.connection import Connection, StartRequest
-from broker.network.server.listeners import Server
 from broker.network.server.outcome import Frame, Outcome
 from protocol.acls import ANONYMOUS
+
+if TYPE_CHECKING:
+    from broker.network.server.connection import Connection
 
 USERS_MAX: Final = 1000
 OTHER_USERS: Final = "other users"
@@ -34,31 +35,24 @@ class UserCounts:
 
 
 class RequestSampler:
-    """Measures the CPU time of a server's next requests, by standing in for its handler."""
+    """Measures the CPU time of a server's next requests. A connection reads `left_count` for each request."""
 
-    def __init__(self, server: Server) -> None:
-        self._server = server
-        self._handler = server.start_request
-        self._left_count = 0
+    __slots__ = ("cpu_ns", "left_count")
+
+    def __init__(self) -> None:
+        self.left_count = 0
         self.cpu_ns = UserCounts()
 
     def start(self) -> None:
-        if not self._left_count:
-            self._handler = self._server.start_request  # A test's node may have replaced it, to inject faults.
-            self._install(self._measure)
-        self._left_count = SAMPLED_REQUESTS
+        self.left_count = SAMPLED_REQUESTS
 
-    def _install(self, handler: StartRequest) -> None:
-        for connection in self._server.connections:
-            connection.replace_handler(self._server.start_request, handler)
-        self._server.start_request = handler
-
-    def _measure(self, frame: Frame, connection: Connection) -> Outcome:
-        self._left_count -= 1
-        if not self._left_count:
-            self._install(self._handler)
+    def start_request(self, frame: Frame, connection: Connection) -> Outcome:
+        """Passes the request to the server's handler, and measures it if the sample needs it."""
+        if not self.left_count:
+            return connection.server.start_request(frame, connection)
+        self.left_count -= 1
         begun_s = thread_cpu_s()
-        outcome = self._handler(frame, connection)
+        outcome = connection.server.start_request(frame, connection)
         handler_ns = int((thread_cpu_s() - begun_s) * 1e9)
         size = len(frame) + (sum(map(len, outcome)) if isinstance(outcome, list) else 0)
         self.cpu_ns.add(connection, handler_ns + NS_PER_REQUEST + size * NS_PER_BYTE)

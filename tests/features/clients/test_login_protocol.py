@@ -198,7 +198,7 @@ def test_librdkafka_keeps_its_connection_by_reauthenticating(monkeypatch: pytest
         first_seen_s, deadline = {}, Deadline()
 
         def list_authenticated():
-            return [each for each in list(server.connections) if each.session is not None]
+            return [each for each in list(server.connections) if each.login.session is not None]
 
         while True:
             assert admin.list_topics(timeout=DEADLINE_S).brokers
@@ -207,7 +207,9 @@ def test_librdkafka_keeps_its_connection_by_reauthenticating(monkeypatch: pytest
                 break
             deadline.check("no connection outlives two sessions")
             clock.now_s += 0.75 * session_s
-            wait_until(lambda: all(each.session.began_s == clock.now_s for each in list_authenticated()), "a renewal")
+            wait_until(
+                lambda: all(each.login.session.began_s == clock.now_s for each in list_authenticated()), "a renewal"
+            )
         assert server.renewed_logins["BRIEF"] >= 3
         assert (server.expired_sessions, server.failed_reauthentications.total()) == (0, 0)
 

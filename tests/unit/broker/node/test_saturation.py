@@ -52,7 +52,7 @@ def test_the_findings_name_the_client_and_end_with_its_load(monkeypatch):
 
     async def scenario():
         server = cluster.machines[0].node.broker.server
-        client, handler = await cluster.connect(cluster.machines[0]), server.start_request
+        client = await cluster.connect(cluster.machines[0])
         used["bytes"] = saturation.find_memory_limit() * 0.8
         for _ in range(4 * 175):
             await client.ask(InitProducerIdRequest(transactional_id=None), 4, InitProducerIdResponse)
@@ -67,6 +67,6 @@ def test_the_findings_name_the_client_and_end_with_its_load(monkeypatch):
             await asyncio.sleep(10)
             found = await ask_findings(client)
         assert not found
-        assert all(each._start_request is handler for each in server.connections), "sampling has ended"
+        assert not server.sampler.left_count, "sampling has ended"
 
     cluster.run(scenario)

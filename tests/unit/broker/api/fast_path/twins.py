@@ -13,6 +13,7 @@ from typing import Any, Final
 
 import pytest
 
+from broker.network.server.admission import THROTTLED
 from broker.network.server.connection import Connection
 from broker.replication.leader.delayed import DelayedFetch
 from broker.security.authorizer import Authorizer
@@ -187,7 +188,7 @@ class Twin:
         line = self._lines[index]
         while not line.is_answered:
             await asyncio.sleep(0)
-        if line.answers.is_closed or line.connection._throttle is not None:
+        if line.answers.is_closed or line.connection.admission.state is THROTTLED:
             line.connection.connection_lost(None)
             self._lines[index] = Line(self.node)
         return b"" if line.answers.is_closed else bytes(line.answers.data)

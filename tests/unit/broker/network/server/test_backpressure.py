@@ -8,12 +8,13 @@ import pytest
 
 from broker.environment.file_range import FileRange
 from broker.network.server import limits, request_window
-from broker.network.server.listeners import ServerLimits
+from broker.network.server.listeners import SCRATCH_BYTES, ServerLimits
+from broker.network.server.receiver import SPARING_BYTES
 from broker.network.server.request_memory import LOGIN_MEMORY_BYTES, SMALL_REQUEST_BYTES
 from broker.network.server.request_window import RequestWindow
 from broker.network.server.sender import COPY_TURN_BYTES
 from broker.network.tls import TlsTransport
-from broker.security.listener_security import OPEN, ListenerSecurity
+from broker.security.listener_security import OPEN, UNAUTHENTICATED_BYTES_MAX, ListenerSecurity
 from credentials.outgoing import Outgoing
 from protocol.apis import FETCH
 from storage.files import DiskFiles
@@ -34,12 +35,16 @@ def long_timeouts(monkeypatch):
     monkeypatch.setattr(limits, "SLOW_SENDER_GRACE_S", 3600)
 
 
-async def stall(harness, count, size=MB):
-    """Returns clients that announce a large request, and do not send it."""
+async def stall(harness, count, size=MB, sent=MB - 100):
+    """Returns clients that stop within a large request, once the node has read all that it will."""
     clients = [await harness.connect() for _ in range(count)]
     for client in clients:
-        client.writer.write(frame(b"a" + bytes(size))[:100])
-    await until(lambda: sum(each.received_of_frame_bytes > 0 for each in harness.server.connections) == count)
+        client.writer.write(frame(b"a" + bytes(size))[: 4 + sent])
+
+    def has_ended(reader):
+        return reader.arrived_bytes == sent or reader.is_waiting_for_memory
+
+    await until(lambda: sum(has_ended(each.reader) for each in harness.server.connections) == count)
     return clients
 
 
@@ -49,7 +54,7 @@ async def test_a_producer_with_slow_responses_has_two_large_requests_unanswered(
         client, started = await harness.connect(), harness.toy.started
         client.send(*(b"p%d" % number + bytes(MB) for number in range(6)))
         for answered in range(4):
-            await until(lambda: started and not next(iter(harness.server.connections))._reading)
+            await until(lambda: started and not next(iter(harness.server.connections)).reader.is_reading)
             await until(lambda answered=answered: len(started) >= answered + 2)
             assert len(started) == answered + 2
             harness.toy.future(started[answered][1:]).set_result(b"done")
@@ -76,46 +81,60 @@ async def test_small_requests_and_fetches_do_not_wait_for_memory():
         assert len(await client.receive()) == SMALL_REQUEST_BYTES - 1
         client.send(fetch)
         await until(lambda: fetch in harness.toy.started)
-        assert len(harness.server.pools.clients.waiting) == 1
+        assert harness.server.pools.clients.is_exhausted and harness.server.pools.clients.waiting
 
 
 async def test_a_request_above_the_limit_gets_through_and_delays_nobody():
     async with serving(SMALL_NODE) as harness:
-        (slow,) = await stall(harness, 1, 5 * MB)
+        (slow,) = await stall(harness, 1, 5 * MB, 3 * MB)
         other = await harness.connect()
         other.send(b"a" + bytes(MB))
         assert len(await other.receive()) == MB
-        slow.writer.write(frame(b"a" + bytes(5 * MB))[100:])
+        slow.writer.write(frame(b"a" + bytes(5 * MB))[4 + 3 * MB :])
         assert len(await slow.receive()) == 5 * MB
+
+
+async def test_announced_requests_delay_nobody():
+    async with serving(SMALL_NODE) as harness:
+        await stall(harness, 10, sent=100)
+        other = await harness.connect()
+        other.send(b"a" + bytes(MB))
+        assert len(await other.receive()) == MB
+        assert not harness.server.pools.clients.overflow.has_delayed
+        assert harness.server.pools.clients.used_bytes <= 10 * SPARING_BYTES
 
 
 async def test_stalled_senders_are_closed_once_others_wait(monkeypatch):
     async with serving(SMALL_NODE) as harness:
-        stalled = await stall(harness, 2)
-        assert not any(each.is_delaying_others for each in harness.server.connections)
+        (stalled,) = await stall(harness, 1, 5 * MB, 2 * MB)
+        assert not any(each.reader.is_delaying_others for each in harness.server.connections)
+        busy = await harness.connect()
+        busy.send(b"hwork" + bytes(MB))
+        await until(lambda: harness.toy.started)
         monkeypatch.setattr(limits, "STALLED_S", 0)
-        waiting = await harness.connect()
-        waiting.send(b"a" + bytes(MB))
-        assert len(await waiting.receive()) == MB
-        assert [await each.is_closed() for each in stalled] == [True, True]
+        assert await stalled.is_closed()
+        harness.toy.future(harness.toy.started[0][1:]).set_result(b"done")
+        assert await busy.receive() == b"done"
 
 
 async def test_a_request_that_was_read_before_the_pause_leaves_the_queue():
     async with serving(SMALL_NODE) as harness:
         await stall(harness, 3)
-        (connection,) = harness.server.pools.clients.waiting
+        reader = next(iter(harness.server.pools.clients.waiting))
+        (connection,) = [each for each in harness.server.connections if each.reader is reader]
         while not harness.toy.started:
             connection.buffer_updated(len(connection.get_buffer(-1)))
-        assert not harness.server.pools.clients.waiting
+        assert reader not in harness.server.pools.clients.waiting
 
 
 async def test_connections_without_a_login_have_their_own_small_budget():
     async with serving(security=ListenerSecurity("SASL_PLAINTEXT", sasl=Mock())) as harness:
-        await stall(harness, 20, MB // 2)
+        await stall(harness, 20, MB // 2, MB // 2 - 100)
         pools = harness.server.pools
-        assert len(pools.logins.waiting) == 20 - LOGIN_MEMORY_BYTES // (MB // 2) - 1
+        bound_bytes = LOGIN_MEMORY_BYTES + UNAUTHENTICATED_BYTES_MAX + SCRATCH_BYTES + 20 * SPARING_BYTES
+        assert pools.logins.waiting and LOGIN_MEMORY_BYTES < pools.logins.used_bytes <= bound_bytes
         assert pools.clients.used_bytes == 0
-        assert all(each.is_kept_waiting for each in pools.logins.waiting)
+        assert all(each.is_kept_waiting for each in harness.server.connections if each.reader in pools.logins.waiting)
 
 
 @pytest.mark.parametrize("has_tls", [False, True])
@@ -124,9 +143,6 @@ async def test_mixed_requests_and_disconnects_neither_deadlock_nor_leak(has_tls)
 
     async def send_requests(harness, number, sizes):
         client = await harness.connect(TLS_CLIENT if has_tls else None)
-        # Like ApiVersions. A node refuses much input before its side of the handshake has had its turn.
-        client.send(b"a")
-        await client.receive()
         client.send(
             *(b"%c%d,%d" % (b"hhpa"[index % 4], number, index) + bytes(size) for index, size in enumerate(sizes))
         )

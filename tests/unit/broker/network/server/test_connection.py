@@ -19,6 +19,7 @@ from broker.network.server.listeners import SCRATCH_BYTES, ServerLimits
 from broker.network.server.quota import ConnectionLimits
 from broker.network.server.receiver import SPARING_BYTES
 from broker.network.sockets import bind
+from protocol.apis import API_VERSIONS
 from protocol.wire import Buffer
 from storage.files import DiskFiles
 from tests.support.needs import needs_linux
@@ -307,10 +308,10 @@ async def test_a_connection_above_the_limit_waits_until_another_has_gone() -> No
     async with serving(ServerLimits(connections=ConnectionLimits(max_connections=2))) as harness:
         clients = [await harness.connect() for _ in range(5)]
         for number, client in enumerate(clients):
-            client.send(b"a%d" % number)
+            client.send(API_VERSIONS.to_bytes(2) if number == 2 else b"a%d" % number)
         assert [await client.receive() for client in clients[:2]] == [b"0", b"1"]
         await until(lambda: harness.server.quota.waiting == 3)
-        clients[2].writer.close()  # It gives up its place in the queue, although it has sent a request.
+        clients[2].writer.close()  # It gives up its place in the queue, because its request has no effect.
         await until(lambda: harness.server.quota.waiting == 2)
         clients[0].writer.close()
         assert await clients[3].receive() == b"3"

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from broker.network.server.limits import IdleWheel
+from broker.network.server.limits import IdleWheel, SenderPace
 
 
 class Peer:
     def __init__(self) -> None:
         self.last_active_s = 0.0
-        self.receiving_since_s = 0.0
+        self.pace = SenderPace()
+        self.pace.restart(0.0)
+        self.is_delaying_others = False
         self.is_waiting_for_peer = True
-        self.received_of_frame_bytes = 0
+        self.arrived_bytes = 0
         self.closed: list[str] = []
 
     def close_for(self, reason: str) -> None:
@@ -50,24 +52,29 @@ def test_a_trickling_sender_is_closed_and_a_slow_but_steady_one_is_not() -> None
     trickle, steady = Peer(), Peer()
     for peer in (trickle, steady):
         wheel.add(peer)
-        wheel.started_receiving(peer)
+        wheel.receiving[peer] = None
     for second in range(1, 60):
-        trickle.received_of_frame_bytes += 1
-        steady.received_of_frame_bytes += 8192
+        trickle.arrived_bytes += 1
+        steady.arrived_bytes += 8192
         wheel.tick(float(second))
     assert trickle.closed
     assert not steady.closed
 
 
-def test_senders_that_others_wait_for_must_keep_sending_and_finish_in_30_seconds():
+def test_senders_that_others_wait_for_must_keep_sending():
     wheel = IdleWheel(600.0, 0.0)
-    silent, steady = Peer(), Peer()
-    for peer in (silent, steady):
-        wheel.add(peer)
-        wheel.started_receiving(peer)
-    for second in range(1, 33):
-        steady.received_of_frame_bytes += 8192
-        steady.last_active_s = wheel.now_s
-        wheel.close_stalled([silent, steady])
+    silent, stopping, steady = peers = Peer(), Peer(), Peer()
+    for peer in peers:
+        peer.is_delaying_others, wheel.receiving[peer] = True, None
+    stopping.arrived_bytes = 1_000_000
+    for second in range(1, 600):
+        steady.arrived_bytes += 2000
         wheel.tick(float(second))
-        assert (bool(silent.closed), bool(steady.closed)) == (second > 5, second > 30)
+        assert (bool(silent.closed), bool(stopping.closed), steady.closed) == (second >= 5, second >= 6, [])
+
+
+def test_a_pause_of_the_node_does_not_count_against_a_sender():
+    wheel, peer = IdleWheel(600.0, 0.0), Peer()
+    peer.is_delaying_others, wheel.receiving[peer] = True, None
+    wheel.tick(100.0)
+    assert not peer.closed

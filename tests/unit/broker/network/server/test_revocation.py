@@ -26,7 +26,7 @@ async def begin_login(harness, user):
     login = Login(SimpleNamespace(mechanisms=[SCRAM_SHA_512.name], server=lambda _: exchange), float, int)
     login.handshake(SCRAM_SHA_512.name, 1)
     login.authenticate(f"n,,n={user},r=nonce".encode())
-    list(harness.server.connections)[-1].authentication = login
+    list(harness.server.connections)[-1].login.authentication = login
     return client
 
 

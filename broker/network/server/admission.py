@@ -1,0 +1,86 @@
+"""Whether the node's limits and quotas let a connection proceed.
+
+    WAITING ---> ADMITTED <---> THROTTLED
+
+A connection waits for the limits on the number and rate of connections (`quota.py`), before its TLS handshake and its
+first request. A client quota throttles it after a request. Requests that have started complete in every state.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from enum import Enum
+from typing import Final
+
+from broker.network.server.handshake_queue import HandshakeQueue
+
+
+class AdmissionState(Enum):
+    WAITING = "runs no handshake step, and starts no request"
+    ADMITTED = "proceeds"
+    THROTTLED = "starts no request until a timer expires"
+
+
+# Looking a member up in its class is too slow for the fast path.
+WAITING: Final = AdmissionState.WAITING
+ADMITTED: Final = AdmissionState.ADMITTED
+THROTTLED: Final = AdmissionState.THROTTLED
+
+
+class Admission:
+    __slots__ = ("_handshakes", "_step", "_throttle", "state")
+
+    def __init__(self, handshakes: HandshakeQueue) -> None:
+        self.state = ADMITTED
+        """Most connections never wait. The server calls `defer` for the others, before their first byte."""
+        self._handshakes = handshakes
+        self._step: Callable[[], None] | None = None
+        """The step of the TLS handshake that has not run yet."""
+        self._throttle: asyncio.TimerHandle | None = None
+
+    @property
+    def is_delaying(self) -> bool:
+        return self.state is not ADMITTED or self._step is not None
+
+    def defer(self) -> None:
+        self.state = WAITING
+
+    def admit(self) -> bool:
+        """Returns whether the connection was waiting."""
+        if self.state is not WAITING:
+            return False
+        self.state = ADMITTED
+        if self._step is not None:
+            self._handshakes.step(self._take_step)
+        return True
+
+    def schedule_handshake_step(self, step: Callable[[], None], has_begun: bool) -> None:
+        is_queued, self._step = self._step is not None, step
+        if not is_queued and self.state is not WAITING:
+            self._handshakes.step(self._take_step, has_begun=has_begun)
+
+    def _take_step(self) -> None:
+        step, self._step = self._step, None
+        if step is not None:
+            step()
+
+    def throttle(self, loop: asyncio.AbstractEventLoop, seconds: float, on_end: Callable[[], None]) -> None:
+        """A longer throttle replaces a shorter one."""
+        end_s = loop.time() + seconds
+        if self._throttle is not None:
+            if self._throttle.when() >= end_s:
+                return
+            self._throttle.cancel()
+        self.state = THROTTLED
+        self._throttle = loop.call_at(end_s, self._end_throttle, on_end)
+
+    def _end_throttle(self, on_end: Callable[[], None]) -> None:
+        self.state, self._throttle = ADMITTED, None
+        on_end()
+
+    def cancel(self) -> None:
+        """Drops the timer and the step, because they refer to a connection that is gone."""
+        if self._throttle is not None:
+            self._throttle.cancel()
+        self._throttle = self._step = None

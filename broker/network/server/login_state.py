@@ -1,0 +1,65 @@
+"""The states of a connection's login. Pure; `login_steps.py` applies them to requests.
+
+    TLS_HANDSHAKE ---> AUTHENTICATING ---> AUTHENTICATED or EXPIRING <---> REAUTHENTICATING
+
+A listener without TLS skips the first state, and one without SASL the second.
+"""
+
+from __future__ import annotations
+
+from enum import Enum
+from typing import TYPE_CHECKING, Final
+
+from broker.security.listener_security import ListenerSecurity
+
+if TYPE_CHECKING:
+    from broker.security.login import Login, Session
+
+
+class LoginState(Enum):
+    TLS_HANDSHAKE = "receives no request"
+    AUTHENTICATING = "accepts only SASL and ApiVersions"
+    AUTHENTICATED = "accepts all APIs"
+    EXPIRING = "accepts all APIs until the session ends, and then only a new SASL handshake"
+    REAUTHENTICATING = "accepts only SASL and ApiVersions, but keeps its session and its limits"
+
+
+# Looking a member up in its class is too slow for the fast path.
+TLS_HANDSHAKE: Final = LoginState.TLS_HANDSHAKE
+AUTHENTICATING: Final = LoginState.AUTHENTICATING
+AUTHENTICATED: Final = LoginState.AUTHENTICATED
+EXPIRING: Final = LoginState.EXPIRING
+REAUTHENTICATING: Final = LoginState.REAUTHENTICATING
+
+
+class ConnectionLogin:
+    __slots__ = ("_security", "authentication", "session", "state")
+
+    def __init__(self, security: ListenerSecurity) -> None:
+        self._security = security
+        self.authentication: Login | None = security.authentication()
+        """The SASL authentication in progress, if any."""
+        self.session: Session | None = None
+        """The current SASL session, if any."""
+        self.state = TLS_HANDSHAKE
+        if not security.is_over_tls:
+            self.on_secured()
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether the client has logged in at least once."""
+        return self.state is not TLS_HANDSHAKE and self.state is not AUTHENTICATING
+
+    def on_secured(self) -> None:
+        self.state = AUTHENTICATED if self.authentication is None else AUTHENTICATING
+
+    def on_authenticated(self, session: Session) -> None:
+        self.session, self.authentication = session, None
+        self.state = AUTHENTICATED if session.ends_s is None else EXPIRING
+
+    def begin_reauthentication(self) -> None:
+        """Does nothing without a session, or during an authentication (KIP-368)."""
+        if self.session is not None and self.authentication is None:
+            self.authentication = self._security.authentication(self.session)
+            if self.authentication is not None:
+                self.state = REAUTHENTICATING

@@ -1,0 +1,213 @@
+"""Decides which large request may be read while request memory is full.
+
+Incomplete requests can fill the memory, so one at a time has the turn: it is read beyond the limit, and keeps the turn
+until its memory is free again. A slow sender loses the turn early: to a fast one at once, and to another slow one after
+`TURN_S`. Its socket buffers the bytes meanwhile, so it loses little time. A sender counts as fast until it has shown
+otherwise.
+
+The bytes that interrupted senders have received beyond the limit stay in memory. Together with those of the current
+turn they never exceed one request of the largest allowed size. Slow senders share only half of that, in the order in
+which they began to wait; the first of them may always finish. If the sender with the turn still needs more, the latest
+of the others are closed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Final, Protocol
+
+from broker.network.server.limits import FAST_BYTES_PER_S, SenderPace
+
+TURN_S: Final = 0.05
+SLOW_TURN_INTERVAL_S: Final = 5 * TURN_S
+"""A slow sender gets a whole turn this often, however many fast ones wait."""
+_LAST_READ_S: Final = 0.002
+
+
+class LargeRequestReader(Protocol):
+    """The part of a connection's reader that the queue uses."""
+
+    pace: SenderPace
+
+    @property
+    def arrived_bytes(self) -> int: ...
+
+    @property
+    def missing_bytes(self) -> int:
+        """The bytes of its large request that have not arrived."""
+        ...
+
+    @property
+    def max_request_bytes(self) -> int: ...
+
+    def set_reading(self, is_reading: bool) -> None: ...
+    def close_for(self, reason: str) -> None: ...
+
+
+@dataclass(slots=True)
+class _Turn:
+    reader: LargeRequestReader
+    is_protected: bool
+    """Whether a fast sender has to wait until the turn is over."""
+    missing_bytes_min: int
+    """With fewer missing bytes than this, the bytes beyond the limit exceed one request."""
+    checked_missing_bytes: int
+    is_received: bool = False
+
+
+class OverflowQueue:
+    def __init__(self, loop: asyncio.AbstractEventLoop, monotonic: Callable[[], float]) -> None:
+        self._loop = loop
+        self._monotonic = monotonic
+        self.waiting: dict[LargeRequestReader, None] = {}
+        """The readers that are paused, in the order of their arrival."""
+        self.has_delayed = False
+        """Whether a reader has had to wait since the owner has cleared this."""
+        self._is_memory_full = False
+        self._turn: _Turn | None = None
+        self._missing_at_first: dict[LargeRequestReader, int] = {}
+        """For the readers that have had a turn or are slow: their missing bytes before their first turn."""
+        self._slow_turn_due_s = 0.0
+        self._timer: asyncio.TimerHandle | None = None
+
+    # The memory.
+
+    def on_memory_full(self) -> None:
+        self._is_memory_full = True
+        if self._turn is None and self.waiting:
+            self._pass_turn()
+
+    def on_memory_free(self, free_bytes: float) -> None:
+        """Resumes as many readers as could finish. If their bytes do not arrive, the timer resumes the others.
+
+        Resuming all at once would fill the memory with the beginnings of requests.
+        """
+        self._is_memory_full, self._turn = False, None
+        self._missing_at_first.clear()
+        while self.waiting and free_bytes >= 0:
+            reader = next(iter(self.waiting))
+            del self.waiting[reader]
+            free_bytes -= reader.missing_bytes
+            reader.set_reading(True)
+
+    # The readers.
+
+    def has_turn(self, reader: LargeRequestReader) -> bool:
+        return self._turn is not None and self._turn.reader is reader and not self._turn.is_received
+
+    def request_turn(self, reader: LargeRequestReader) -> bool:
+        """Returns whether the reader may go on while memory is full. If not, it is resumed later."""
+        turn = self._turn
+        if turn is not None and self.has_turn(reader):
+            self._enforce_bound(turn)
+            return True
+        if reader not in self.waiting:
+            reader.pace.classify(self._monotonic(), reader.arrived_bytes)
+            self.waiting[reader] = None
+            if turn is None or (not reader.pace.is_slow and self._is_interruptible(turn)):
+                self._pass_turn()
+            self._on_waiting()
+        return reader not in self.waiting
+
+    def on_received(self, reader: LargeRequestReader) -> None:
+        """Records that the reader's large request is complete, or will never be."""
+        self.waiting.pop(reader, None)
+        self._missing_at_first.pop(reader, None)
+        if self._turn is not None and self._turn.reader is reader:
+            self._turn.is_received = True
+
+    def on_released(self, reader: LargeRequestReader) -> None:
+        """Records that the reader has no complete request in memory."""
+        if self._turn is not None and self._turn.reader is reader and self._turn.is_received:
+            self._turn = None
+            self._pass_turn()
+
+    # Turns.
+
+    def _is_interruptible(self, turn: _Turn) -> bool:
+        return turn.reader.pace.is_slow and not (turn.is_protected or turn.is_received)
+
+    def _pass_turn(self) -> None:
+        """Gives the turn to a waiting reader, if one may have it. The reader that had it then waits."""
+        now_s = self._monotonic()
+        is_slow_due = now_s >= self._slow_turn_due_s
+        fast = next((each for each in self.waiting if not each.pace.is_slow), None)
+        reader = (self._find_slow_reader() if fast is None or is_slow_due else None) or fast
+        if reader is None:
+            return
+        is_protected = is_slow_due and reader is not fast
+        if is_slow_due:
+            self._slow_turn_due_s = now_s + SLOW_TURN_INTERVAL_S
+        del self.waiting[reader]
+        if self._turn is not None:
+            self.waiting[self._turn.reader] = None
+            self._turn.reader.set_reading(False)
+        self._missing_at_first.setdefault(reader, reader.missing_bytes)
+        room_bytes = reader.max_request_bytes - sum(map(self._bytes_beyond_limit, self._missing_at_first))
+        self._turn = _Turn(reader, is_protected, reader.missing_bytes - room_bytes, reader.missing_bytes)
+        reader.set_reading(True)
+        if self._timer is not None:
+            self._timer.cancel()
+            self._timer = None
+        self._on_waiting()
+
+    def _find_slow_reader(self) -> LargeRequestReader | None:
+        """Returns the slow reader that has waited longest, among those whose requests fit into their share."""
+        slow = [each for each in self.waiting if each.pace.is_slow]
+        if not slow:
+            return None
+        for reader in slow:
+            self._missing_at_first.setdefault(reader, reader.missing_bytes)
+        first, *others = self._missing_at_first
+        allowed, room_bytes = {first}, first.max_request_bytes // 2 - self._bytes_beyond_limit(first)
+        for reader in others:
+            if self._missing_at_first[reader] <= room_bytes:
+                room_bytes -= self._missing_at_first[reader]
+                allowed.add(reader)
+        return next((each for each in slow if each in allowed), None)
+
+    def _bytes_beyond_limit(self, reader: LargeRequestReader) -> int:
+        return self._missing_at_first[reader] - reader.missing_bytes
+
+    def _enforce_bound(self, turn: _Turn) -> None:
+        while turn is self._turn and turn.reader.missing_bytes < turn.missing_bytes_min:
+            others = [each for each in self._missing_at_first if each is not turn.reader]
+            sizes = [self._bytes_beyond_limit(each) for each in others]
+            # Some may have disconnected since the turn began.
+            room_bytes = turn.reader.max_request_bytes - sum(sizes)
+            turn.missing_bytes_min = self._missing_at_first[turn.reader] - room_bytes
+            if turn.reader.missing_bytes >= turn.missing_bytes_min or not any(sizes):
+                return
+            latest = [each for each, size in zip(others, sizes, strict=True) if size][-1]
+            self.on_received(latest)
+            latest.close_for("it is too slow, and another request needs its memory (queued.max.request.bytes)")
+
+    # The timer, which runs only while readers wait.
+
+    def _on_waiting(self) -> None:
+        if not self.waiting:
+            return
+        self.has_delayed = True
+        if self._timer is None:
+            if self._turn is not None:
+                self._turn.checked_missing_bytes = self._turn.reader.missing_bytes
+            self._timer = self._loop.call_later(TURN_S, self._on_timer, self._monotonic() + 2 * TURN_S)
+
+    def _on_timer(self, late_s: float | None) -> None:
+        if late_s is not None and self._monotonic() > late_s:
+            # The node was busy, and may not have read the socket yet.
+            self._timer = self._loop.call_later(_LAST_READ_S, self._on_timer, None)
+            return
+        self._timer, turn = None, self._turn
+        if not self._is_memory_full:
+            self.on_memory_free(float("inf"))
+        elif turn is None:
+            self._pass_turn()
+        elif not turn.is_received and (
+            turn.checked_missing_bytes - turn.reader.missing_bytes < FAST_BYTES_PER_S * TURN_S
+        ):
+            turn.reader.pace.is_slow, turn.is_protected = True, False
+            self._pass_turn()
+        self._on_waiting()

@@ -1,0 +1,89 @@
+"""Reads the input that is left in a socket after the peer has closed it and a write has failed.
+
+A peer that closes without waiting for its responses answers the next one with a reset. The write after that fails with
+EPIPE, and the event loop gives the socket up, although the kernel still has the requests that came before the close.
+Linux reports ECONNRESET instead if the peer has reset the connection without closing it first.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import Iterable
+from typing import Any, cast
+
+from protocol.wire import Buffer
+
+
+def take_over_input(
+    lost: asyncio.BaseTransport, error: Exception | None, protocol: asyncio.BufferedProtocol
+) -> asyncio.Transport | None:
+    """Returns a transport that replaces the lost one, or None if the peer has not closed in good order.
+
+    Call it in `connection_lost`: the socket is closed right after that.
+    """
+    sock = lost.get_extra_info("socket") if isinstance(error, BrokenPipeError) else None
+    if sock is None:
+        return None
+    try:
+        return cast(asyncio.Transport, _UnreadInputTransport(os.dup(sock.fileno()), protocol))
+    except OSError:
+        return None
+
+
+class _UnreadInputTransport:
+    """Discards all writes, and begins paused. No further bytes can arrive, so a read never has to wait."""
+
+    def __init__(self, descriptor: int, protocol: asyncio.BufferedProtocol) -> None:
+        self._descriptor = descriptor
+        self._protocol: asyncio.BufferedProtocol | None = protocol
+        self._loop = asyncio.get_running_loop()
+        self._next_read: asyncio.Handle | None = None
+
+    def pause_reading(self) -> None:
+        if self._next_read is not None:
+            self._next_read.cancel()
+            self._next_read = None
+
+    def resume_reading(self) -> None:
+        if self._next_read is None and self._protocol is not None:
+            self._next_read = self._loop.call_soon(self._read, self._protocol)
+
+    def _read(self, protocol: asyncio.BufferedProtocol) -> None:
+        self._next_read = None
+        try:
+            count = os.readv(self._descriptor, [protocol.get_buffer(-1)])
+        except OSError:
+            count = 0
+        if count:
+            self.resume_reading()
+            protocol.buffer_updated(count)
+        elif not protocol.eof_received():
+            self.close()
+
+    def close(self) -> None:
+        protocol, self._protocol = self._protocol, None
+        if protocol is not None:
+            self.pause_reading()
+            os.close(self._descriptor)
+            self._loop.call_soon(protocol.connection_lost, None)
+
+    abort = close
+
+    def is_closing(self) -> bool:
+        return self._protocol is None
+
+    def write(self, data: Buffer) -> None:
+        """Nobody is there to read it."""
+
+    def writelines(self, parts: Iterable[Buffer]) -> None:
+        """Nobody is there to read them."""
+
+    def get_write_buffer_size(self) -> int:
+        return 0
+
+    def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
+        """Nothing is buffered."""
+
+    def get_extra_info(self, name: str, default: Any = None) -> Any:
+        return default
