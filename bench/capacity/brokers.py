@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import ssl
-from collections.abc import Mapping, Set
+from collections.abc import Mapping, Sequence, Set
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -68,7 +68,9 @@ class _Node(Process):
     deadline_s = 180.0
     poll_s = 0.05
 
-    def __init__(self, directory: Path, checkout: Path | None, properties: Mapping[str, str], port: int) -> None:
+    def __init__(
+        self, directory: Path, checkout: Path | None, properties: Mapping[str, str], port: int, program: Sequence[str]
+    ) -> None:
         super().__init__(directory)
         self._properties, self._port = properties, port
         if checkout is None:
@@ -78,7 +80,7 @@ class _Node(Process):
             self._serve = ["java", *options, *class_path, "kafka.Kafka"]
         else:
             self.checkout, self.storage_tool = checkout, BARNABAS
-            self._serve = [*BARNABAS, "serve", "--no-environment"]
+            self._serve = [*program, "serve", "--no-environment"]
 
     def settings(self) -> dict[str, str]:
         return {**self._properties, "log.dirs": str(self.data)}
@@ -93,14 +95,26 @@ class _Node(Process):
 class Broker:
     """Node 1 is broker and controller, and serves all requests. Followers are added for the rows that need them."""
 
-    def __init__(self, name: str, directory: Path, checkout: Path | None, *, is_durable: bool = False) -> None:
-        """Runs the Barnabas in `checkout`, or Apache Kafka if there is none. A durable one syncs every write."""
+    def __init__(
+        self,
+        name: str,
+        directory: Path,
+        checkout: Path | None,
+        *,
+        is_durable: bool = False,
+        program: Sequence[str] = BARNABAS,
+    ) -> None:
+        """Runs the Barnabas in `checkout`, or Apache Kafka if there is none. A durable one syncs every write.
+
+        `program` is the command that serves Barnabas.
+        """
         self.name = name
         self.is_jvm = checkout is None
         self.nodes: list[Process] = []
         self.port, self.tls_port, self.sasl_port, self._controller_port = free_ports(4)
         self._directory = directory
         self._checkout = checkout
+        self._program = program
         self._guarantees = {"log.flush.interval.messages": "1"} if is_durable else UNSYNCED_TRANSACTIONS
         directory.mkdir(parents=True)
         (directory / "key.p12").write_bytes(key_store(Authority().issue()))
@@ -131,7 +145,7 @@ class Broker:
             "advertised.listeners": listeners,
             "controller.quorum.bootstrap.servers": f"127.0.0.1:{self._controller_port}",
         }
-        node = _Node(self._directory / f"node{node_id}", self._checkout, properties, ports["PLAINTEXT"])
+        node = _Node(self._directory / f"node{node_id}", self._checkout, properties, ports["PLAINTEXT"], self._program)
         node.format(format_flag)
         node.spawn()
         self.nodes.append(node)

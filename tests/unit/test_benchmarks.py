@@ -10,7 +10,7 @@ import pytest
 
 from bench import fairness, headline, processes, run, transaction_syncs
 from bench.aged import __main__ as aged
-from bench.capacity import durable, produce, results
+from bench.capacity import bytecodes, durable, produce, results
 from bench.capacity.__main__ import select_rows
 from bench.capacity.brokers import Broker
 from bench.capacity.floor import compile_floor
@@ -52,6 +52,14 @@ def test_every_row_runs(broker, tmp_path):
     assert len(cpu_us[broker.name]) == len(ROWS)
     # Linux updates a running process's CPU time once per scheduler tick, so a single short round can measure zero.
     assert all(median(each) > 0 for each in cpu_us.values()), cpu_us
+
+
+@pytest.mark.long
+def test_a_checkout_has_as_many_bytecodes_as_itself(capsys):
+    needs(sys.platform == "linux", "Linux")
+    assert bytecodes.main([str(ROOT), "--rows", "TLS: fetch 16 KB"]) == 0
+    words = capsys.readouterr().out.split()
+    assert int(words[words.index("here") + 1]) > 100
 
 
 @pytest.mark.extended
