@@ -39,6 +39,7 @@ from storage.log_setup import RandRange, draw_jitter_ms, topic_id_path
 from storage.manifest import LogManifest
 from storage.offset_index import ENTRY_BYTES, CorruptIndexError, OffsetIndex
 from storage.open_segments import OpenSegments
+from storage.producer_entry import ProducerStateEntry
 from storage.producer_state import ProducerState
 from storage.recovery import CHUNK_BYTES, SegmentScan, replay_batch, replay_segments
 from storage.rewrite import CheckBudget, NoSpaceForCopyError, RewrittenData, withdraw_run_state
@@ -275,7 +276,7 @@ class LogLoader:
         try:
             for batch in segment.batches(0):
                 if batch.is_transactional:
-                    replay_batch(state, batch, aborted)
+                    replay_batch(state, batch, aborted, self._now_ms)
                 state.map_end_offset = batch.next_offset
         except ApiError:
             self._replay_offsets.append(first_offset)
@@ -360,6 +361,7 @@ class LogLoader:
             return 0
         first = self._first_to_scan(segments)
         self._rewrite_small_files(segments, first)
+        last_snapshot = self._producer_state.snapshots.read_latest_after(segments[first].base_offset)
         self._load_producers(segments[:first], self._log_start_offset, segments[first].base_offset)
         next_offset = segments[first].base_offset
         buffer = bytearray(CHUNK_BYTES)
@@ -401,6 +403,8 @@ class LogLoader:
                 else:
                     segments[number].seal()
                 self._snapshot_producers()
+        if last_snapshot is not None:
+            self._restore_activity(*last_snapshot, next_offset)
         if self._log_start_offset <= next_offset < self._recovery_point:
             logger.error(
                 "%s ends at %d, before its recovery point %d: synced data is missing",
@@ -481,6 +485,13 @@ class LogLoader:
         if state.map_end_offset < end_offset:
             self._replay_offsets.append(replay_segments(state, segments, end_offset))
         self._snapshot_producers()
+
+    def _restore_activity(self, offset: int, entries: list[ProducerStateEntry], end_offset: int) -> None:
+        """Takes the producers' times from the snapshot that the scan has made obsolete."""
+        if offset > end_offset:
+            self._files.sync_dir(self._directory)  # It is deleted, and must not return after a power failure.
+        elif all(each is None for each in self._replay_offsets):
+            self._producer_state.restore_activity(entries, offset, self._now_ms)
 
     def _snapshot_producers(self) -> None:
         """A snapshot only shortens the next start, so a full disk is no reason to fail this one."""

@@ -20,6 +20,7 @@ from typing import Final
 
 from protocol.errors import DecodeError
 from protocol.records.crc import crc32c
+from protocol.records.record import NO_TIMESTAMP
 from storage.damage.unreadable import read_whole_file
 from storage.files import Files
 from storage.producer_entry import ProducerStateEntry
@@ -87,7 +88,7 @@ def _entry(
         current_txn_first_offset if current_txn_first_offset >= 0 else None,
     )
     if last_offset >= 0:
-        entry.add_batch(epoch, last_sequence, last_offset, offset_delta, timestamp)
+        entry.add_batch(epoch, last_sequence, last_offset, offset_delta, NO_TIMESTAMP)
         entry.may_lack_batches = True
     return entry
 
@@ -127,6 +128,19 @@ class ProducerSnapshots:
     def read(self, offset: int, keep: Callable[[ProducerStateEntry], bool] | None = None) -> list[ProducerStateEntry]:
         """Entries that `keep` refuses are dropped one by one, so that they never take memory together."""
         return decode_snapshot(read_whole_file(self._files, self.path(offset)), keep)
+
+    def modified_ms(self, offset: int) -> int:
+        return self._files.modified_ms(self.path(offset))
+
+    def read_latest_after(self, offset: int) -> tuple[int, list[ProducerStateEntry]] | None:
+        """Returns the offset and the entries of the latest snapshot, if it lies behind `offset` and can be read."""
+        latest = self.latest
+        if latest is None or latest <= offset:
+            return None
+        try:
+            return latest, self.read(latest)
+        except (DecodeError, OSError):
+            return None
 
     def write(self, offset: int, entries: Iterable[ProducerStateEntry], *, sync: bool) -> str:
         """Writes a snapshot, and returns its path. A crash may tear the file as long as it is not synced, and its

@@ -16,7 +16,7 @@ _SINGLE_WRITES_MAX: Final = 16
 """More batches are cheaper as one run, with one write."""
 
 
-def append_replicated(log: Log, records: Buffer, leader_epoch: int) -> int | None:
+def append_replicated(log: Log, records: Buffer, leader_epoch: int, now_ms: int) -> int | None:
     """Appends batches until one needs `Log.append_as_follower`, and returns their bytes. Returns None without any
     effect if one is damaged, incomplete, or does not continue the log in this epoch. Needs the C extension."""
     batches = native.read_replicated(records, log.log_end_offset, leader_epoch, crc32c)
@@ -34,6 +34,6 @@ def append_replicated(log: Log, records: Buffer, leader_epoch: int) -> int | Non
             boundary = CommitMarker(marker.coordinator_epoch, TRANSACTION_VERSION_UNKNOWN)
         elif flags and not log.producer_state.has_ongoing_transaction(producer_id, producer_epoch):
             boundary = VERIFIED_BY_LEADER
-        if log.append_next(records, batch, leader_epoch, boundary) < 0:
+        if log.append_next(records, batch, leader_epoch, now_ms, boundary) < 0:
             return start
     return len(records)

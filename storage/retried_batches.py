@@ -12,7 +12,7 @@ from typing import Final
 
 from protocol.errors import ApiError
 from protocol.records.batch import RecordBatch
-from protocol.records.record import SEQUENCE_MAX, decrement_sequence
+from protocol.records.record import NO_TIMESTAMP, SEQUENCE_MAX, decrement_sequence
 from storage.producer_entry import BATCHES_RETAINED, BatchMetadata, ProducerStateEntry
 from storage.readable_log import floor_of
 from storage.segment import Segment
@@ -43,6 +43,19 @@ def load_earlier_batches(entry: ProducerStateEntry, retry: RecordBatch, segments
             if not is_needed():
                 return
     entry.may_lack_batches = False
+
+
+def find_timestamp(batch: BatchMetadata, segments: Sequence[Segment]) -> int:
+    """Returns the timestamp for the response to a retry. A snapshot lacks it, and the log may no longer have it."""
+    if batch.timestamp != NO_TIMESTAMP or batch.first_offset < segments[0].base_offset:
+        return batch.timestamp
+    segment = segments[floor_of(segments, batch.last_offset)]
+    with suppress(ApiError):
+        place = segment.find(batch.last_offset)
+        if place is not None and place.last_offset == batch.last_offset:
+            for stored in segment.batches(place.position, place.position + place.size):
+                return stored.max_timestamp
+    return NO_TIMESTAMP
 
 
 def _read_backwards(segments: Sequence[Segment], end_offset: int) -> Iterator[RecordBatch]:

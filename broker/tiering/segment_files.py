@@ -90,7 +90,7 @@ def _producers_at_end(
         state.load_entry(entry)
     for segment in segments[first:-1]:
         for batches in portions((each for each in segment.batches(0) if each.has_producer_id), _REPLAYED_AT_ONCE):
-            replay(state, batches, [])
+            replay(state, batches, [], segment.modified_ms())
     return list(state.producers.values())
 
 

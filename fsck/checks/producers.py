@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from typing import cast
 
 from protocol.records.batch import RecordBatch
+from protocol.records.record import NO_TIMESTAMP
 from storage.files import Files, ReadableFiles
 from storage.producer_entry import ProducerStateEntry
 from storage.producer_snapshot import decode_snapshot
@@ -57,10 +58,10 @@ class ProducerCheck:
             sequence, delta = batch.base_sequence, batch.last_offset_delta
             producer = self._state.next_in_order(batch.producer_id, batch.producer_epoch, sequence)
             if producer is not None:
-                producer.add_in_order(sequence, delta, batch.last_offset, batch.max_timestamp)
+                producer.add_in_order(sequence, delta, batch.last_offset, batch.max_timestamp, NO_TIMESTAMP)
                 return
         count = len(self._aborted)
-        replay_batch(self._state, batch, self._aborted)
+        replay_batch(self._state, batch, self._aborted, NO_TIMESTAMP)
         if batch.is_control:
             if len(self._aborted) > count and self._has_gaps and batch.producer_id not in self._with_records:
                 # All records of the transaction are gone. The index may still list it, but need not.

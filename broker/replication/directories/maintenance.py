@@ -153,9 +153,10 @@ class LogMaintenance:
                 await asyncio.sleep(0)
 
     async def expire_producers(self) -> None:
+        clock = self._manager.retention_clock
         for _, replicas in self._by_directory():
             for replica in replicas:
-                self._on_log(replica, lambda log: log.producer_state.remove_expired(self._clock.wall_ms()))
+                self._on_log(replica, lambda log: log.producer_state.remove_expired(clock.wall_ms()))
             await asyncio.sleep(0)
 
     async def remove_files(self) -> None:

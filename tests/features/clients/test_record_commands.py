@@ -139,7 +139,8 @@ def test_transactions_are_shown_and_ended(node: BarnabasNode) -> None:
         producer_id = make_hanging(node.bootstrap, "ledger", b"hanging")
     finally:
         assert command(f"{configs} --delete-config {UNVERIFIED}").code == 0
-    (hanging,) = rows(said(node, "txn find-hanging", "ledger"))
+    assert rows(said(node, "txn find-hanging", "ledger")) == [], "only its record's timestamp is old"
+    (hanging,) = rows(said(node, "txn find-hanging", "ledger", "--idle", "0s"))
     assert hanging["producer_id"] == producer_id
     said(node, "txn abort", "--hanging", "ledger:0", "-y")
     said(node, "produce", "ledger", "-p", "0", "b")

@@ -93,6 +93,23 @@ DIFFERENCES: tuple[Difference, ...] = (
     ),
     Difference(
         "Produce",
+        "^$",
+        "^$",
+        "A producer [expires](compatibility.md#inactive-producers) by the broker's clock, whatever the timestamps of "
+        "its records.",
+        "Apache Kafka forgets a producer of old records at the next check or restart, and stores its retries twice.",
+        unshown="the cases restart no broker; tests/unit/storage/test_producer_expiry.py does",
+    ),
+    Difference(
+        "DescribeProducers",
+        "^$",
+        "^$",
+        "A producer's last timestamp is the broker's time of its last write.",
+        "Apache Kafka reports the timestamp of its last record, so a transaction with old records seems to hang.",
+        unshown="times are not compared",
+    ),
+    Difference(
+        "Produce",
         "sequences_from_before_the_topic_was_there",
         "",
         "If a producer's first batch was rejected with a retriable error, its later batches get the same error until "

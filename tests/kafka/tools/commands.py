@@ -360,16 +360,16 @@ TOOLS: tuple[Tool, ...] = (
         $B describe --transactional-id left-open
         $B describe --transactional-id unknown
         $B find-hanging
-        $B find-hanging --broker-id 1
+        $B find-hanging --broker-id 1 --max-transaction-timeout 0
         $B find-hanging --broker-id 1 --max-transaction-timeout 120
-        $B find-hanging --topic transactions --partition 0
+        $B find-hanging --topic transactions --partition 0 --max-transaction-timeout 0
         $B abort --topic transactions --partition 0
         $B abort --topic transactions --partition 0 --start-offset 7
         $B abort --topic transactions --partition 0 --start-offset 1
         $B abort --topic transactions --partition 0 --producer-id 987655 --producer-epoch 0 --coordinator-epoch -1
         $B abort --topic transactions --partition 0 --producer-id 987655 --producer-epoch -1 --coordinator-epoch 0
         $B abort --topic unknown --partition 0 --producer-id 987655 --producer-epoch 0 --coordinator-epoch 0
-        $B find-hanging --broker-id 1
+        $B find-hanging --broker-id 1 --max-transaction-timeout 0
         $B forceTerminateTransaction --transactionalId left-open
         $B forceTerminateTransaction --transactionalId unknown
         $B describe --transactional-id left-open

@@ -51,6 +51,8 @@ def batch(
 
 def open_log(files: Files, config: LogConfig | None = None, **options: Any) -> Log:
     options.setdefault("now_ms", NOW)
+    if isinstance(files, MemoryFiles) and not files.now_ms:
+        files.now_ms = NOW  # Replayed producers count from their segment's modification time.
     return Log.open(files, DIRECTORY, TP, LogConfig() if config is None else config, **options)
 
 

@@ -76,11 +76,12 @@ def append(
     origin: AppendOrigin = CLIENT,
     guard: VerificationGuard | None = None,
     version: int = 0,
+    now_ms: int = NOW,
 ) -> ProducerAnalysis:
     """Make the calls that a log makes before and after its write."""
     analysis = state.analyze(batches, origin, guard=guard, transaction_version=version)
     if analysis.duplicate is None:
-        state.update(analysis)
+        state.update(analysis, now_ms)
         for completed in analysis.completed:
             state.complete_transaction(completed)
         state.map_end_offset = batches[-1].next_offset
@@ -372,8 +373,8 @@ class TestVerification:
 
 class TestExpiry:
     def test_idle_producers_are_forgotten(self, state: ProducerState) -> None:
-        append(state, data_batch(0, 0))
-        append(state, data_batch(1, 0, producer_id=7, timestamp=NOW + 1))
+        append(state, data_batch(0, 0, timestamp=2 * NOW))
+        append(state, data_batch(1, 0, producer_id=7, timestamp=1), now_ms=NOW + 1)
         state.remove_expired(NOW + state.producer_id_expiration_ms)
         assert list(state.producers) == [7]
 
@@ -412,7 +413,7 @@ class TestSnapshots:
         again = reopened(state)
         again.truncate_and_reload(0, 5, NOW)
         assert again.map_end_offset == 5 and again.first_undecided_offset == 3
-        assert again.producers[PID].batches == (BatchMetadata(2, 2, 0, NOW),)
+        assert again.producers[PID].batches == (BatchMetadata(2, 2, 0, -1),)
         assert again.producers[8].batches == () and again.producers[8].coordinator_epoch == 2
         assert again.producers[8].producer_epoch == 6
         append(again, data_batch(5, 3))
@@ -559,7 +560,7 @@ def test_leader_follower_and_replay_come_to_the_same_state(
         piece = data.draw(st.integers(1, len(rest)))
         append(follower, *rest[:piece], origin=REPLICATION)
         rest = rest[piece:]
-    replayed.replay(history)
+    replayed.replay(history, NOW)
     for other in (follower, replayed):
         assert sorted(other.producers) == sorted(leader.producers)
         for producer_id, entry in leader.producers.items():
@@ -595,7 +596,9 @@ def test_the_fast_path_equals_a_full_analysis(batches: list[RecordBatch]) -> Non
         batch.base_offset = 10 * offset
         in_order = next_in_order(short, batch)
         if in_order is not None:
-            in_order.add_in_order(batch.base_sequence, batch.last_offset_delta, batch.last_offset, batch.max_timestamp)
+            in_order.add_in_order(
+                batch.base_sequence, batch.last_offset_delta, batch.last_offset, batch.max_timestamp, NOW
+            )
             assert append(long, batch).duplicate is None
         else:
             outcomes: list[object] = []

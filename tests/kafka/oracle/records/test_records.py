@@ -365,7 +365,10 @@ class Twins:
         if analysis.duplicate is not None:
             self.expected.append(f"duplicate {analysis.duplicate.first_offset} {analysis.duplicate.last_offset}")
             return
-        self.state.update(analysis)
+        self.state.update(analysis, NOW)
+        for batch in views:
+            # Kafka takes this for the time of the append; see docs/differences.md.
+            self.state.producers[batch.producer_id].last_timestamp = batch.max_timestamp
         stable = []
         for each in analysis.completed:
             aborted = str(each.is_aborted).lower()

@@ -16,6 +16,7 @@ from protocol.records.control import EndTransactionMarker
 from storage.files import DiskFiles
 from storage.log import Log, TimestampAndOffset, remove_files
 from storage.log_config import LogConfig
+from storage.producer_snapshot import decode_snapshot, encode_snapshot
 from tests.kafka.oracle.storage.oracle import KafkaLog, KafkaLogError
 from tests.support.java_tools import attempt
 from tests.support.kafka_peer import VERSION
@@ -72,7 +73,6 @@ def describe(log: Log) -> dict[str, Any]:
                 key,
                 entry.producer_epoch,
                 entry.last_sequence,
-                entry.last_timestamp,
                 entry.coordinator_epoch,
                 -1 if entry.current_txn_first_offset is None else entry.current_txn_first_offset,
             ]
@@ -215,7 +215,9 @@ class Pair:
         # after DeleteRecords into the middle of a batch the last stable offset is before the log's start.
         self.kafka.tell("hw", self.ours.high_watermark)
         found = self.kafka.describe()
-        return found | {"stable": max(found["stable"], found["start"])}
+        # Its time of a producer's last append is that batch's timestamp; see docs/differences.md.
+        producers = [[*each[:3], *each[4:]] for each in found["producers"]]
+        return found | {"stable": max(found["stable"], found["start"]), "producers": producers}
 
     def look(self) -> None:
         ours, kafka = self.ours, self.kafka
@@ -253,8 +255,15 @@ def _numbers(found: TimestampAndOffset | None) -> tuple[int, ...]:
 
 
 def contents(path: Path) -> dict[str, bytes]:
-    """Returns the files by name; a transaction index that a truncation emptied counts as missing."""
+    """Returns the files by name; a transaction index that a truncation emptied counts as missing, and the times
+    in producer snapshots as zero."""
     found = {each.name: each.read_bytes() for each in sorted(path.iterdir()) if each.suffix in COMPARED}
+    for name in (each for each in found if each.endswith(".snapshot")):
+        entries = decode_snapshot(found[name])
+        assert encode_snapshot(entries) == found[name]
+        for entry in entries:
+            entry.last_timestamp = 0
+        found[name] = encode_snapshot(entries)
     return {name: data for name, data in found.items() if data or not name.endswith(".txnindex")}
 
 

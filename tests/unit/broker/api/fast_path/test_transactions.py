@@ -102,11 +102,11 @@ async def test_random_transactions(tmp_path, monkeypatch, seed):
     needs(NATIVE, "the C extension (ops/build_native.py)")
     draw, taken, append_next = random.Random(seed), Counter(), Log.append_next
 
-    def only_on_one_node(log, data, batch, leader_epoch, boundary=None):
+    def only_on_one_node(log, data, batch, leader_epoch, now_ms, boundary=None):
         offset = (
             -1
             if log.log_dir.startswith(str(tmp_path / "general"))
-            else append_next(log, data, batch, leader_epoch, boundary)
+            else append_next(log, data, batch, leader_epoch, now_ms, boundary)
         )
         taken[type(boundary).__name__] += offset >= 0
         return offset
