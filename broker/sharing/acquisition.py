@@ -4,6 +4,8 @@ A fetch takes three steps. `next_range` names the offsets to look for, the shell
 `acquire` delivers them. Records that came back go first. New ones follow, as far as the limit on locks lets them.
 Unless the member asks for a strict limit, whole batches are delivered, so both limits can be exceeded by one batch.
 
+An offset without a record is no job (`record_gaps.py`). It is archived before any delivery, and no limit counts it.
+
 Postponed records must not hold up the others. So in a group with a backoff or a delay, the limit on locks counts only
 the records that are available now, acquired or archiving. Kafka counts all offsets from the start offset on.
 
@@ -16,13 +18,12 @@ records in different states, and then takes no new records until the oldest are 
 
 from __future__ import annotations
 
-import math
 from collections.abc import Sequence
 from itertools import groupby
 from operator import attrgetter
 from typing import Final, NamedTuple
 
-from broker.sharing.runs import ACQUIRED, ARCHIVED, ARCHIVING, AVAILABLE, Run, Runs
+from broker.sharing.runs import ACQUIRED, ARCHIVING, AVAILABLE, Run, Runs
 from broker.sharing.settings import ShareSettings
 
 RUNS_MAX: Final = 10_000
@@ -60,12 +61,14 @@ class LogBatch(NamedTuple):
     max_timestamp: int = -1
     has_records: bool = True
     """False for a transaction marker, and for a batch that compaction has emptied."""
+    may_have_gaps: bool = False
+    """Whether the header fails to show a record for each offset."""
 
 
 def capacity_of(runs: Runs, settings: ShareSettings) -> int:
     """Returns how many new records the limit on locks allows. It is negative once a batch has exceeded the limit."""
     if not settings.postpones_records:
-        return settings.max_record_locks - (runs.end_offset - runs.start_offset)
+        return settings.max_record_locks - (runs.end_offset - runs.start_offset - runs.empty_count)
     counts = runs.counts
     active = counts[AVAILABLE] - runs.postponed_count + counts[ACQUIRED] + counts[ARCHIVING]
     return settings.max_record_locks - active if len(runs.items) < RUNS_MAX else 0
@@ -85,7 +88,7 @@ def next_range(runs: Runs, max_records: int, settings: ShareSettings) -> Acquire
     count = left = min(max_records, capacity) if capacity > 0 else max_records
     first_offset = last_offset = runs.end_offset
     # A response has all batches between its first and its last record, so it must not span a long finished stretch.
-    gap_max = settings.max_record_locks if settings.postpones_records else math.inf
+    gap_max = settings.max_record_locks
     for run in runs.free():
         if run.first_offset - last_offset > gap_max:
             return AcquireRange(first_offset, last_offset, count)
@@ -100,12 +103,12 @@ def next_range(runs: Runs, max_records: int, settings: ShareSettings) -> Acquire
 
 
 def skip(runs: Runs, first_offset: int, last_offset: int) -> None:
-    """Archives offsets that have nothing to deliver, because of compaction or an aborted transaction.
+    """Archives offsets that have nothing to deliver, because of compaction, a marker or an aborted transaction.
 
     The share coordinator need not hear of them: the next leader finds the same in its log."""
+    runs.extend(last_offset + 1, AVAILABLE)
     for run in runs.free_between(first_offset, last_offset):
-        runs.set_state(runs.part(run, first_offset, last_offset), ARCHIVED)
-    runs.extend(last_offset + 1, ARCHIVED)
+        runs.archive_empty(runs.part(run, first_offset, last_offset))
     runs.drop_finished()
 
 
@@ -114,16 +117,18 @@ def acquire(
     params: AcquireParams,
     requested: AcquireRange,
     batches: Sequence[LogBatch],
-    aborted: Sequence[LogBatch],
+    gaps: Sequence[range],
     settings: ShareSettings,
     now_s: float,
     now_ms: int,
 ) -> list[Run]:
-    """Locks records of the batches for the member, and returns their runs. They begin at `requested.first_offset`."""
+    """Locks records of the batches for the member, and returns their runs. They begin at `requested.first_offset`.
+    `gaps` are the offsets among them that are no jobs."""
     if requested.last_offset >= runs.end_offset:
         _admit(runs, batches, params)
-    for batch in aborted:
-        skip(runs, batch.base_offset, min(batch.last_offset, runs.end_offset - 1))
+    for gap in gaps:
+        if gap.stop > requested.first_offset and gap.start < runs.end_offset:
+            skip(runs, gap.start, min(gap.stop, runs.end_offset) - 1)
     if settings.delay_ms:
         _postpone_young(runs, batches, settings.delay_ms, now_s, now_ms)
     taken = _choose(runs, params, requested, batches[-1].last_offset, settings.delivery_count_limit)

@@ -1,4 +1,4 @@
-"""Finds the whole batches of a log that have certain offsets. It reads their headers alone, and works on any thread.
+"""Finds the whole batches of a log that have certain offsets. It reads their headers, and works on any thread.
 
 A fetch may end within a batch, but a share fetch has to know each offset that it delivers. Counterpart:
 ShareFetchUtils.maybeSliceFetchRecords, SharePartition.fetchAbortedTransactionRecordBatches.
@@ -7,11 +7,12 @@ ShareFetchUtils.maybeSliceFetchRecords, SharePartition.fetchAbortedTransactionRe
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from struct import Struct
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from broker.sharing.acquisition import LogBatch
+from broker.sharing.record_gaps import GapFinder, Read
 from protocol.errors import ApiError, ErrorCode
 from protocol.records.batch import (
     CONTROL_FLAG,
@@ -21,7 +22,7 @@ from protocol.records.batch import (
     NO_PRODUCER_ID,
     TRANSACTIONAL_FLAG,
 )
-from protocol.wire import Buffer
+from storage.damage.holes import HoleError
 from storage.failures import storage_error
 from storage.files import File
 from storage.log import Log
@@ -34,6 +35,8 @@ if TYPE_CHECKING:
 _HEADER: Final = Struct(">qi4xb4xhi8xqq6xi")
 """Base offset, length, magic, attributes, last offset delta, max timestamp, producer id, records count."""
 _V1_TIMESTAMP: Final = Struct(">18xq")
+_OLD_CODEC: Final = Struct(">17xb")
+_CODEC_MASK: Final = 0x07
 _CHUNK_BYTES: Final = 16 * 1024
 _SMALL_BATCH_BYTES: Final = 2048
 """After a smaller batch, one read brings many headers. After a larger one, it brings one."""
@@ -51,47 +54,59 @@ class FoundBatches(NamedTuple):
     """The first offset of the search that the log has. Compaction has removed the ones before."""
     file: File | RemoteRecords | None
     batches: list[LogBatch]
-    aborted: list[LogBatch]
+    gaps: list[range]
+    """The offsets among the batches that are no jobs: compacted ones, markers, and with read_committed aborted ones."""
 
 
 def readable_end(log: Log, is_read_committed: bool) -> int:
     return log.last_stable_offset if is_read_committed else log.high_watermark
 
 
-def find_batches(log: Log, search: BatchQuery, end_offset: int, wait: bool) -> FoundBatches:
+def find_batches(log: Log, search: BatchQuery, end_offset: int, finder: GapFinder, wait: bool) -> FoundBatches:
     """Returns batches of one segment. The first may exceed `max_bytes`. Errors are those of `Log.read`."""
     found = log.read(search.first_offset, search.max_bytes, max_offset=end_offset, wait=wait)
-    if found.file is None or found.first_offset > search.first_offset:
+    if found.file is None:
         return FoundBatches(found.first_offset, None, [], [])
     try:
         read = found.file.pread if wait else found.file.pread_nowait
-        batches = _read_headers(read, found.position, found.position + found.size, search.last_offset)
+        batches = _read_headers(read, found.position, found.position + found.size, search)
+        if batches[0].base_offset > search.first_offset:
+            return FoundBatches(batches[0].base_offset, None, [], [])
+        intact_count, gaps = finder.find(batches, read, wait)
     except BlockingIOError:
         raise
     except OSError as error:
         raise storage_error(log.log_dir, error, f"reading {log.topic_partition}") from error
-    aborted = _aborted_batches(log, found, batches, wait) if search.is_read_committed else []
-    return FoundBatches(search.first_offset, found.file, batches, aborted)
+    if not intact_count:
+        log.suspect(search.first_offset)
+        raise HoleError(f"the damaged batch at offset {search.first_offset} of {log.topic_partition}")
+    del batches[intact_count:]
+    if search.is_read_committed:
+        gaps += _aborted_offsets(log, found, batches, wait)
+    return FoundBatches(search.first_offset, found.file, batches, gaps)
 
 
-def find_remote_batches(records: RemoteRecords, search: BatchQuery, end_offset: int) -> FoundBatches:
+def find_remote_batches(records: RemoteRecords, search: BatchQuery, end_offset: int, finder: GapFinder) -> FoundBatches:
     """Like `find_batches`, for records that were read from remote storage up to `end_offset`. This blocks."""
     try:
-        batches = _read_headers(records.pread, 0, records.size, search.last_offset)
+        batches = _read_headers(records.pread, 0, records.size, search)
+        intact_count, gaps = finder.find(batches, records.pread, True)
     except OSError as error:
         raise ApiError(ErrorCode.KAFKA_STORAGE_ERROR, f"reading the cache of remote storage: {error}") from error
     first_offset = batches[0].base_offset if batches else end_offset
     if first_offset > search.first_offset or not batches:
         return FoundBatches(first_offset, None, [], [])
-    aborted = _batches_in(records.aborted, batches) if search.is_read_committed else []
-    return FoundBatches(search.first_offset, records, batches, aborted)
+    if not intact_count:
+        raise HoleError(f"the damaged batch at offset {search.first_offset} in remote storage")
+    del batches[intact_count:]
+    if search.is_read_committed:
+        gaps += _offsets_in(records.aborted, batches)
+    return FoundBatches(search.first_offset, records, batches, gaps)
 
 
-def _read_headers(
-    read: Callable[[int, int], Buffer | None], position: int, end: int, last_offset: int
-) -> list[LogBatch]:
+def _read_headers(read: Read, position: int, end: int, search: BatchQuery) -> list[LogBatch]:
     batches: list[LogBatch] = []
-    chunk_bytes = _HEADER.size
+    chunk_bytes, last_offset = _HEADER.size, search.last_offset
     while position < end:
         data = read(chunk_bytes, position)
         if data is None:
@@ -105,16 +120,24 @@ def _read_headers(
             if length < MESSAGE_BYTES_MIN or magic > CURRENT_MAGIC:
                 raise ApiError(ErrorCode.CORRUPT_MESSAGE, f"a batch at position {position} has length {length}")
             size = length + LOG_OVERHEAD_BYTES
-            if batches and (position + size > end or base_offset > last_offset):
-                return batches
             if magic < CURRENT_MAGIC:
                 delta, attributes, count = 0, 0, 1
                 timestamp = _V1_TIMESTAMP.unpack_from(data, start)[0] if magic else -1
+                if _OLD_CODEC.unpack_from(data, start)[0] & _CODEC_MASK:
+                    # A compressed message has the offset of the last one inside, and says nothing of the others.
+                    first_offset = batches[-1].last_offset + 1 if batches else search.first_offset
+                    delta = max(0, base_offset - first_offset)
+                    base_offset -= delta
+            if batches and (position + size > end or base_offset > last_offset):
+                return batches
             if attributes & (TRANSACTIONAL_FLAG | CONTROL_FLAG) != TRANSACTIONAL_FLAG:
                 producer_id = NO_PRODUCER_ID
             has_records = count > 0 and not attributes & CONTROL_FLAG
+            may_have_gaps = count <= delta or not has_records
             batches.append(
-                LogBatch(base_offset, base_offset + delta, position, size, producer_id, timestamp, has_records)
+                LogBatch(
+                    base_offset, base_offset + delta, position, size, producer_id, timestamp, has_records, may_have_gaps
+                )
             )
             if base_offset + delta >= last_offset:
                 return batches
@@ -124,15 +147,19 @@ def _read_headers(
     return batches
 
 
-def _aborted_batches(log: Log, found: LogSlice, batches: list[LogBatch], wait: bool) -> list[LogBatch]:
+def _aborted_offsets(log: Log, found: LogSlice, batches: list[LogBatch], wait: bool) -> list[range]:
     if all(batch.producer_id == NO_PRODUCER_ID for batch in batches):
         return []
     found.size = batches[-1].position + batches[-1].size - found.position
-    return _batches_in(log.aborted_in(found, batches[0].base_offset, wait=wait), batches)
+    return _offsets_in(log.aborted_in(found, batches[0].base_offset, wait=wait), batches)
 
 
-def _batches_in(transactions: Iterable[AbortedTransaction], batches: list[LogBatch]) -> list[LogBatch]:
+def _offsets_in(transactions: Iterable[AbortedTransaction], batches: list[LogBatch]) -> list[range]:
     offsets: defaultdict[int, list[range]] = defaultdict(list)
     for each in transactions:
         offsets[each.producer_id].append(range(each.first_offset, each.last_offset + 1))
-    return [batch for batch in batches if any(batch.last_offset in each for each in offsets[batch.producer_id])]
+    return [
+        range(batch.base_offset, batch.last_offset + 1)
+        for batch in batches
+        if any(batch.last_offset in each for each in offsets[batch.producer_id])
+    ]

@@ -1,7 +1,9 @@
 """Writes the records that a share group archives into its dead letter topic (KIP-1191).
 
-Each offset becomes one record, whose headers say where it came from and why. Key and value are copied if the group
+Each job becomes one record, whose headers say where it came from and why. Key and value are copied if the group
 asks for that. Records of partition P go to partition P modulo the topic's count, with acks=all, at least once.
+
+An offset that the intact log shows to be no record gets no letter, but one that retention has deleted does.
 
 While the topic's leader cannot take them, the records stay in flight and are retried. If it refuses a batch, the
 letters are written one by one. A record is archived without a letter only if the topic is not allowed or refuses that
@@ -12,19 +14,23 @@ from __future__ import annotations
 
 import asyncio
 import logging
+from bisect import bisect_left, bisect_right
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
 
 from broker.environment.retry import RetryBackoff
+from broker.sharing.batch_search import BatchQuery, find_batches, readable_end
 from broker.sharing.context import SharingContext
 from broker.sharing.dead_letter_topics import DeadLetterTopics, Destination, RefusedBatchError, UnusableTopicError
-from broker.sharing.original_records import OriginalRecords
+from broker.sharing.original_records import READ_BYTES, OriginalRecords
 from broker.sharing.runs import Run
 from broker.sharing.share_partition import SharePartition
 from common.log_throttle import LogThrottle
 from config.dead_letters import HEADER_PREFIX, VALUE_MISSING
+from protocol.errors import ApiError, StorageError
 from protocol.records.batch import HEADER_BYTES
 from protocol.records.builder import RecordsBuilder
 from protocol.records.record import Header, Record, encode_record
@@ -76,8 +82,9 @@ class DeadLetterWriter:
         try:
             while jobs := self._jobs.pop(source, None):
                 runs = [run for job in jobs for run in job.runs]
-                letters = (DeadLetter(at, count, is_rejected) for offsets, count, is_rejected in runs for at in offsets)
-                await self._write(source, deque(letters))
+                letters = [DeadLetter(at, count, is_rejected) for offsets, count, is_rejected in runs for at in offsets]
+                gaps = await _find_gaps(source, sorted(each.offset for each in letters))
+                await self._write(source, deque(each for each in letters if each.offset not in gaps))
                 for job in jobs:
                     job.on_done()
         finally:
@@ -128,6 +135,27 @@ class DeadLetterWriter:
         counters.dead_letters += builder.records_count
         counters.dead_letters_without_value += missing_count
         return builder.records_count
+
+
+async def _find_gaps(source: SharePartition, offsets: Sequence[int]) -> set[int]:
+    """Returns those of the sorted offsets that are no records. Compaction may have come after their delivery, and
+    Kafka and older releases have delivered gaps too. Where the log cannot be read, each offset counts as a job."""
+    log, is_read_committed = source.replica.log, source.group.settings.is_read_committed
+    gaps: set[int] = set()
+    index = bisect_left(offsets, log.local_start_offset)
+    while index < len(offsets) and source.failure is None:
+        search = BatchQuery(offsets[index], offsets[-1], READ_BYTES, is_read_committed)
+        find = partial(find_batches, log, search, readable_end(log, is_read_committed), source.dead_letter_gap_finder)
+        try:
+            found = await source.read_in_thread(partial(find, True))
+        except (ApiError, StorageError, OSError):
+            index += 1
+            continue
+        for gap in (range(search.first_offset, found.first_offset), *found.gaps):
+            gaps.update(offsets[bisect_left(offsets, gap.start) : bisect_left(offsets, gap.stop)])
+        last_offset = found.batches[-1].last_offset if found.batches else found.first_offset - 1
+        index = max(index + 1, bisect_right(offsets, last_offset))
+    return gaps
 
 
 def headers_of(group_id: str, topic: str, partition: int, letter: DeadLetter) -> list[Header]:

@@ -17,7 +17,6 @@ from itertools import groupby
 from typing import Final, NamedTuple, Protocol, TypeAlias
 
 from broker.coordinator.share_state.values import StateBatch
-from broker.sharing.acquisition import LogBatch
 from broker.sharing.failed_jobs import FailedJobs
 from broker.sharing.runs import ACKNOWLEDGED, ACQUIRED, ARCHIVED, ARCHIVING, AVAILABLE, RecordState, Run, Runs
 from broker.sharing.settings import ShareSettings
@@ -117,20 +116,6 @@ class InFlightRecords:
     def archive(self, archiving: Sequence[Run]) -> StateChange:
         """Finishes records that were on their way to the dead letter topic."""
         return StateChange([self._begin(run, ARCHIVED) for run in archiving], can_roll_back=False)
-
-    def archive_empty(self, batches: Iterable[LogBatch]) -> StateChange:
-        """Finishes the acquired offsets of batches without records, such as transaction markers.
-
-        They are delivered as in Kafka, but librdkafka does not acknowledge them. They would hold back the start offset,
-        and with it new records, and in the end count as failed jobs."""
-        changed = []
-        for batch in batches:
-            for whole in self.runs.between(batch.base_offset, batch.last_offset):
-                if whole.state is ACQUIRED:
-                    run = self.runs.part(whole, batch.base_offset, batch.last_offset)
-                    run.is_empty = True
-                    changed.append(self._begin(run, ARCHIVED))
-        return StateChange(changed, can_roll_back=False)
 
     def commit(self, change: StateChange) -> None:
         for run in change.runs:

@@ -58,7 +58,7 @@ class Run(msgspec.Struct, gc=False, eq=False):
     """The end of its wait, while it is postponed."""
     is_rejected: bool = False
     is_empty: bool = False
-    """It has no records, and was archived at its delivery. The member may still acknowledge it."""
+    """It has no records, and was archived without a delivery. A member may still acknowledge it, as a gap."""
     is_changing: bool = False
     """The state is on its way to the share coordinator. Until it is there, the run is neither cut nor changed."""
 
@@ -73,7 +73,16 @@ class Run(msgspec.Struct, gc=False, eq=False):
 
 
 class Runs:
-    __slots__ = ("available", "counts", "end_offset", "items", "postponed", "postponed_count", "start_offset")
+    __slots__ = (
+        "available",
+        "counts",
+        "empty_count",
+        "end_offset",
+        "items",
+        "postponed",
+        "postponed_count",
+        "start_offset",
+    )
 
     def __init__(self, start_offset: int) -> None:
         self.start_offset = start_offset
@@ -86,6 +95,8 @@ class Runs:
         self.postponed_count = 0
         self.counts = [0] * len(RecordState)
         """How many records are in each state."""
+        self.empty_count = 0
+        """How many of the archived offsets are no records."""
 
     def extend(self, end_offset: int, state: RecordState, delivery_count: int = 0) -> None:
         """Adds one run up to `end_offset`, unless the runs reach that far."""
@@ -137,6 +148,13 @@ class Runs:
                 insort(self.available, run, key=_FIRST)
         run.state = state
 
+    def archive_empty(self, run: Run) -> None:
+        """Finishes a free run that has no records. No limit counts these, so neighbours are joined."""
+        self.set_state(run, ARCHIVED)
+        run.is_empty, run.delivery_count = True, 0
+        self.empty_count += run.size
+        self.merge_finished(run)
+
     def postpone(self, run: Run, due_s: float) -> None:
         """Keeps a free run from being acquired until `due_s`."""
         del self.available[bisect_left(self.available, run.first_offset, key=_FIRST)]
@@ -182,6 +200,8 @@ class Runs:
         for run in self.items:
             count = min(run.last_offset + 1, offset) - run.first_offset
             self.counts[run.state] -= count
+            if run.is_empty:
+                self.empty_count -= count
             if run.due_s is not None:
                 postponed_gone += count
             if run.last_offset >= offset:

@@ -17,7 +17,6 @@ import logging
 import math
 from bisect import bisect_left
 from collections.abc import Callable, Coroutine, Generator, Sequence
-from copy import copy
 from functools import partial
 from operator import attrgetter
 from typing import Any, Final, NamedTuple, Protocol
@@ -41,6 +40,7 @@ from broker.sharing.batch_search import BatchQuery, FoundBatches, find_batches, 
 from broker.sharing.context import SharingContext
 from broker.sharing.failed_jobs import remember_failed_jobs
 from broker.sharing.in_flight import AcknowledgementBatch, InFlightRecords, StateChange, largest_timeout
+from broker.sharing.record_gaps import GapFinder
 from broker.sharing.runs import ACQUIRED, ARCHIVING, Run, Runs
 from broker.sharing.settings import ShareSettings
 from broker.sharing.state_recovery import recover_state
@@ -139,6 +139,9 @@ class SharePartition:
         """No lock ends before this time."""
         self._is_wake_scheduled = False
         self._is_reading_disk = False
+        self._gap_finder = GapFinder(replica.settings.rules.max_decompressed_bytes)
+        self.dead_letter_gap_finder = GapFinder(replica.settings.rules.max_decompressed_bytes)
+        """Dead letters search the log at the same time as fetches do."""
         self._remote_read: asyncio.Task[Any] | None = None
         self._from_disk: tuple[BatchQuery, asyncio.Future[FoundBatches]] | None = None
 
@@ -366,10 +369,28 @@ class SharePartition:
         """Locks records for a member. Raises ApiError if the log cannot be read."""
         if not params.is_strict and self._is_strict(settings):
             params = params._replace(is_strict=True)
+        if self._records is None:
+            return None
+        runs = self._records.runs
+        finished_before = runs.start_offset + runs.empty_count
+        delivery = self._search(runs, params, max_records, max_bytes, settings, min_one_batch)
+        if delivery is None and runs.start_offset + runs.empty_count > finished_before:
+            self._store_start()  # No acknowledgement will follow, and the lag is computed from the stored state.
+        return delivery
+
+    def _search(
+        self,
+        runs: Runs,
+        params: AcquireParams,
+        max_records: int,
+        max_bytes: int,
+        settings: ShareSettings,
+        min_one_batch: bool,
+    ) -> Delivery | None:
+        clock = self._context.clock
         for _ in range(SEARCHES_AT_ONCE):
-            if self._records is None or self.next_offset(settings) is None:
+            if self.next_offset(settings) is None:
                 return None
-            runs, clock = self._records.runs, self._context.clock
             requested = acquisition.next_range(runs, max_records, settings)
             found = self._find(
                 BatchQuery(requested.first_offset, requested.last_offset, max_bytes, settings.is_read_committed)
@@ -383,13 +404,9 @@ class SharePartition:
                 continue
             self._ensure_start_stored()  # Before any record is delivered or postponed.
             now_s, now_ms = clock.monotonic(), clock.wall_ms()
-            taken = acquisition.acquire(runs, params, requested, found.batches, found.aborted, settings, now_s, now_ms)
+            taken = acquisition.acquire(runs, params, requested, found.batches, found.gaps, settings, now_s, now_ms)
             self._watch_postponed(runs)
             if taken:
-                if empty := [batch for batch in found.batches if not batch.has_records]:
-                    taken = [copy(run) for run in taken]  # Archiving cuts the runs.
-                    if (change := self._records.archive_empty(empty)).runs:
-                        self._write(change)
                 return self._delivery(taken, found)
         self._loop.call_soon(self.wake)  # A new fetch is not among the waiters yet.
         return None
@@ -402,10 +419,12 @@ class SharePartition:
         try:
             if from_disk is not None and from_disk[0] == search:
                 return from_disk[1].result()
-            return find_batches(replica_log, search, end_offset, False)
+            return find_batches(replica_log, search, end_offset, self._gap_finder, False)
         except BlockingIOError:
             self._is_reading_disk = True
-            reading = self.read_in_thread(partial(find_batches, replica_log, search, end_offset, True))
+            reading = self.read_in_thread(
+                partial(find_batches, replica_log, search, end_offset, self._gap_finder, True)
+            )
             reading.add_done_callback(partial(self._on_disk_read, search))
             return None
         except (ApiError, StorageError) as error:
@@ -431,7 +450,9 @@ class SharePartition:
         records = await reader.read(
             self.replica, search.first_offset, max_bytes, is_read_committed=search.is_read_committed
         )
-        found: FoundBatches = await self.read_in_thread(partial(find_remote_batches, records, search, end_offset))
+        found: FoundBatches = await self.read_in_thread(
+            partial(find_remote_batches, records, search, end_offset, self._gap_finder)
+        )
         return found
 
     def _on_disk_read(self, search: BatchQuery, reading: asyncio.Future[FoundBatches]) -> None:

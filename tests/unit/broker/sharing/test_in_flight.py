@@ -48,7 +48,10 @@ class Queue:
         found = [b for b in self.log if b.last_offset >= asked.first_offset and b.base_offset <= asked.last_offset]
         if not found:
             return []
-        params, aborted = AcquireParams(member, size, strict), [each for each in found if each in self.aborted]
+        params, aborted = (
+            AcquireParams(member, size, strict),
+            [range(b.base_offset, b.last_offset + 1) for b in found if b in self.aborted],
+        )
         taken = acquisition.acquire(
             self.runs, params, asked, found, aborted, self.settings, self.now_s, int(self.now_s * 1000)
         )

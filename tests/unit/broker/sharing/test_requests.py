@@ -217,7 +217,7 @@ async def test_gaps_of_compaction_are_passed(node: MiniNode, a: Member) -> None:
         data = build_batch([Record(offset, 0, b"k", b"v")], partition_leader_epoch=0)
         replica.log.append_as_follower(data, leader_epoch=0, now_ms=0)
     replica.on_append()
-    assert await a.acquire() == [(5000, 5002, 1)]
+    assert await a.acquire() == [(5000, 5000, 1), (5002, 5002, 1)]
     assert await a.acquire((5000, 5002, ACCEPT)) == [(90_000, 90_000, 1)]
 
 
@@ -230,7 +230,7 @@ async def test_read_committed(node: MiniNode, a: Member) -> None:
     await transactions.write(node, transactions.marker(("t", 0), producer_id=8))
     assert node.services.sharing.counters.acquired == 0
     await transactions.write(node, transactions.marker(("t", 0), is_commit=False))
-    assert acquired(await a.answer()) == [(2, 4, 1)]
+    assert acquired(await a.answer()) == [(2, 2, 1)]
 
 
 async def await_finished(node: MiniNode, count: int) -> None:
@@ -250,10 +250,10 @@ async def test_markers_need_no_acknowledgement(node: MiniNode, a: Member, isolat
     for producer_id in (8, 9):
         transactions.append(node, b"job", producer_id=producer_id)
         await transactions.write(node, transactions.marker(("t", 0), producer_id=producer_id))
-    assert await a.acquire() == [(0, 3, 1)]
-    await await_finished(node, 2)
+    assert await a.acquire() == [(0, 0, 1), (2, 2, 1)]
     markers = [] if kind is None else [(1, 1, kind), (3, 3, kind)]
     assert await a.acknowledge(*sorted([(0, 0, ACCEPT), (2, 2, RELEASE), *markers])) == ErrorCode.NONE
+    await await_finished(node, 3)
     assert await a.acquire() == [(2, 2, 2)]
     assert await a.acknowledge((2, 2, ACCEPT)) == ErrorCode.NONE
     await await_finished(node, 4)
@@ -263,7 +263,6 @@ async def test_an_emptied_batch_does_not_use_up_the_locks(node: MiniNode, client
     emptied = build_batch((), base_offset=0, last_offset=4999, max_timestamp=0, partition_leader_epoch=0)
     node.replicas.replica("t", 0).log.append_as_follower(emptied, leader_epoch=0, now_ms=0)
     await produce(client, "t", batch(b"job"))
-    assert await a.acquire() == [(0, 4999, 1)]
     assert await a.acquire() == [(5000, 5000, 1)]
     assert await a.acknowledge((0, 4999, GAP), (5000, 5000, ACCEPT)) == ErrorCode.NONE
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import struct
-from zlib import crc32
 
 import pytest
 from hypothesis import given
@@ -15,20 +14,7 @@ from protocol.records.builder import build_batch
 from protocol.records.compression import CompressionType, compress
 from protocol.records.legacy import LegacyRecordBatch
 from protocol.records.record import Record
-
-
-def field(data: bytes | None) -> bytes:
-    return struct.pack(">i", -1) if data is None else struct.pack(">i", len(data)) + data
-
-
-def message(
-    offset: int, key: bytes | None, value: bytes | None, *, magic: int = 1, attributes: int = 0, timestamp: int = 1000
-) -> bytes:
-    body = struct.pack(">bb", magic, attributes)
-    if magic:
-        body += struct.pack(">q", timestamp)
-    body += field(key) + field(value)
-    return struct.pack(">qiI", offset, len(body) + 4, crc32(body)) + body
+from tests.support.legacy_messages import message
 
 
 def compress_old(codec: int, messages: bytes, magic: int) -> bytes:

@@ -1,0 +1,76 @@
+"""Finds the offsets among a log's batches that are no records, and so no jobs.
+
+Compaction leaves gaps between batches and within them, and a transaction marker takes an offset. A batch's header shows
+that records are missing, but not which, so such a batch is decoded. An offset is given up only on the evidence of a
+batch whose checksum is right. Kafka delivers all these offsets, and relies on its Java client to report them as gaps.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import TypeAlias
+
+from broker.sharing.acquisition import LogBatch
+from protocol.errors import ApiError, DecodeError
+from protocol.records.batch import iter_batches
+from protocol.wire import Buffer
+
+Read: TypeAlias = Callable[[int, int], Buffer | None]
+"""Takes a size and a position. It returns None if it would have to wait for the disk."""
+
+
+class GapFinder:
+    """It remembers the batches of its last search, because a strict limit takes many fetches through one batch. Only
+    one thread at a time may use it."""
+
+    def __init__(self, max_decompressed_bytes: int) -> None:
+        self._max_decompressed_bytes = max_decompressed_bytes
+        self._known: dict[LogBatch, list[range]] = {}
+
+    def find(self, batches: Sequence[LogBatch], read: Read, wait: bool) -> tuple[int, list[range]]:
+        """Returns the number of batches before the first damaged one, and their gaps in order. Without `wait`, it
+        raises BlockingIOError instead of reading the disk or decoding records."""
+        known: dict[LogBatch, list[range]] = {}
+        gaps: list[range] = []
+        intact_count, next_offset = 0, batches[0].base_offset if batches else 0
+        for number, batch in enumerate(batches, 1):
+            if number < len(batches) and batches[number].base_offset <= batch.last_offset:
+                break  # The checksum does not cover the base offset, and one of the two is wrong.
+            within: list[range] | None = []
+            if batch.may_have_gaps:
+                within = self._known[batch] if batch in self._known else self._find_within(batch, read, wait)
+                if within is None:
+                    break
+                known[batch] = within
+            if batch.base_offset > next_offset:
+                gaps.append(range(next_offset, batch.base_offset))
+            gaps += within or ()
+            intact_count, next_offset = number, batch.last_offset + 1
+        self._known = known
+        return intact_count, gaps
+
+    def _find_within(self, batch: LogBatch, read: Read, wait: bool) -> list[range] | None:
+        """Returns None if the batch is damaged."""
+        data = read(batch.size, batch.position) if wait or not batch.has_records else None
+        if data is None or (len(data) < batch.size and not wait):
+            raise BlockingIOError
+        try:
+            stored = next(iter_batches(data), None)
+        except (ApiError, DecodeError):
+            return None
+        if stored is None or not stored.is_valid_crc():
+            return None
+        try:
+            records = stored.records(self._max_decompressed_bytes) if batch.has_records else ()
+            return _gaps_around((each.offset for each in records), batch.base_offset, batch.last_offset + 1)
+        except (ApiError, DecodeError):
+            return []  # It was stored like this, and any of its offsets may be a job.
+
+
+def _gaps_around(offsets: Iterable[int], start_offset: int, end_offset: int) -> list[range]:
+    gaps = []
+    for offset in sorted({end_offset, *(each for each in offsets if start_offset <= each < end_offset)}):
+        if offset > start_offset:
+            gaps.append(range(start_offset, offset))
+        start_offset = offset + 1
+    return gaps
