@@ -22,7 +22,7 @@ from broker.coordinator.groups.classic.members import (
     SyncReply,
 )
 from broker.coordinator.groups.classic.rebalances import ClassicRebalancer
-from broker.coordinator.groups.classic.records import empty_group_record, group_metadata_record
+from broker.coordinator.groups.classic.records import empty_group_record, group_metadata_record, replacement_record
 from broker.coordinator.groups.classic.static_members import find_outdated_assignment
 from broker.coordinator.groups.group import ClientInfo, Groups
 from broker.coordinator.groups.modern.topics import TopicMetadataCache
@@ -220,8 +220,6 @@ class Membership:
         protocols = _protocols(request)
         if group.state is GroupState.STABLE and group.outdated_reason is None:
             group.outdated_reason = find_outdated_assignment(group, member, protocols, self._topics.image)
-        # The log keeps the topics for which the assignment was made, so that the next coordinator notices the change.
-        old_subscription = None if group.outdated_reason is None else self._stable_record(group)
         group.update(member, protocols, _rebalance_timeout_ms(client, request), request.session_timeout_ms, reply)
         reason = f"static member {instance_id} is back as {new_id} ({_reason(request)})"
         if group.state is GroupState.COMPLETING_REBALANCE:
@@ -251,11 +249,7 @@ class Membership:
                 assert not rebalance.records, "only a group that becomes empty is recorded"
 
         # The member learns its new id only once that is committed. Otherwise the next coordinator would fence it.
-        return CoordinatorResult(None, [old_subscription or self._stable_record(group)], on_done=on_done)
-
-    def _stable_record(self, group: ClassicGroup) -> CoordinatorRecord:
-        assignments = {each.member_id: each.assignment for each in group.members.values()}
-        return group_metadata_record(group, assignments, self._settings.group_value_version)
+        return CoordinatorResult(None, [replacement_record(group, self._settings.group_value_version)], on_done=on_done)
 
     def _revert_replacement(
         self, group: ClassicGroup, member: ClassicMember, old_id: str, before: tuple[Protocols, int, int]

@@ -40,6 +40,19 @@ def group_metadata_record(group: ClassicGroup, assignments: Mapping[str, bytes],
     return CoordinatorRecord(GroupMetadataKey(group=group.group_id), value, version)
 
 
+def replacement_record(group: ClassicGroup, version: int) -> CoordinatorRecord:
+    """Makes the record of a stable group in which a static member has a new id. An outdated assignment keeps the
+    subscriptions for which it was made, so that the next coordinator notices the change too."""
+    record = group_metadata_record(group, {each.member_id: each.assignment for each in group.members.values()}, version)
+    if group.outdated_reason is not None and group.stored is not None:
+        stored = {each.group_instance_id: each.subscription for each in group.stored.members}
+        assert isinstance(record.value, GroupMetadataValue)
+        for member in record.value.members:
+            if member.group_instance_id is not None:
+                member.subscription = stored.get(member.group_instance_id, member.subscription)
+    return record
+
+
 def empty_group_record(group: ClassicGroup, version: int) -> CoordinatorRecord:
     """Makes the record of a new group, which has no generation yet."""
     value = GroupMetadataValue(

@@ -114,5 +114,8 @@ async def test_a_repeated_join_does_not_hide_the_change():
     for _ in range(2):
         bench.join(instance_id="i1", protocols=consumer("t"))
     assert bench.group().state is GroupState.STABLE
+    bench.log.is_held = False
     bench.log.advance(PARTITION)
     assert bench.group().state is GroupState.PREPARING_REBALANCE
+    await bench.fail_over()
+    assert rebalances(bench, consumer("t"))
