@@ -284,10 +284,13 @@ class Producer(Client):
         think_s: float,
         pause_max_s: float = math.inf,
         uses_clock: bool = False,
+        age_ms: int = 0,
     ) -> None:
-        """With `uses_clock`, timestamps are the present time, as a queue with a delay needs them."""
+        """With `uses_clock`, timestamps are the present time, as a queue with a delay needs them. `age_ms` makes
+        them older, as in a backfill."""
         super().__init__(*arguments)
         self._uses_clock = uses_clock
+        self._age_ms = age_ms
         self._register = register
         self._partitions = partitions
         self._think_s = think_s
@@ -314,7 +317,7 @@ class Producer(Client):
             f"{self.name}:{partition}:{number + i}:".encode() + b"x" * self.rng.randrange(200) for i in range(count)
         ]
         self._register.sent(partition, values)
-        first_ms = WALL_START_MS + (int(self.loop.now * 1000) if self._uses_clock else number)
+        first_ms = WALL_START_MS - self._age_ms + (int(self.loop.now * 1000) if self._uses_clock else number)
         records = [Record(i, first_ms + i, None, value) for i, value in enumerate(values)]
         data = build_batch(records, producer_id=self._producer_id, producer_epoch=self._epoch, base_sequence=number)
         part = ProduceRequest.PartitionProduceData(index=partition, records=data)

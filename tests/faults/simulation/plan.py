@@ -57,6 +57,9 @@ class Plan:
     """Members of a share group, which takes the topic as a queue."""
     queue_settings: dict[str, str] = field(default_factory=dict)
     """The strict limit, the backoff and the delay of that group."""
+    static_members: int = 0
+    records_age_ms: int = 0
+    """The age of the first producer's timestamps."""
     is_tiered: bool = False
     """Whether the topics of clients are tiered, with small segments and little local retention."""
     is_backup_damage_lasting: bool = field(default=False, repr=False)
@@ -202,10 +205,14 @@ _RECORDS = (1 + BATCH_MAX) / 2
 """In a batch, on average."""
 _ANSWER_S = 0.01
 """The approximate latency of a batch without faults."""
+_BACKFILL_AGE_MS = 2 * 86_400_000
+"""More than producer.id.expiration.ms, and less than retention.ms."""
 
 
 def plan_of(seed: int, rng: random.Random) -> Plan:
     plan = _plan_of_range(seed, rng)
+    is_backfill = seed % 4 >= 2 and not plan.queue_settings  # A delay needs the present time.
+    plan = replace(plan, static_members=2 * bool(plan.members), records_age_ms=_BACKFILL_AGE_MS * is_backfill)
     if plan.has_backup and is_encrypted(seed):
         return replace(plan, properties={**plan.properties, SECRET_KEY: "5e" * SECRET_BYTES})
     return plan

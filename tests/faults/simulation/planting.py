@@ -32,6 +32,8 @@ class Bug(NamedTuple):
             "copiers": 0,
             "committers": 0,
             "members": 0,
+            "static_members": 0,
+            "records_age_ms": 0,
             "recreators": 0,
             "tables": 0,
             "directories": 1,

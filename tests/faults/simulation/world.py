@@ -68,6 +68,7 @@ from tests.faults.simulation.recreator import PipeliningRecreator, Recreator
 from tests.faults.simulation.register import Register, Violation
 from tests.faults.simulation.resumer import Resumer
 from tests.faults.simulation.stable_reads import StableReader
+from tests.faults.simulation.static_members import StaticMember
 from tests.faults.simulation.table_history import TableHistory
 from tests.faults.simulation.tables import TABLE, TABLE_PARTITIONS, TableLineage, TableReader
 from tests.faults.simulation.tiered_clients import ExpiringRecreator, LateStableReader, Rereader
@@ -180,6 +181,7 @@ class World:
         self.rereaders: list[Rereader] = []
         self.committers: list[Committer] = []
         self.members: list[GroupMember] = []
+        self.static_members: list[StaticMember] = []
         self.recreators: list[Recreator] = []
         self.resumers: list[Resumer] = []
         self.workers: list[Worker] = []
@@ -415,7 +417,8 @@ class World:
 
     @property
     def writers(self) -> tuple[Client, ...]:
-        return (*self.producers, *self.committers, *self.members, *self.recreators, *self.transactors, *self.tables)
+        members = *self.members, *self.static_members
+        return (*self.producers, *self.committers, *members, *self.recreators, *self.transactors, *self.tables)
 
     @property
     def brokers(self) -> list[Machine]:
@@ -499,6 +502,7 @@ class World:
         producer, recreator = (PipeliningProducer, PipeliningRecreator) if self.seed % 2 else (Producer, Recreator)
         for number in range(plan.producers):
             options = {"think_s": plan.think_s, "uses_clock": bool(plan.queue_settings), **common}
+            options["age_ms"] = 0 if number else plan.records_age_ms
             self.producers.append(self.client(f"producer{number}", producer, pause_max_s=plan.pause_max_s, **options))
         for number in range(plan.consumers):
             self.consumers.append(self.client(f"consumer{number}", Consumer, **common))
@@ -530,6 +534,9 @@ class World:
             self.tables.append(self.client(f"table{number}", TableLineage, **options))
         if plan.tables:
             self.table_readers.append(self.client("table-reader", TableReader, history=self.table_history))
+        for number in range(plan.static_members):
+            options = {"partitions": self.partitions, "violation": self.violation, "counts": self.counts}
+            self.static_members.append(self.client(f"static{number}", StaticMember, **options))
         for client in (*self.writers, *self.copiers, *self.workers, *self.readers, *self.table_readers):
             self.running[client] = task = self.loop.live(client.life, client.run())
             task.add_done_callback(self._on_client_done)
