@@ -26,7 +26,15 @@ def _old_members_commit() -> AbstractContextManager[Any]:
     return patch.object(ConsumerGroup, "check_commit", lambda *_: None)
 
 
+def _changed_topics_ignored() -> AbstractContextManager[Any]:
+    return patch("broker.coordinator.groups.classic.membership.find_outdated_assignment", lambda *_: None)
+
+
 GROUP_BUGS: Final = (
+    Bug(
+        "changed-topics-ignored", "a static member gets the assignment for its old topics", _changed_topics_ignored,
+        ("kill_coordinator", "reset"), changes={"static_members": 2, "faults": 4},
+    ),
     Bug(
         "owners-not-awaited", "a member gets partitions that another one still has", _owners_not_awaited,
         ("kill_coordinator", "slow_links", "reset"), changes=CHANGES,

@@ -121,6 +121,7 @@ CAUGHT_BY: Final = {
     "aborts-forgotten": 1,
     "replacements-not-synced": 1,
     "deletions-go-at-once": 1,
+    "changed-topics-ignored": 2,
     "owners-not-awaited": 5,
     "old-members-commit": 32,
     "backoff-forgotten": 1,

@@ -68,7 +68,13 @@ class StaticMember(GroupClient):
 
     async def _sync(self, joined: JoinGroupResponse) -> bool:
         assignments = [] if joined.skip_assignment else self._assign(joined.members)
-        request = SyncGroupRequest(**self._identity(), generation_id=joined.generation_id, assignments=assignments)
+        request = SyncGroupRequest(
+            **self._identity(),
+            generation_id=joined.generation_id,
+            protocol_type="consumer",
+            protocol_name=PROTOCOL,
+            assignments=assignments,
+        )
         response = await self.coordinator.ask(request, SyncGroupResponse, SYNC)
         if response is None or not self._is_good(response.error_code):
             return False
@@ -103,6 +109,7 @@ class StaticMember(GroupClient):
         return {"group_id": self.group, "member_id": self._member_id, "group_instance_id": self.name}
 
     def _is_good(self, code: int) -> bool:
+        assert code != ErrorCode.INCONSISTENT_GROUP_PROTOCOL
         if code in (ErrorCode.UNKNOWN_MEMBER_ID, ErrorCode.FENCED_INSTANCE_ID):
             self._member_id = ""
         return code != ErrorCode.REBALANCE_IN_PROGRESS and self.coordinator.is_good(code)
