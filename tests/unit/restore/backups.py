@@ -181,6 +181,8 @@ _RANDOM = SeededRandom(1)
 
 def restore_with_result(store, files=None, config=None, **options):
     files = files or MemoryFiles()
+    if isinstance(files, MemoryFiles) and not files.now_ms:
+        files.now_ms = START_MS  # Replayed producers count from their segment's modification time.
     nodes = [(config or node_config(), files)]
     return files, restore(store, nodes, RestoreOptions(**options), _RANDOM, START_MS + 3_600_000)
 
