@@ -128,7 +128,7 @@ def test_appends_go_to_the_copy_which_keeps_the_modification_time():
     files, _ = after_failed_sync()
     files.now_ms = 5000
     log = open_log(files, recovery_point=2)
-    assert files.modified_ms(SEGMENT) == 0
+    assert files.modified_ms(SEGMENT) == NOW
     append(log, SMALL)
     log.flush(NOW)
     assert files.durable_bytes(SEGMENT) == files.read_bytes(SEGMENT)
