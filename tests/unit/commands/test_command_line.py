@@ -48,7 +48,7 @@ class FakeNode:
     on_start: BaseException | signal.Signals | None = None
     fails = False
 
-    def __init__(self, config: NodeConfig, environment: Environment, security: NodeSecurity) -> None:
+    def __init__(self, config: NodeConfig, environment: Environment, security: NodeSecurity, gateway) -> None:
         self.config = config
         self.failed = asyncio.Event()
         self.endpoints = [Endpoint("PLAINTEXT", "PLAINTEXT", "127.0.0.1", 40123), *config.controller_listeners]
