@@ -2,6 +2,7 @@
 
 import threading
 from contextlib import contextmanager
+from types import SimpleNamespace
 from unittest.mock import patch
 
 import pytest
@@ -14,6 +15,7 @@ from admin.watch.tracker import ProblemTracker
 from client.connection import Connection
 from client.settings import Settings
 from client.transactions import Listing, Transaction
+from commands.main import main
 from protocol.errors import ErrorCode
 from protocol.extensions.node_status import REFUSALS, SAFEGUARDS, SCRUB
 from protocol.extensions.tags import Tag
@@ -164,3 +166,17 @@ def test_a_transaction_whose_coordinator_may_be_silent_does_not_count_as_hanging
     [hanging] = [each for each in findings(snapshot) if each.kind == "transaction-hangs"]
     assert "producer 7" in hanging.text
     assert snapshot.unknown == {"transactions": "broker 2 may coordinate 1 of the open ones"}
+
+
+def test_doctor_does_not_call_an_unchecked_broker_healthy(cluster, capsys):
+    cluster.statuses = {each: {} for each in IDS}
+    cluster.tags = {each: {} for each in IDS}
+
+    def run_doctor(silent):
+        with patch("commands.clusters.doctor.gather", return_value=SimpleNamespace(snapshot=collect(cluster, silent))):
+            assert main(["doctor", "--table", "-b", f"127.0.0.1:{cluster.brokers[1].port}"]) == 0
+        return capsys.readouterr().out
+
+    assert "Nothing is wrong: 3 brokers" in run_doctor(silent=[])
+    printed = run_doctor(silent=[2])
+    assert "Nothing is wrong in what was checked: 3 brokers" in printed and "Broker 2 could not be checked" in printed
