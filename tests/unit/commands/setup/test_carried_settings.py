@@ -226,3 +226,16 @@ def test_plain_restore_overrides_only_what_the_user_has_not_chosen():
     assert find_lacking_settings({"log.retention.minutes": "1"} | FIVE | SECRET, original) == (safer, {}, [])
     assert find_lacking_settings(FOREVER, {1: AN_HOUR}) == ({}, {}, [])
     assert find_lacking_settings(AN_HOUR, {}) == ({}, {}, [])
+
+
+def test_a_file_with_a_backup_secret_never_leads_to_a_plain_backup(tmp_path):
+    node = NodeSpec(1, "localhost", "127.0.0.1", Ports(), tmp_path / "data", 1)
+    (tmp_path / "given").write_text(f"node.id=1\nbarnabas.backup.secret={'ab' * 32}\n")
+
+    def plan(**fields):
+        key = replace(KEY, backup_url="file:///backup", **fields)
+        SettingsPlanner(NodeSetup(Plan(), Installation(str(tmp_path)), node, key), tmp_path / "given")
+
+    with pytest.raises(SetupError, match=r"would NOT be encrypted.*--encrypt-backup"):
+        plan()
+    plan(backup_secret="cd" * 32)
