@@ -1,5 +1,5 @@
 # Every target does its own set-up; `make setup` leaves .venv/bin/barnabas.
-PYTHON ?= python3
+PYTHON ?= $(shell ops/choose-python.sh)
 # Tests wait for nodes and clients half of their time.
 WORKERS ?= $(shell expr $$(getconf _NPROCESSORS_ONLN) + 1)
 BIN := .venv/bin
