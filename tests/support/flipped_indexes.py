@@ -36,9 +36,13 @@ def _write_log():
 
 def open_with_each_bit_flipped(base_offset, suffix):
     path = f"/data/t-0/{base_offset:020d}{suffix}"
-    data = _write_log().read_bytes(path)
+    written = _write_log()
+    intact = {each: written.read_bytes(each) for each in written.file_paths("/data")}
+    data = intact[path]
     assert data
     for bit in range(8 * len(data)):
-        files = _write_log()
-        files.write_bytes(path, (int.from_bytes(data) ^ 1 << bit).to_bytes(len(data)))
+        files = MemoryFiles()
+        files.make_dirs("/data/t-0")
+        for each, content in (intact | {path: (int.from_bytes(data) ^ 1 << bit).to_bytes(len(data))}).items():
+            files.write_bytes(each, content)
         yield _open_log(files, clean_shutdown=True, recovery_point=END, manifest=LogManifest())

@@ -48,6 +48,8 @@ class VirtualCluster:
             "log.dirs": DATA,
             "controller.listener.names": "CONTROLLER",
             "controller.quorum.voters": ",".join(f"{each}@10.0.0.{each}:9093" for each in ids),
+            # Voters without a leader poll each other. Every 20 ms, that would be a third of a short test's requests.
+            "controller.quorum.retry.backoff.ms": "100",
             "metrics.port": "-1",
             **{
                 f"{topic}.{key}": str(value)

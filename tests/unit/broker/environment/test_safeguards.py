@@ -29,7 +29,8 @@ def test_replace_ends_the_subjects_that_it_omits():
 
 
 @pytest.mark.parametrize("character", ["s", "\u20ac", "\x01"])
-def test_the_list_fits_into_a_string_of_the_protocol(character):
+def test_the_list_fits_into_a_string_of_the_protocol(character, caplog):
+    caplog.set_level("ERROR", "broker.environment.safeguards")  # It would capture 30 MB of warnings.
     safeguards = Safeguards()
     for reason in Reason:
         safeguards.replace(reason, {f"{number}{character * 5000}": character * 5000 for number in range(100)})
