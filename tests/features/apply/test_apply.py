@@ -117,6 +117,7 @@ quotas: {ip 10.0.0.1: {connection_creation_rate: 0.5}}
     assert (done.code, target.export()) == (1, before)
 
 
+@pytest.mark.extended
 def test_the_next_run_completes_one_that_stopped_after_any_step(target, broker):
     target.apply(FILE)
     complete, count = target.export(), 0
@@ -155,6 +156,7 @@ def test_unchanged_topics_cost_no_requests(target, monkeypatch):
     assert 0 < counts[0] == counts[1]
 
 
+@pytest.mark.extended
 def test_a_password_changes_only_on_request(tmp_path, monkeypatch):
     file = tmp_path / "start.yaml"
     file.write_text("users: {shop: {password-file: old, mechanisms: [scram-sha-256]}}")
@@ -212,6 +214,7 @@ def test_export_leaves_out_an_acl_that_would_come_back_wider(target):
     assert done.out == "{}\n" and "left out: the ACL `User:a read group a*`" in done.errors
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("seed", range(8))
 def test_an_export_applied_to_an_empty_cluster_exports_the_same(seed, target, broker, monkeypatch):
     with target.client() as client:

@@ -18,6 +18,7 @@ def health_check(**variables):
     return done.stdout.strip()
 
 
+@pytest.mark.extended
 def test_a_new_node_needs_its_file_and_one_with_data_does_not(tmp_path):
     file = tmp_path / "start.yaml"
     node = BarnabasNode(tmp_path, {"barnabas.apply.file": str(file)})

@@ -115,6 +115,7 @@ def test_a_log_that_cannot_be_compacted_is_named_with_the_reason(
         assert answers(capsys, node, "topic", "delete", "users", "-y")[0] == 0
 
 
+@pytest.mark.extended
 def test_a_damaged_log_that_cannot_be_opened_is_named_with_its_repair(
     capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:

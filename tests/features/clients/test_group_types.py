@@ -50,6 +50,7 @@ def client(node: BarnabasNode) -> Iterator[Client]:
         yield connected
 
 
+@pytest.mark.extended
 def test_a_queue_shows_which_member_holds_which_records(node: BarnabasNode, run: Commands, client: Client) -> None:
     run.text("topic create jobs")
     wait_until(lambda: list_offsets(client, {JOBS: LATEST}))

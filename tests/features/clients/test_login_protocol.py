@@ -233,6 +233,7 @@ def test_sasl_requests_are_rejected_on_a_listener_without_sasl(ports: dict[str, 
     assert client.is_served
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("version", [0, 1])
 def test_tokens_are_not_accepted_before_the_issuers_keys_are_loaded(tmp_path: Path, version: int) -> None:
     keys, key = tmp_path / "keys.json", rsa.generate_private_key(public_exponent=65537, key_size=2048)

@@ -32,6 +32,7 @@ def write_until_error(producer):
     return lines
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(("option", "code", "expected"), [("", 0, ["a", "c"]), ("--sync", 1, ["a"])])
 def test_an_oversized_line_ends_the_console_producer_only_with_sync(node, option, code, expected):
     topic = f"oversized{option}"
@@ -50,6 +51,7 @@ def test_the_console_producer_reports_every_line_for_an_invalid_topic(node):
     assert errors.decode().splitlines() == [expected] * (lines + 1)
 
 
+@pytest.mark.extended
 def test_the_console_producer_resumes_once_an_acl_allows_it(tmp_path):
     with running_node(tmp_path, PROPERTIES) as node:
         commands = Commands(node.bootstrap)

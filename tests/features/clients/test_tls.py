@@ -116,6 +116,7 @@ def test_java_tools_work_over_tls(secured: BarnabasNode, directory: Path, versio
     assert read.encode().splitlines() == OLD
 
 
+@pytest.mark.extended
 def test_barnabas_commands_work_over_tls(secured: BarnabasNode, directory: Path) -> None:
     line = f"--bootstrap-server {secured.bootstrap} --command-config {directory}/client.properties"
     assert TOPIC in output(f"kafka-topics {line} --list").decode().splitlines()

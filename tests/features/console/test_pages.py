@@ -75,6 +75,7 @@ def whole(app: ASGIApp, address: str) -> list[str]:
     raise AssertionError("there is no end")
 
 
+@pytest.mark.extended
 def test_all_records_come_from_either_end(app: ASGIApp) -> None:
     newest = whole(app, "/topics/orders")
     assert len({*newest}) == len(newest) == ORDERS

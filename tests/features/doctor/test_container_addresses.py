@@ -11,6 +11,7 @@ from tests.support.node import running_node
 from tests.support.ports import free_ports
 
 
+@pytest.mark.extended
 def test_doctor_notices_an_advertised_port_of_another_cluster_and_its_advice_works(tmp_path):
     host_port, docker_port = free_ports(2)
     with running_node(tmp_path / "other") as other:

@@ -78,6 +78,7 @@ def await_progress(cluster, group, wanted, unmoved_s=0):
     return lag.total
 
 
+@pytest.mark.extended
 def test_markers_aborted_and_deleted_records_are_not_unread_and_an_open_transaction_is_not_stuck(cluster, run, join):
     run("topic create ledger -p 2")
     producer = Producer({"bootstrap.servers": cluster.bootstrap, "transactional.id": "writer"})

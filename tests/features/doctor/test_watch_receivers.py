@@ -14,6 +14,7 @@ from tests.support.waiting import wait_until
 from tests.support.watcher import SECRET, Watcher, running_receiver, running_watcher
 
 
+@pytest.mark.extended
 def test_all_receivers_hear_of_a_dead_node_although_some_fail(tmp_path):
     mail = tmp_path / "mail"
     urls = tmp_path / "urls"
@@ -41,6 +42,7 @@ def test_all_receivers_hear_of_a_dead_node_although_some_fail(tmp_path):
     assert SECRET not in watcher.log_text()
 
 
+@pytest.mark.extended
 def test_a_warning_stops_the_pings_only_until_it_has_arrived(tmp_path):
     with running_node(tmp_path) as node, running_receiver() as receiver:
         receiver.failures = [404] * 1000

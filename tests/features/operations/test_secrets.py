@@ -121,6 +121,7 @@ def test_no_secret_is_leaked(guarded: tuple[BarnabasNode, SecuredBroker]) -> Non
         assert lines == []
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize(
     "wrong",
     [

@@ -175,6 +175,7 @@ def test_requests_fail_on_demand(broker: Broker) -> None:
             broker.fail(api, error)
 
 
+@pytest.mark.extended
 def test_faults_are_not_ignored_while_the_broker_is_paused_or_down(broker: Broker) -> None:
     at = broker.bootstrap_servers
     broker.create_topic("orders")
@@ -224,6 +225,7 @@ def in_a_child(work: Callable[[], object]) -> None:
     assert child.exitcode == 0
 
 
+@pytest.mark.extended
 def test_a_forked_process_uses_the_broker_and_leaves_it(broker: Broker) -> None:
     def use() -> None:
         broker.reset()
@@ -270,6 +272,7 @@ def test_a_forked_process_uses_the_broker_and_leaves_it(broker: Broker) -> None:
         broker.produce("orders", "parent")
 
 
+@pytest.mark.extended
 async def test_works_beside_tasks_that_it_waits_for() -> None:
     async with Broker() as broker:
         with pytest.raises(RuntimeError, match="wait_for_records_async"):
@@ -304,11 +307,11 @@ from barnabas.testing import Broker
 
 brokers = [Broker().start(), Broker().start()]
 brokers[1].pause()
-if os.fork() == 0:  # A child that lives on holds copies of all that its parent had open.
+if (child := os.fork()) == 0:  # A child that lives on holds copies of all that its parent had open.
     os.setsid()
-    time.sleep(60)
+    time.sleep(600)
     os._exit(0)
-print(*(broker.pid for broker in brokers), flush=True)
+print(child, *(broker.pid for broker in brokers), flush=True)
 os.kill(os.getpid(), signal.SIGKILL)
 """
 
@@ -325,11 +328,14 @@ def test_a_broker_does_not_outlive_tests_that_are_killed(tmp_path: Path) -> None
     environment = {**os.environ, "TMPDIR": str(tmp_path), "PYTHONPATH": str(ROOT)}
     tests = subprocess.Popen([sys.executable, "-c", ABANDONED], env=environment, stdout=subprocess.PIPE, text=True)
     assert tests.stdout is not None
-    pids = [int(word) for word in tests.stdout.readline().split()]
-    assert len(pids) == 2
-    tests.wait()
-    wait_until(lambda: not any(map(is_alive, pids)), "the brokers are gone")
-    wait_until(lambda: not list(tmp_path.iterdir()), "their files are gone")
+    child, *pids = map(int, tests.stdout.readline().split())
+    try:
+        assert len(pids) == 2
+        tests.wait()
+        wait_until(lambda: not any(map(is_alive, pids)), "the brokers are gone")
+        wait_until(lambda: not list(tmp_path.iterdir()), "their files are gone")
+    finally:
+        os.kill(child, signal.SIGKILL)
 
 
 @pytest.mark.parametrize(
@@ -411,6 +417,7 @@ def test_waits_time_out_under_a_frozen_clock(broker, monkeypatch):
         asyncio.run(broker.wait_for_records_async("orders", timeout=0.05))
 
 
+@pytest.mark.extended
 def test_a_reset_starts_a_broker_that_a_test_has_stopped():
     with Broker() as broker:
         broker.produce("orders", "one")
@@ -419,6 +426,7 @@ def test_a_reset_starts_a_broker_that_a_test_has_stopped():
         assert broker.produce("orders", "two").offset == 0
 
 
+@pytest.mark.extended
 def test_a_listener_on_port_0_keeps_its_port_after_a_kill():
     with Broker({"listeners": "PLAINTEXT://127.0.0.1:0"}) as broker:
         address = broker.bootstrap_servers
@@ -501,6 +509,7 @@ def test_records_after_an_open_transaction_count(broker):
     assert broker.wait_for_records("orders", 4)[1].value == b"open"
 
 
+@pytest.mark.extended
 def test_a_reset_replaces_a_broker_that_is_paused_or_dying(broker, monkeypatch):
     pid = broker.pid
     broker.pause()

@@ -45,6 +45,7 @@ def client(broker: Broker) -> Iterator[Client]:
         yield connected
 
 
+@pytest.mark.extended
 def test_a_queue_is_read_record_by_record_from_the_command_line(broker: Broker, run: Commands) -> None:
     broker.configure_group("workers", {"share.delivery.count.limit": "2"})
     take = "consume jobs -q workers -f %v"
@@ -59,6 +60,7 @@ def test_a_queue_is_read_record_by_record_from_the_command_line(broker: Broker, 
     assert run.text(f"{take} -e") == ""
 
 
+@pytest.mark.extended
 def test_a_record_that_cannot_be_printed_is_rejected_only_on_request(broker: Broker, run: Commands) -> None:
     broker.configure_group("workers", {"share.auto.offset.reset": "earliest"})
     run.text("produce numbers AAAA bad AAAB")
@@ -100,6 +102,7 @@ def test_start_offsets_are_set_exported_imported_and_deleted(broker: Broker, run
     assert [each["group"] for each in run.rows("group list")] == ["readers"]
 
 
+@pytest.mark.extended
 def test_an_existing_queue_does_not_skip_the_jobs_of_a_new_topic(broker: Broker, run: Commands) -> None:
     run.text("consume jobs -q workers -n 1")
     for job in ("first", "created again"):

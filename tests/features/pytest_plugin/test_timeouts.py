@@ -22,6 +22,7 @@ def test_a_wrong_factor_is_refused_before_anything_starts(text, monkeypatch, tmp
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.mark.extended
 def test_the_factor_raises_starts_waits_and_sessions_but_not_own_settings(monkeypatch):
     monkeypatch.setenv(VARIABLE, "1000")
     monkeypatch.setattr(process, "START_TIMEOUT_S", 0.12)  # No node starts that fast.

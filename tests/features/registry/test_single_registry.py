@@ -21,6 +21,7 @@ ONE, TWO, THREE = (record_schema("R", *"abc"[:count]) for count in (1, 2, 3))
 AN_HOUR_MS = "3600000"
 
 
+@pytest.mark.extended
 def test_writes_wait_for_no_rebalance_and_outlast_kills(tmp_path: Path) -> None:
     slow_group = {"kafkagroup.rebalance.timeout.ms": AN_HOUR_MS, "kafkagroup.session.timeout.ms": "600000"}
     with (
@@ -91,6 +92,7 @@ _BAD = {
 }
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("kind", _BAD)
 def test_bad_input_is_refused_in_bounded_memory(shared: RegistryProcess, kind: str) -> None:
     body, code, words = _BAD[kind]

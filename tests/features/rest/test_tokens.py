@@ -6,6 +6,7 @@ import time
 from pathlib import Path
 
 import jwt
+import pytest
 
 from client.acls import Entry, Pattern, create_acls
 from client.addresses import Address
@@ -34,6 +35,7 @@ def _bearer(user: str, lifetime_s: int = 3600) -> str:
     return f"Bearer {jwt.encode({'sub': user, 'exp': int(time.time()) + lifetime_s}, '', 'none')}"
 
 
+@pytest.mark.extended
 def test_a_token_is_a_login_at_the_proxy_and_at_the_registry(tmp_path: Path) -> None:
     open_port, users_port = free_ports(2)
     of_registry = [f"{key}={value}" for key, value in LOGIN.items()]

@@ -62,6 +62,7 @@ def has_gateway(node):
     return bool(psutil.Process(node.pid).children())
 
 
+@pytest.mark.extended
 def test_a_refused_password_is_not_checked_and_hides_no_failure_of_the_registry(node):
     before = count_record_bytes(node)
     assert check(node) == {}

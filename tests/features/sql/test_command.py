@@ -68,6 +68,7 @@ def test_only_committed_records_are_read(sql):
         producer.abort_transaction(DEADLINE_S)
 
 
+@pytest.mark.extended
 def test_the_newest_of_a_key_in_two_partitions_is_the_latest(sql):
     with sql.producer("moved", 2) as producer:
         for partition, time_ms in (1, 1000), (1, 2000), (0, 3000):
@@ -76,6 +77,7 @@ def test_the_newest_of_a_key_in_two_partitions_is_the_latest(sql):
     assert sql.rows("select _value from latest.moved where _partition = 1") == []
 
 
+@pytest.mark.extended
 def test_only_a_plain_limit_ends_the_read(sql):
     sql.fill("many", [json.dumps({"n": n, **({"late": 1} if n == 900 else {})}) for n in range(5000)])
     for query, expected, ends_early in [
