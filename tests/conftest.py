@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 import itertools
 import logging
 import os
@@ -17,7 +16,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from broker.environment.logs import SUBSYSTEMS
-from tests.support import ignored_settings, marks, needs, seeds, virtual_time
+from tests.support import ignored_settings, leftovers, marks, needs, scheduling, seeds, virtual_time
 from tests.support.client_timeouts import SlowNodeClient
 from tests.support.dns import without_reserved_names
 from tests.support.node import BarnabasNode, running_node
@@ -68,21 +67,16 @@ def _commands_wait_for_slow_nodes() -> Iterator[None]:
 
 
 @pytest.fixture(autouse=True)
-def _levels_of_logs() -> Iterator[None]:
-    """A command that a test calls sets log levels for the whole process; they must not affect the next test."""
-    yield
-    for packages in SUBSYSTEMS.values():
-        for package in packages:
-            logging.getLogger(package).setLevel(logging.NOTSET)
-
-
-@pytest.fixture(autouse=True)
-def _signal_handlers() -> Iterator[None]:
-    """`serve` leaves signals ignored when it returns, and the processes of later tests would inherit that."""
+def _state_of_process() -> Iterator[None]:
+    """Commands that a test calls set log levels for the whole process, and `serve` leaves signals ignored. Neither may
+    affect the next test."""
     handlers = {number: signal.getsignal(number) for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)}
     yield
     for number, handler in handlers.items():
         signal.signal(number, handler)
+    for logger in map(logging.getLogger, itertools.chain(*SUBSYSTEMS.values())):
+        if logger.level != logging.NOTSET:  # Setting a level visits every logger of the process.
+            logger.setLevel(logging.NOTSET)
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -124,6 +118,8 @@ def unique(request: pytest.FixtureRequest) -> Callable[[str], str]:
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    config.pluginmanager.register(leftovers)
+    config.pluginmanager.register(scheduling)
     # The parent process may have set signals to be ignored, as nohup and a shell's `&` do. Programs that tests start
     # would inherit that, but they do not inherit a handler, even one that does nothing.
     for number in (signal.SIGHUP, signal.SIGINT):
@@ -138,10 +134,9 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     return marks.is_deselected(collection_path.read_text(encoding="utf-8"), config.option.markexpr) or None
 
 
-def pytest_collection_finish() -> None:
-    """Thousands of collected tests stay until the end. Python's collector need not look through them each time."""
-    gc.collect()
-    gc.freeze()
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    marks.check_extended_files(items)
 
 
 @pytest.hookimpl(wrapper=True)
@@ -155,26 +150,6 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
 
 
 @pytest.hookimpl(tryfirst=True)
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Tests go to any idle worker, but tests that share a fixture go to the same one, so that it is created only once.
-    The short tests come last, so that all workers finish together."""
-    items.sort(key=lambda item: item.nodeid.startswith("tests/unit/"))
-    for item in items:
-        group = _group(item)
-        if group is not None:
-            item.add_marker(pytest.mark.xdist_group(group))
-
-
-@pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
     needs.is_quick_test = not (item.get_closest_marker("extended") or item.get_closest_marker("long"))
     needs.may_use_docker = item.get_closest_marker("docker") is not None
-
-
-def _group(item: pytest.Item) -> str | None:
-    module = item.nodeid.partition("::")[0]
-    if module.startswith("tests/kafka/conformance/"):
-        return "conformance"  # Its last test reports the differences that no other test has hit.
-    assert isinstance(item, pytest.Function)
-    fixtures = (found[-1] for found in item._fixtureinfo.name2fixturedefs.values())
-    return module if any(fixture.scope == "module" for fixture in fixtures) else None

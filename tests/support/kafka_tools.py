@@ -12,6 +12,7 @@ from functools import cache
 from typing import NamedTuple
 
 from tests.support.kafka_peer import QUICK, VERSION, kafka_libs, programs
+from tests.support.leftovers import kept_for_session
 
 ANEW, BACKGROUND, LINGERING = "+", "&", "~"
 """The modes all reload the class, for tools that keep their state in static fields. BACKGROUND does not wait for the
@@ -63,7 +64,8 @@ def kafka_tools() -> Iterator[KafkaTools]:
 @cache
 def shared_tools(version: str = VERSION) -> KafkaTools:
     """Returns the JVM that this whole process shares."""
-    tools = KafkaTools(version)
+    with kept_for_session():
+        tools = KafkaTools(version)
     atexit.register(tools.kill)
     return tools
 

@@ -92,12 +92,16 @@ def produce(
     """Produces the values and returns their positions. Keys are numbers, unique per value unless their count is
     limited; `values_at_once` makes many small batches. Raises AssertionError if a value is rejected."""
     landed: dict[bytes, Read] = {}
+    errors: list[object] = []
     client = producer(bootstrap, {"linger.ms": 5, **(settings or {})})
 
     def delivered(error: object, message: Message) -> None:
-        assert error is None, error
-        read = produced(message)
-        landed[read.value] = read
+        # An exception in this callback would keep the producer from ever being freed.
+        if error is None:
+            read = produced(message)
+            landed[read.value] = read
+        else:
+            errors.append(error)
 
     for number, value in enumerate(values):
         key = number if keys is None else number % keys
@@ -105,7 +109,11 @@ def produce(
         if values_at_once is not None and number % values_at_once == 0:
             client.flush(DEADLINE_S)
         client.poll(0)
+        if errors:
+            client.purge()
+            break
     assert client.flush(DEADLINE_S) == 0
+    assert not errors, errors[0]
     return landed
 
 

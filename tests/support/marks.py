@@ -15,7 +15,19 @@ def mark_long(values, *slow):
 
 def is_deselected(source, expression):
     """Whether `-m expression` certainly selects no test of a file, so that pytest need not import it."""
-    mark = _FILE_MARK.search(source)
     terms = expression.split(" and ")
-    is_conjunction = all(re.fullmatch(r"(not )?\w+", term) for term in terms)
-    return mark is not None and is_conjunction and f"not {mark[1]}" in terms
+    if not all(re.fullmatch(r"(not )?\w+", term) for term in terms):
+        return False
+    mark = _FILE_MARK.search(source)
+    return (mark is not None and f"not {mark[1]}" in terms) or ("extended" in terms and not names_extended(source))
+
+
+def names_extended(source):
+    return "extended" in source
+
+
+def check_extended_files(items):
+    """Refuses a file that `make test-all` would omit although it has tests for it. `make test` imports such a file."""
+    paths = {item.path for item in items if item.get_closest_marker("extended")}
+    if omitted := sorted(str(path) for path in paths if not names_extended(path.read_text(encoding="utf-8"))):
+        raise pytest.UsageError(f"these files import the mark `extended`, and must name it in a comment: {omitted}")
