@@ -91,6 +91,10 @@ source, and the allowed values.
 
 Apache Kafka reads files as ISO-8859-1, so `log.dirs=/data/Málaga` in UTF-8 becomes the directory `/data/MÃ¡laga`. If
 that directory has more data than `/data/Málaga`, the node uses it, and logs that it does.
+
+A folder's name need not be UTF-8. Logs, commands and responses show each invalid byte as an escape, such as `\\udce4`
+for the byte `e4`. Write it that way in a properties file, in `cordoned.log.dirs`, and when you move a partition. In a
+`file://` URL, write `%E4`.
 """
 
 _REFUSED_HEAD = """
