@@ -2,6 +2,8 @@
 
 A commit below the log's start is no loss in itself, because consumers fetch long before they commit. So deleted offsets
 count once the group's commit is overdue, or if a commit jumps over them. Compaction does not move the log's start.
+
+Without members, nothing shows that a consumer was running between two commits. It is assumed that none was.
 """
 
 from __future__ import annotations
@@ -23,6 +25,8 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
     """The deleted offsets that the group may still commit."""
     has_record: bool = False
     """Whether a search had found a record among those."""
+    has_record_without_members: bool = False
+    """Whether such a record was deleted while the group had no members."""
     is_confirmed: bool = False
     """Whether they were pending at the sample before. Kafka Streams deletes what it has committed a moment ago."""
     pending_to: int = 0
@@ -35,18 +39,21 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
         """`start` is a log start offset that was read earlier than the commit `before` was last seen."""
         deleted = start - max(before, self.settled_to)
         has_jumped = self.step > 0 and after >= start and deleted > JUMP_STEPS * self.step
-        skipped = deleted if has_jumped else 0
+        # A commit of exactly the log's start is that of an application which deletes what it has processed.
+        has_resumed = self.has_record_without_members and self.is_confirmed and after > self.pending_to
+        skipped = max(0, deleted) if has_jumped or has_resumed else 0
         self.lost += skipped
         self.step = max(0, after - before - skipped) if is_behind else 0
         self._settle(self.settled_to)
 
-    def note_start(self, start: int, first_unread: int, *, is_readable: bool) -> None:
+    def note_start(self, start: int, first_unread: int, *, is_readable: bool, has_members: bool) -> None:
         """`is_readable` says whether a record is known to be at `first_unread`."""
         self.is_confirmed = self.pending > 0
         if (count := start - max(first_unread, self.pending_to)) > 0:
             self.pending += count
             self.pending_to = start
             self.has_record |= is_readable
+            self.has_record_without_members |= is_readable and not has_members
 
     def skip_to(self, start: int) -> None:
         """Ignores the deletions up to `start`, as while the group is not watched. Pending ones stay."""
@@ -68,4 +75,4 @@ class DeletedRecords(msgspec.Struct, eq=False, gc=False):
     def _settle(self, offset: int) -> None:
         self.settled_to = self.pending_to = offset
         self.pending = 0
-        self.has_record = self.is_confirmed = False
+        self.has_record = self.has_record_without_members = self.is_confirmed = False

@@ -30,11 +30,19 @@ def note_progress(positions: Collection[Position], limit_s: float, now_s: float)
     is_replay = has_rewound and all(each.idle_s < limit_s for each in positions)
     is_new_low = sum(each.above_low for each in positions) < 0
     if is_new_low or is_replay:
-        is_progress = is_new_low and any(has_old_records(each, limit_s) for each in moved)
+        is_progress = is_new_low and any(_works_off_backlog(each, limit_s) for each in moved)
         for each in positions:
             each.above_low = 0
             if is_progress:
                 each.new_low_s = now_s
+
+
+def _works_off_backlog(position: Position, limit_s: float) -> bool:
+    """Takes a partition that has moved. If it commits rarely, its records get old although it keeps up."""
+    earlier_wait = position.last_move.earlier_wait if position.last_move else None
+    is_age_known = earlier_wait is not None and not earlier_wait.is_lower_bound
+    keeps_up = is_age_known and position.longest_wait_s < limit_s and position.sampled_wait_s < limit_s / 2
+    return has_old_records(position, limit_s) and not keeps_up
 
 
 def _begins_again(positions: Collection[Position], moved: list[Position], limit_s: float, now_s: float) -> bool:

@@ -33,6 +33,8 @@ class Move(NamedTuple):
     pause_s: float
     """The time since the move before."""
     is_backwards: bool
+    earlier_wait: Age | None
+    """The wait that the move before had left."""
 
 
 class Position(msgspec.Struct, eq=False, gc=False):
@@ -141,7 +143,9 @@ class Position(msgspec.Struct, eq=False, gc=False):
         self.longest_wait_s = max(self.sampled_wait_s, earlier_wait_s)
 
     def _sample_growth(self, committed: int, now_s: float) -> None:
-        self.last_move = None if committed == self.committed else Move(now_s - self.moved_s, committed < self.committed)
+        self.last_move = None
+        if committed != self.committed:
+            self.last_move = Move(now_s - self.moved_s, committed < self.committed, self.wait_after_move)
         self.growth = max(self.committed, self.sampled_start) - max(committed, self.sampled_start)
         if (end := self.history.end) is not None:
             self.growth += 0 if self.sampled_end is None else end - self.sampled_end
@@ -150,7 +154,7 @@ class Position(msgspec.Struct, eq=False, gc=False):
     def _sample_deletions(self, thresholds: Thresholds) -> None:
         start, first_unread = self.history.start, max(self.committed, self.skipped_to)
         if self.is_watched and self.has_commit:
-            self.deleted.note_start(start, first_unread, is_readable=self.is_readable)
+            self.deleted.note_start(start, first_unread, is_readable=self.is_readable, has_members=self.has_members)
         else:
             self.deleted.skip_to(start)
         if self.history.end is not None and self.last_move is None:

@@ -83,3 +83,36 @@ def test_a_moving_group_loses_the_deleted_records_that_it_jumps_over(case):
         position.sample(committed(now_s), now_s, Thresholds(10, 900))
         expired += position.take_lost(900)
     assert expired == expected
+
+
+def every_ten_minutes(t):
+    return t - t % 600
+
+
+def after_a_stop(t):
+    return 100 if 100 < t < 600 else t
+
+
+TRIMMED = rises(900, 800)
+RESUMING = {
+    "the topic is trimmed between two runs": ([(20, 200)], every_ten_minutes, TRIMMED, {}),
+    "the retention is shorter than the period": (
+        [(minute, 180) for minute in range(10, 60, 10)],
+        every_ten_minutes,
+        lambda t: max(0, t - 400),
+        {},
+    ),
+    "it stops, is trimmed and restarts": ([(10, 200)], after_a_stop, rises(300, 300), {}),
+    "it restarts as a member": ([(10, 200)], after_a_stop, rises(300, 300), {"members": lambda t: t > 550}),
+    "a member may have fetched them": ([], every_ten_minutes, TRIMMED, {"members": lambda t: True}),
+    "only committed records are deleted": ([], every_ten_minutes, rises(900, 600), {}),
+    "it deletes what it then commits": ([], every_ten_minutes, lambda t: every_ten_minutes(t + 30), {}),
+    "they were aborted": ([], every_ten_minutes, TRIMMED, {"last_record": 599}),
+    "it is not watched": ([], every_ten_minutes, TRIMMED, {"is_watched": lambda t: False}),
+}
+
+
+@pytest.mark.parametrize("case", RESUMING)
+def test_a_consumer_that_is_no_member_loses_records_although_it_resumes_within_its_limit(case):
+    expected, committed, start, options = RESUMING[case]
+    assert follow(committed, lambda t: t, start, **{"members": lambda t: False} | options) == expected

@@ -74,6 +74,7 @@ QUIET = {
     "without members": (in_turn(), full, {"members": ()}),
     "rare commits": (in_turn(commit_s=600), full, {}),
     "an import of ten minutes": (in_turn(), lambda number, t: min(18_000, 30 * t), {}),
+    "a commit at the end of each partition": (lambda number, t: 18_000 * (t >= 600 * (number + 1)), full, {}),
     "after a seek": (lambda number, t: 18_000 if t < HOUR else in_turn(HOUR)(number, t), full, {}),
 }
 
@@ -83,6 +84,14 @@ def test_a_member_whose_backlog_shrinks_is_not_stuck(case):
     committed, end, options = QUIET[case]
     verdicts, shown = follow(committed, end, **options)
     assert verdicts == "" and "stuck" not in shown
+
+
+def test_rare_commits_that_leave_old_records_are_progress_for_a_member_that_had_kept_up():
+    def committed(number, t):
+        return (t >= 30) + in_turn(60, commit_s=600)(number, t)
+
+    verdicts, shown = follow(committed, lambda number, t: 1 + 18_000 * (t >= 60))
+    assert "stuck" not in verdicts and "stuck" not in shown
 
 
 REPORTED = {
@@ -111,3 +120,22 @@ REPORTED = {
 def test_a_member_without_a_new_low_is_stuck(case):
     expected, committed, end, options = REPORTED[case]
     assert follow(committed, end, **options)[0] == expected
+
+
+@pytest.mark.parametrize(
+    ("period_s", "last_record_s", "members"),
+    [(600, 3 * HOUR, ()), (720, HOUR + 60, ()), (840, 3 * HOUR, ((0, 1, 2, 3),)), (600, HOUR + 60, ((0, 1, 2, 3),))],
+)
+def test_rare_commits_of_partitions_that_keep_up_do_not_hide_a_stuck_one(period_s, last_record_s, members):
+    stop_s = HOUR - HOUR % period_s
+
+    def committed(number, t):
+        run = t // period_s
+        # Each run leaves fewer records, so the total backlog reaches new lows.
+        return min(run * period_s, stop_s) if number == 3 else max(0, run * period_s - 20 + run)
+
+    def end(number, t):
+        return min(t, last_record_s) if number == 3 else t
+
+    kind = "group-stuck" if members else "group-stopped"
+    assert follow(committed, end, members=members)[0] == f"{kind}@{stop_s // 60 + 15}"
