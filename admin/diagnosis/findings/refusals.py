@@ -22,6 +22,7 @@ from common.quantities import duration_text, pluralize
 from protocol.acls import Operation, ResourceType
 from protocol.errors import ErrorCode
 from protocol.extensions.refusals import Refusal, RefusalKey, RefusalKind
+from protocol.sasl.scram import SCRAM_SHA_512
 
 RECENT_S: Final = 600
 MEBIBYTE: Final = 2**20
@@ -140,6 +141,13 @@ def _describe_logins(rows: Sequence[Refusal], command: CommandFormatter, has_cli
     iterations = next((each.scram_iterations for each in rows if each.scram_iterations is not None), None)
     if iterations == {}:
         return text, f"{remedy}. The user has no SCRAM password: that of PLAIN is in the brokers' JAAS configuration"
+    if iterations is not None and SCRAM_SHA_512.name not in iterations:  # `user password` adds no mechanism.
+        delete, create = (command("user", each, names=[user]) for each in ("delete", "create"))
+        remedy += (
+            f".\nThe user has no password for {SCRAM_SHA_512.name}, the only mechanism after `init`. If the "
+            f"application needs it, create the user again, which keeps its ACLs: {delete} && {create}\n"
+            "Otherwise the application must use SCRAM-SHA-256"
+        )
     if iterations is None and has_client_folders:  # Release 0.5 does not say which command has set the password.
         renew = f"{by_client}\nIf that refuses, because the password was set by hand: {by_hand}"
     else:

@@ -58,6 +58,13 @@ def test_a_new_password_comes_from_the_command_that_has_set_the_old_one(iteratio
     assert re.findall(r"barnabas (\w+)", finding.remedy) == expected
 
 
+def test_a_user_without_the_mechanism_of_init_is_created_again():
+    row = Refusal(RefusalKey(RefusalKind.LOGIN, "User:shop"), 5, 60, 1, True, scram_iterations={"SCRAM-SHA-256": 4096})
+    [finding] = refusals.find(Snapshot(taken_ms=0, brokers=[Broker(id=1, host="host", port=9092, refusals=[row])]))
+    assert "no password for SCRAM-SHA-512" in finding.remedy
+    assert re.findall(r"barnabas user (\w+)", finding.remedy) == ["delete", "create", "password"]
+
+
 def test_an_old_single_denial_and_a_broker_without_a_table_give_no_note():
     assert find([deny_group("a", refusals.RECENT_S, is_problem=False)], []) == []
 
