@@ -57,7 +57,12 @@ def test_process_of_a_shared_fixture(processes):
     processes.append(subprocess.Popen(["sleep", "600"]))
 
 
-def test_it_still_runs(processes):
+@pytest.fixture(scope="module")
+def shared_client():
+    return Producer({"log_level": 0})
+
+
+def test_it_still_runs(processes, shared_client):
     assert processes[0].poll() is None
 """
 

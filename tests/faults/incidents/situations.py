@@ -145,6 +145,7 @@ def keep_producing(app, size=1):
             password = app.login["sasl.password"]
             producer.set_sasl_credentials(app.user, password)
     producer.purge()
+    producer.flush()  # A callback that was never called would keep the application and its clients alive.
 
 
 def use_old_password(app):
