@@ -82,10 +82,10 @@ class SettingsPlanner:
         self._present = dict(read_settings(self._file))
         self._given_file = given_file
         entries = {} if given_file is None else _read_given(given_file)
-        if entries.get(SECRET_KEY) and setup.key.backup_url and setup.key.backup_secret is None:
+        if entries.get(SECRET_KEY) and setup.key.backup_secret is None:
             raise SetupError(
                 f"{given_file} sets {SECRET_KEY}, but this cluster's backup would NOT be encrypted: its secret must be "
-                "in the cluster key. Run `barnabas init` with --encrypt-backup, or remove that line"
+                "in the cluster key. Give `barnabas init` --backup URL and --encrypt-backup, or remove that line"
             )
         self._is_node_file = security.is_node_file(entries)
         reserved = rules.find_reserved(entries, self._generated)

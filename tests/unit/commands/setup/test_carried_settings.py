@@ -233,9 +233,10 @@ def test_a_file_with_a_backup_secret_never_leads_to_a_plain_backup(tmp_path):
     (tmp_path / "given").write_text(f"node.id=1\nbarnabas.backup.secret={'ab' * 32}\n")
 
     def plan(**fields):
-        key = replace(KEY, backup_url="file:///backup", **fields)
+        key = replace(KEY, **fields)
         SettingsPlanner(NodeSetup(Plan(), Installation(str(tmp_path)), node, key), tmp_path / "given")
 
-    with pytest.raises(SetupError, match=r"would NOT be encrypted.*--encrypt-backup"):
-        plan()
-    plan(backup_secret="cd" * 32)
+    for url in (None, "file:///backup"):  # A later command may add the backup.
+        with pytest.raises(SetupError, match=r"would NOT be encrypted.*--encrypt-backup"):
+            plan(backup_url=url)
+    plan(backup_url="file:///backup", backup_secret="cd" * 32)
