@@ -87,8 +87,9 @@ format: setup
 test: setup
 	$(PYTEST) -m 'not extended and not long'
 
+# These tests wait for processes even more of their time, so they get one more worker.
 test-all: test
-	$(PYTEST) -m 'extended and not long'
+	$(PYTEST) -n $$(($(WORKERS) + 1)) -m 'extended and not long'
 
 LONG ?= long
 long: setup
