@@ -101,12 +101,14 @@ DIFFERENCES: tuple[Difference, ...] = (
         unshown="the cases restart no broker; tests/unit/storage/test_producer_expiry.py does",
     ),
     Difference(
-        "DescribeProducers",
-        "^$",
-        "^$",
+        "every API",
+        "",
+        r"DescribeProducers .*\.last_timestamp$",
         "A producer's last timestamp is the broker's time of its last write.",
         "Apache Kafka reports the timestamp of its last record, so a transaction with old records seems to hang.",
-        unshown="times are not compared",
+        kafka=is_(1000, 1001),
+        here=is_("now"),
+        listed_under="DescribeProducers",
     ),
     Difference(
         "Produce",
