@@ -59,7 +59,7 @@ class RecordedLoad:
         self._stopping.set()
         self._thread.join(DEADLINE_S)
         self._producer.purge()
-        self._producer.poll(0)
+        self._producer.flush(DEADLINE_S)  # A report that is never served would keep the producer alive.
 
     def finish(self, deadline_s: float = 60) -> None:
         """Stops writing and waits until every record has its report."""
