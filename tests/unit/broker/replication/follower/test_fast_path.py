@@ -3,6 +3,7 @@
 import asyncio
 import errno
 import random
+import re
 from unittest.mock import Mock
 
 import pytest
@@ -21,6 +22,8 @@ from tests.unit.broker.mini_node import ENDLESS_FETCHES, batch, connected, produ
 pytestmark = pytest.mark.virtual_time
 
 SETTINGS = {"transaction.partition.verification.enable": "false", **ENDLESS_FETCHES}
+NETWORK_DELAY_MS = 6
+"""The longest time, on the simulated network, for a response, the next fetch and its response."""
 
 
 @pytest.fixture
@@ -54,12 +57,17 @@ def state_of(replica):
     log, producers = replica.log, replica.log.producer_state
     return (
         (log.log_end_offset, log.high_watermark, log.last_stable_offset, producers.map_end_offset),
-        repr(sorted(producers.producers.items())),
+        re.sub(r"last_timestamp=\d+", "", repr(sorted(producers.producers.items()))),
         producers.undecided(),
         log.aborted_transactions(0, log.log_end_offset),
         list(log.leader_epochs.snapshot()),
         replica.stats.replication_bytes_in,
     )
+
+
+def last_writes_ms(replica):
+    """Each follower notes the time at which it got the batch."""
+    return {number: entry.last_timestamp for number, entry in replica.log.producer_state.producers.items()}
 
 
 @pytest.mark.extended
@@ -90,7 +98,9 @@ async def test_random_writes_leave_both_followers_equal(cluster, configs):
                 )
                 await transactions.write(cluster.nodes[1], marker)
             await produce(client, "t", batch(b"with the same high watermark for both"))
-            assert state_of(cluster.replica(2, "t")) == state_of(cluster.replica(3, "t"))
+            fast, general = cluster.replica(2, "t"), cluster.replica(3, "t")
+            assert state_of(fast) == state_of(general)
+            assert last_writes_ms(fast) == pytest.approx(last_writes_ms(general), rel=0, abs=NETWORK_DELAY_MS)
     assert cluster.content(1, "t") == cluster.content(2, "t") == cluster.content(3, "t")
     assert fast_fetches(cluster) > 100
 
