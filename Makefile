@@ -25,7 +25,7 @@ help:
 	@echo "make check      run the linter, the formatter, the type checker and the import contracts"
 	@echo "make format     fix what the formatter and the linter can fix"
 	@echo "make unit       run the unit tests of make test"
-	@echo "make test       test every feature; needs only Python (about 7 minutes on two cores)"
+	@echo "make test       test every feature; needs only Python (5.5 to 7.5 minutes on two cores)"
 	@echo "make test-all   also compare with Apache Kafka, and test with a browser and other tools"
 	@echo "make long       run the tests that are too slow for every change (over two hours)"
 	@echo "make sim        simulate clusters under random faults, for SECONDS=300"
