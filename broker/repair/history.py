@@ -11,6 +11,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from broker.environment.environment import Environment
+from protocol.extensions.replica_differences import ReplicaDifference
 from protocol.extensions.serialization import to_json
 from protocol.ids import Uuid
 
@@ -35,6 +36,7 @@ class History(msgspec.Struct):
     repairs: list[Repair] = []
     skipped: dict[str, str] = {}
     """The logs that the scrubber could not read completely when it last tried, each with the cause."""
+    differences: list[ReplicaDifference] = []
 
     def recent_repairs(self, now_ms: int) -> list[Repair]:
         return [each for each in self.repairs if abs(now_ms - each.time_ms) < DAY_MS]

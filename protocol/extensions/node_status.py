@@ -24,6 +24,7 @@ from protocol.extensions.later_kinds import downgrade_refusals
 from protocol.extensions.log_recovery import RECOVERY_STATUS_KEY, RecoveryStatus
 from protocol.extensions.node_health import HEALTH_STATUS_KEY, HealthStatus
 from protocol.extensions.refusals import REFUSALS_KEY, Refusal
+from protocol.extensions.replica_differences import DIFFERENCES_KEY, ReplicaDifference
 from protocol.extensions.safeguards import SAFEGUARDS_KEY, Safeguard
 from protocol.extensions.saturation_status import SATURATION_STATUS_KEY, SaturationStatus
 from protocol.extensions.scrub_status import SCRUB_START_KEY, SCRUB_STATUS_KEY, ScrubStatus
@@ -163,6 +164,13 @@ SCRUB: Final = Status(
     access=Access.DESCRIBE_CONFIGS,
     overflow=Overflow.REFUSE,
 )
+DIFFERENCES: Final = Status(
+    DIFFERENCES_KEY,
+    list[ReplicaDifference],
+    "the offsets at which replicas have different records",
+    access=Access.DESCRIBE_CONFIGS,
+    overflow=Overflow.DROP_LAST_ROWS,
+)
 FORECAST: Final = Status(
     FORECAST_STATUS_KEY,
     ForecastStatus,
@@ -228,6 +236,7 @@ STATUSES: Final[tuple[Status[Any], ...]] = (
     GATEWAY_ERROR,
     HEALTH,
     SCRUB,
+    DIFFERENCES,
     FORECAST,
     SATURATION,
     REFUSALS,

@@ -49,6 +49,7 @@ OUTCOMES = {
     "barnabas.apply.status": (PART, PART, PART, ALL, ALL),
     "barnabas.controllers.status": (NO, NO, NO, ALL, ALL),
     "barnabas.dead.letter.rules": (ALL, ALL, ALL, ALL, ALL),
+    "barnabas.differences.status": (NO, NO, NO, ALL, ALL),
     "barnabas.forecast.status": (NO, NO, NO, ALL, ALL),
     "barnabas.health.status": (NO, ALL, ALL, ALL, ALL),
     "barnabas.refusals.status": (NO, NO, NO, PART, ALL),

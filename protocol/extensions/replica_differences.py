@@ -1,0 +1,31 @@
+"""The offsets at which replicas of a partition provably have different records.
+
+A broker reports a difference that it has proven itself: it has read an intact, committed record at that offset from its
+own replica, and another record from an in-sync replica. The other broker may report it too, later or never, and perhaps
+with another offset. So a reader merges the rows of all brokers by topic id and partition.
+
+A row survives restarts. It ends when that offset compares equal, or when the offset or the differing replica is gone;
+never because a broker is unreachable. While it lasts, the broker also reports the safeguard `replicas-differ`.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+DIFFERENCES_KEY: Final = "barnabas.differences.status"
+"""A JSON list of `ReplicaDifference`, with at most one for each partition."""
+
+
+class ReplicaDifference(msgspec.Struct, frozen=True, kw_only=True):
+    topic: str
+    partition: int
+    topic_id: str
+    """As Kafka prints it."""
+    offset: int
+    """The first offset with different records that the broker has found. Later ones may differ too."""
+    sides: tuple[tuple[int, ...], ...]
+    """The ids of the brokers, grouped by their record at that offset, and sorted. There are at least two groups, and
+    one has the reporting broker. A replica that could not be compared is in none."""
+    found_ms: int = 0
