@@ -111,10 +111,12 @@ UNREGISTER_CONTROLLER: Final = 94
 
 BARNABAS_BACKUP: Final = 32000
 """The one private API (extensions/backup_api.py). Its key is far from Kafka's."""
+PRIVATE_CLIENT_ID: Final = "__barnabas_private"
+"""Brokers advertise the private API to this client id, with or without a backup. Release 0.5 and Kafka do not."""
 NODE_SOFTWARE: Final = "barnabas-node"
 """Controllers advertise the private API to clients of this name."""
 BACKUP_CLIENT_ID: Final = "__barnabas_backup"
-"""ApiVersions lists the private API only for this client id."""
+"""Brokers with a backup advertise the private API to this client id."""
 
 PRODUCE_LOWEST_ADVERTISED_VERSION: Final = 0
 """ApiVersions advertises this as the minimum Produce version, although the real minimum is 3, as Kafka does. Otherwise

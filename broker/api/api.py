@@ -324,7 +324,7 @@ TABLE: Final = (
 )
 
 BACKUP_API: Final = Api(apis.BARNABAS_BACKUP, at_both(_ACT, _ACT), on_controller="exchange_generations")
-"""The private API is not in the table: clients are not told of it, and a broker serves it only with a backup."""
+"""The private API is not in the table: ordinary clients are not told of it."""
 
 
 def served_on(kind: ListenerKind) -> dict[int, Api]:

@@ -1,12 +1,15 @@
-"""BarnabasBackup: the only API that is not Apache Kafka's. Brokers use it to take a consistent cut for a backup.
+"""BarnabasBackup: the only API that is not Apache Kafka's. It is named after its first use.
 
-`broker/backup/messages.py` defines the contents. On a controller's listener, both are the generation of their sender
-(`broker/network/generations.py`).
+On a broker's listener, a call is a tagged struct in MessagePack, and `broker/api/handlers/barnabas_backup.py` chooses
+the handler by its tag. A broker advertises the API only to the client ids in `protocol/apis.py`. On a controller's
+listener, call and reply are the generation of their sender (`broker/network/generations.py`).
 """
 
 from __future__ import annotations
 
 from typing import Annotated, ClassVar
+
+import msgspec
 
 from protocol.schema import Bytes, Int16, Message, request, response
 
@@ -22,3 +25,15 @@ class BarnabasBackupResponse(Message):
 
     error_code: Annotated[int, Int16("0+")] = 0
     reply: Annotated[bytes, Bytes("0+")] = b""
+
+
+class _Tagged(msgspec.Struct):
+    type: str
+
+
+def read_call_tag(call: bytes) -> str:
+    """Returns the tag of a call, or an empty string if it has none."""
+    try:
+        return msgspec.msgpack.decode(call, type=_Tagged).type
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        return ""

@@ -46,7 +46,8 @@ def handle(request: ApiVersionsRequest, context: AnyContext) -> HandlerResult:
             raise ApiError(ErrorCode.REBOOTSTRAP_REQUIRED)
     levels, epoch = node.metadata.finalized_features()
     if isinstance(node, NodeServices):
-        has_private_api = node.backup is not None and context.client_id == apis.BACKUP_CLIENT_ID
+        is_for_backup = node.backup is not None and context.client_id == apis.BACKUP_CLIENT_ID
+        has_private_api = is_for_backup or context.client_id == apis.PRIVATE_CLIENT_ID
     else:
         has_private_api = request.client_software_name == apis.NODE_SOFTWARE
     served = (*node.apis, BACKUP_API.advertised) if has_private_api else node.apis

@@ -1,12 +1,26 @@
-"""BarnabasBackup (a private API): the calls of the backup's coordinator, and requests for its status."""
+"""BarnabasBackup (the private API) on a broker's listener: passes each call to the component that its tag names."""
 
 from __future__ import annotations
 
-from broker.api.handlers.context import RequestContext
-from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
+from collections.abc import Awaitable, Callable
+from typing import Final
+
+from broker.api.handlers.context import NodeServices, RequestContext
+from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse, read_call_tag
+
+_Handler = Callable[[NodeServices, bytes], Awaitable[bytes]]
+
+_HANDLERS: Final[dict[str, _Handler]] = {}
+"""By the tag of the call. All other calls are the backup's."""
 
 
 async def handle(request: BarnabasBackupRequest, context: RequestContext) -> BarnabasBackupResponse:
-    backup = context.node.backup
-    assert backup is not None, "the API is served only with a backup"
-    return BarnabasBackupResponse(reply=await backup.handle(request.call))
+    handler = _HANDLERS.get(read_call_tag(request.call), _call_backup)
+    return BarnabasBackupResponse(reply=await handler(context.node, request.call))
+
+
+async def _call_backup(node: NodeServices, call: bytes) -> bytes:
+    if node.backup is None:
+        raise ApiError(ErrorCode.UNSUPPORTED_VERSION)
+    return await node.backup.handle(call)
