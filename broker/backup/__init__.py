@@ -3,6 +3,7 @@
     service.py        the part of a broker: starts the others, answers other brokers, and has the status (status.py)
     coordinator.py    on the active broker with the lowest id: makes a backup point every interval
     participant.py    on every broker: takes its part of a consistent cut, and uploads for it (uploader.py)
+    position_table.py on every broker: finds the logs that have changed; cut_positions.py collects them
     planning.py       decides which offsets to upload; batches.py leaves out damaged ones
     maintenance.py    adds ranges to upload again (rewriting.py): damaged ones, small and scattered ones
                       (consolidation.py), and those that share an object with deleted records (erasure.py)

@@ -10,12 +10,16 @@
 A partition without a valid position is stale. That is normal during an election, so the attempt is repeated. If it
 lasts, points are written anyway and marked as incomplete.
 
+Steps 3 to 5 leave out the partitions that are known to be as in the latest point. That is known only if the attempt
+before has succeeded with all partitions, the topics are the same, and the backup was not read again since. Any other
+attempt, and each full point, goes through all partitions.
+
 Two brokers may both act as coordinator for a moment. That is safe, because only one of them can create a point.
 """
 
 from __future__ import annotations
 
-from collections.abc import Generator, Mapping, Sequence
+from collections.abc import Generator, Iterable, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
@@ -23,17 +27,18 @@ from msgspec.structs import replace
 from broker.backup.brokers import Brokers, gather
 from broker.backup.checker import Checker
 from broker.backup.context import BackupContext
-from broker.backup.draft import is_final
+from broker.backup.cut_positions import CutPositions
+from broker.backup.draft import Draft
 from broker.backup.expiry import Expiry
 from broker.backup.jobs import is_latest, read_time
 from broker.backup.maintenance import Maintenance
-from broker.backup.messages import Call, Pause, Poll, Position, Reply, Resume, Span, Task, Upload, Uploaded
+from broker.backup.messages import Call, Pause, Poll, Reply, Resume, Span, Task, Upload, Uploaded
 from broker.backup.participant import PAUSE_MS_MAX
 from broker.backup.planning import without_new_remote_segments
 from broker.backup.status import BackupError, CheckResult, Instant, RetryError
 from broker.backup.writer import PointWriter
 from broker.environment.time_slicing import compute_in_slices, group_by, in_slices
-from broker.metadata.image import MetadataImage
+from broker.metadata.image import MetadataImage, TopicsImage
 from protocol.ids import Uuid
 from protocol.internal_topics import REMOTE_LOG_METADATA_TOPIC
 from storage.backup.points import BrokerSettings, PartitionBackup, PartitionKey
@@ -50,12 +55,11 @@ class Cut(NamedTuple):
     replies: dict[int, Reply]
 
 
-class _Positions(NamedTuple):
-    valid: dict[PartitionKey, Position]
-    leaders: dict[PartitionKey, int]
-    others: list[PartitionKey]
-    stale: list[PartitionKey]
-    """The others, without those that are known to have no further records."""
+class _Basis(NamedTuple):
+    """The draft that followed this coordinator's last point, and the topics in that point."""
+
+    draft: Draft
+    topics: TopicsImage
 
 
 class Coordinator:
@@ -87,6 +91,8 @@ class Coordinator:
         self._last_cut_s: float | None = None
         self._new_bytes = 0
         """The bytes per interval that producers added before the last cut."""
+        self._positions = CutPositions()
+        self._basis: _Basis | None = None
 
     async def back_up(self) -> None:
         """Brings the backup up to date. Raises BackupError or StoreError."""
@@ -165,7 +171,8 @@ class Coordinator:
         # A single broker reads all its positions in one step of the event loop, and needs no pause.
         limit_ms = self._pause_ms if len(broker_ids) > 1 else 0
         await self._call_all(broker_ids, Pause(cut_id, limit_ms))
-        replies = await self._call_all(broker_ids, Resume(cut_id))
+        resumes = {each: Resume(cut_id, self._positions.digests.get(each, b"")) for each in broker_ids}
+        replies = await gather({each: self._brokers.call(each, call) for each, call in resumes.items()})
         # A broker has resumed by its timer, perhaps before another paused: the positions are not of one instant.
         if limit_ms and not all(reply.was_paused for reply in replies.values()):
             self._pause_ms = min(2 * limit_ms, PAUSE_MS_MAX)
@@ -174,24 +181,33 @@ class Coordinator:
         return Cut(cut_id, time, replies)
 
     async def _make_point(self, cut: Cut) -> None:
-        writer = self._writer
+        writer, positions = self._writer, self._positions
+        basis, self._basis = self._basis, None
         # After the cut, so that the image has every topic and every election from before it.
         if not await self._context.refresh_metadata():
             raise BackupError("the metadata quorum does not respond")
         image = self._context.image()
-        positions = await compute_in_slices(self._check_positions(cut, image), self._clock)
+        moved = await self._check_positions(cut, image, basis)
         self._wait_for_leaders(positions.stale, image)
-        await in_slices(self._keep_unlisted_records(positions, image), self._clock)
-        await self._upload(cut, positions)
-        known = {} if writer.latest is None else writer.latest.partitions
-        partitions = {key: writer.draft.partitions[key] for key in positions.valid}
-        # A partition without a valid position keeps what the latest point has.
-        partitions.update((key, known[key]) for key in positions.others if key in known)
-        await writer.note_deletions(partitions)
+        await in_slices(self._keep_unlisted_records(image), self._clock)
+        optional = await self._optional_spans(cut)
+        only = None
+        if moved is not None:
+            only = sorted(positions.valid.keys() & moved.union(optional, writer.draft.list_unsettled()))
+        await in_slices(writer.draft.plan(positions.valid, optional, only), self._clock)
+        await self._upload(cut)
+        partitions = await compute_in_slices(self._list_partitions(only), self._clock)
+        await writer.note_deletions(partitions, only)
         self._measure_rate(cut)
-        gaps = await compute_in_slices(describe_gaps(partitions, image), self._clock)
-        if await self._differs(partitions, positions.stale, image):
-            header = await writer.write(partitions, image, cut.time.wall_ms, positions.stale, polled=self._settings)
+        gaps = ""
+        if only is None or self.gaps or any(partitions[key].gaps for key in only):
+            gaps = await compute_in_slices(describe_gaps(partitions, image), self._clock)
+        if not await self._differs(partitions, only, image):
+            self._basis = None if only is None else basis
+        else:
+            stale, time_ms = positions.stale, cut.time.wall_ms
+            header = await writer.write(partitions, image, time_ms, stale, polled=self._settings, only=only)
+            self._basis = _Basis(writer.draft, image.topics)
             self.expiry.on_point(header)
             overdue_s = (header.time_ms - writer.oldest_ms) / 1000 - self._context.window_s
             if not self._has_written and overdue_s > self._context.expiry_period_s:
@@ -210,28 +226,34 @@ class Coordinator:
             self._new_bytes = int(draft.new_bytes * interval_s / elapsed_s)
         self._last_cut_s, draft.new_bytes = cut.time.monotonic_s, 0
 
-    def _check_positions(self, cut: Cut, image: MetadataImage) -> Generator[None, None, _Positions]:
-        reported = {broker: {each.key: each for each in reply.positions} for broker, reply in cut.replies.items()}
-        known = {} if self._writer.latest is None else self._writer.latest.partitions
-        found = _Positions({}, {}, [], [])
-        for topic, index, registration in image.topics.partitions():
-            key, leader = (topic.id, index), registration.leader
-            position = reported[leader].get(key) if leader in reported else None
-            # A deposed leader may still report a position, while its successor has committed more.
-            if position is not None and position.leader_epoch == registration.leader_epoch:
-                found.valid[key], found.leaders[key] = position, leader
-            else:
-                found.others.append(key)
-                # The first leader of a new partition had not created its log yet.
-                is_first = registration.leader_epoch in (0, image.topics.first_leader_epoch(topic.name))
-                is_new = leader in reported and is_first and key not in known
-                if not (is_new or is_final(known.get(key), registration)):
-                    found.stale.append(key)
-            yield
-        return found
+    async def _check_positions(self, cut: Cut, image: MetadataImage, basis: _Basis | None) -> set[PartitionKey] | None:
+        """Returns the partitions whose positions have changed; None if the attempt must go through all partitions."""
+        writer, positions = self._writer, self._positions
+        changed = await compute_in_slices(positions.receive(cut.replies), self._clock)
+        has_basis = basis is not None and basis.draft is writer.draft and basis.topics is image.topics
+        is_enough = has_basis and not writer.is_full_due
+        if is_enough and await compute_in_slices(positions.check_changed(sorted(changed)), self._clock):
+            return changed
+        known = {} if writer.latest is None else writer.latest.partitions
+        await in_slices(positions.check_all(image.topics, known), self._clock)
+        return None
 
-    def _keep_unlisted_records(self, positions: _Positions, image: MetadataImage) -> Generator[None, None, None]:
+    def _list_partitions(
+        self, only: Sequence[PartitionKey] | None
+    ) -> Generator[None, None, dict[PartitionKey, PartitionBackup]]:
+        writer, positions = self._writer, self._positions
+        known = {} if writer.latest is None else writer.latest.partitions
+        partitions = {} if only is None else dict(known)
+        for key in positions.valid if only is None else only:
+            partitions[key] = writer.draft.partitions[key]
+            yield
+        # A partition without a valid position keeps what the latest point has.
+        partitions.update((key, known[key]) for key in positions.others if key in known)
+        return partitions
+
+    def _keep_unlisted_records(self, image: MetadataImage) -> Generator[None, None, None]:
         """While the list of remote segments is stale, the point must not rely on new segments."""
+        positions = self._positions
         topic = image.topics.by_name.get(REMOTE_LOG_METADATA_TOPIC)
         if topic is not None and any(topic_id == topic.id for topic_id, _ in positions.stale):
             for key, position in positions.valid.items():
@@ -250,10 +272,8 @@ class Coordinator:
         if now_s - self._stale_since_s < STALE_INTERVALS * self._context.interval_s:
             raise RetryError(_describe_stale(stale, image))
 
-    async def _upload(self, cut: Cut, positions: _Positions) -> None:
-        draft = self._writer.draft
-        optional = await self._optional_spans(cut, positions)
-        await in_slices(draft.plan(positions.valid, optional), self._clock)
+    async def _upload(self, cut: Cut) -> None:
+        draft, positions = self._writer.draft, self._positions
         tasks = group_by(draft.tasks(), lambda task: positions.leaders[task.key])
         results = await gather({broker: self._upload_on(broker, cut, some) for broker, some in tasks.items()})
         for uploaded in results.values():
@@ -268,13 +288,13 @@ class Coordinator:
             # The deleted records leave the store when the points before this one expire.
             draft.needs_full, self.expiry.extra_due_s = True, cut.time.monotonic_s + self._context.window_s
 
-    async def _optional_spans(self, cut: Cut, positions: _Positions) -> dict[PartitionKey, list[Span]]:
+    async def _optional_spans(self, cut: Cut) -> dict[PartitionKey, list[Span]]:
         maintenance, draft = self._maintenance, self._writer.draft
         if self._writer.is_full_due:
             await in_slices(maintenance.begin_consolidation(draft), self._clock)
         if self._is_erasure_due(cut.time):
             await in_slices(maintenance.begin_erasure(draft, cut.time.wall_ms), self._clock)
-        return await compute_in_slices(maintenance.plan(draft, positions.valid, self._new_bytes), self._clock)
+        return await compute_in_slices(maintenance.plan(draft, self._positions.valid, self._new_bytes), self._clock)
 
     def _is_erasure_due(self, now: Instant) -> bool:
         """The first cut shows which logs compaction has changed."""
@@ -291,24 +311,27 @@ class Coordinator:
         return uploaded
 
     async def _differs(
-        self, partitions: Mapping[PartitionKey, PartitionBackup], stale: list[PartitionKey], image: MetadataImage
+        self, partitions: Mapping[PartitionKey, PartitionBackup], only: list[PartitionKey] | None, image: MetadataImage
     ) -> bool:
         """New leader epochs alone make no point. So a copy of an idle cluster does not take the backup over just by
         starting."""
         latest = self._writer.latest
         if latest is None or self._writer.draft.needs_full or self._writer.is_proof_deleted:
             return True
-        if latest.header.is_clean_stop or set(latest.header.stale) != set(stale):
+        if latest.header.is_clean_stop or set(latest.header.stale) != set(self._positions.stale):
             return True
-        has_changes = await compute_in_slices(_has_changes(latest.partitions, partitions), self._clock)
+        keys = partitions if only is None else only
+        has_changes = await compute_in_slices(_has_changes(latest.partitions, partitions, keys), self._clock)
         return has_changes or not await self._has_configuration(image)
 
 
 def _has_changes(
-    before: Mapping[PartitionKey, PartitionBackup], after: Mapping[PartitionKey, PartitionBackup]
+    before: Mapping[PartitionKey, PartitionBackup],
+    after: Mapping[PartitionKey, PartitionBackup],
+    keys: Iterable[PartitionKey],
 ) -> Generator[None, None, bool]:
-    for key, new in after.items():
-        old = before.get(key)
+    for key in keys:
+        old, new = before.get(key), after[key]
         if old is None or (old != new and replace(old, leader_epoch=new.leader_epoch) != new):
             return True
         yield

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from broker.backup.messages import Position, Span, Task, Uploaded
 from broker.backup.planning import Plan, apply, plan
@@ -29,14 +29,28 @@ class Draft:
         """The point must not rely on these: its metadata object, or the first point of its generation."""
         self._damaged_logs: dict[PartitionKey, int] = {} if previous is None else previous._damaged_logs
         """The leader epochs of the compacted logs that must not replace their backups."""
+        self._changed: set[PartitionKey] = set()
+        """The partitions for which a plan has had any effect. All others are as in the latest point."""
+        self._changed_before: set[PartitionKey] = set() if previous is None else previous._changed
+
+    def list_unsettled(self) -> set[PartitionKey]:
+        """Returns the partitions that need a plan even at the same position. `planning.plan` is pure: once it has had
+        no effect on a partition, it has none until its arguments change."""
+        return self._changed | self._changed_before
 
     def plan(
-        self, positions: Mapping[PartitionKey, Position], optional: Mapping[PartitionKey, Sequence[Span]]
+        self,
+        positions: Mapping[PartitionKey, Position],
+        optional: Mapping[PartitionKey, Sequence[Span]],
+        only: Iterable[PartitionKey] | None = None,
     ) -> Iterator[None]:
         self.unfinished, self.positions = {}, positions
-        for key, position in positions.items():
+        for key in positions if only is None else only:
+            position, old = positions[key], self.partitions.get(key)
             is_damaged = self._damaged_logs.get(key) == position.leader_epoch
-            planned = plan(self.partitions.get(key), position, optional.get(key, ()), is_log_damaged=is_damaged)
+            planned = plan(old, position, optional.get(key, ()), is_log_damaged=is_damaged)
+            if planned.task is not None or planned.target != old or key in optional:
+                self._changed.add(key)
             if planned.task is None:
                 self.partitions[key] = planned.target
             else:

@@ -11,7 +11,7 @@ once per window, and expire a window later. A trim inside a batch leaves that ba
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Generator, Iterable, Mapping
+from collections.abc import Collection, Generator, Iterable, Mapping
 from itertools import takewhile
 
 from broker.backup.messages import Position
@@ -38,14 +38,21 @@ class Erasure:
         return self.deleted_through > 0 and not 0 <= now_ms - self.erased_ms < window_ms
 
     def note_deletions(
-        self, before: Partitions, after: Partitions, positions: Mapping[PartitionKey, Position], number: int
+        self,
+        before: Partitions,
+        after: Partitions,
+        positions: Mapping[PartitionKey, Position],
+        number: int,
+        only: Collection[PartitionKey] | None = None,
     ) -> Generator[None, None, None]:
-        """Compares the latest point with the partitions at the cut for the point with this number."""
+        """Compares the latest point with the partitions at the cut for the point with this number. Those that are not
+        in `only` must be as in the latest point, and have the position of the last call."""
         cleaned = {}
-        for key, old in before.items():
-            self.note(_deleted_through(old, after.get(key), number))
+        for key in before if only is None else only:
+            self.note(_deleted_through(before[key], after.get(key), number))
             yield
-        for key, position in positions.items():
+        for key in positions if only is None else [*self.cleaned, *only]:
+            position = positions[key]
             if position.is_compacted and (new := after.get(key)) is not None and new.ranges:
                 earlier = before[key].ranges if key in before else ()
                 if _differs(new, position):

@@ -16,6 +16,7 @@ from storage.backup.points import Gap, PartitionKey
 from storage.batch_search import BatchLocation
 from storage.files import File
 from storage.log import Log
+from storage.log_config import LogConfig
 from storage.readable_log import floor_of
 from storage.segment import Segment
 
@@ -32,7 +33,8 @@ class Piece(NamedTuple):
 class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
     """The segments are those of the cut: later compaction may remove records in favour of ones after the cut.
 
-    A cut takes one for each partition in a single loop iteration, so `of` only copies references.
+    A cut takes them in a single loop iteration, so `of` only copies references. A snapshot serves later cuts too while
+    all its fields are still those of the log (position_table.py), so `position` must depend on nothing else.
     """
 
     replica: Replica
@@ -43,27 +45,30 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
     end_offset: int
     segments: Sequence[Segment]
     truncations: int
+    config: LogConfig
+    first_dirty_offset: int | None
+    log_end_offset: int
+    """The size of the last segment changes only with this, or with `truncations`."""
 
     @classmethod
     def of(cls, replica: Replica, leader_epoch: int, end_offset: int) -> LogSnapshot:
         log = replica.log
-        tiered_end = log.tiered_end_offset if log.config.is_tiered else -1
-        return cls(
-            replica, log, leader_epoch, log.log_start_offset, tiered_end, end_offset, log.segments, log.truncations
-        )
+        offsets = log.log_start_offset, log.tiered_end_offset, end_offset
+        contents = log.segments, log.truncations, log.config, log.first_dirty_offset, log.log_end_offset
+        return cls(replica, log, leader_epoch, *offsets, *contents)
 
     @property
     def key(self) -> PartitionKey:
         return self.replica.topic_id, self.replica.topic_partition.partition
 
     def position(self) -> Position:
-        log, local_start = self.log, max(self.log_start_offset, self.segments[0].base_offset)
+        local_start = max(self.log_start_offset, self.segments[0].base_offset)
         start_offset, tiered_end, clean_offset, size, committed = local_start, -1, -1, 0, -1
-        if self.tiered_end_offset >= 0:
+        if self.config.is_tiered:
             start_offset = self.log_start_offset
             tiered_end = min(max(self.tiered_end_offset, local_start), self.end_offset)
-        if log.config.is_compacted or log.first_dirty_offset is not None:
-            clean_offset, size = log.first_dirty_offset or 0, sum(each.size for each in self.segments)
+        if self.config.is_compacted or self.first_dirty_offset is not None:
+            clean_offset, size = self.first_dirty_offset or 0, sum(each.size for each in self.segments)
             with suppress(OSError, ApiError):
                 committed = self._bytes_before(self.end_offset) - self._bytes_before(local_start)
         offsets = start_offset, self.end_offset, tiered_end, clean_offset

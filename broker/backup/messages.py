@@ -129,6 +129,8 @@ class Resume(msgspec.Struct, frozen=True, tag=True):
     """Ends the pause, and asks for the positions."""
 
     cut: Uuid
+    known_digest: bytes = b""
+    """That of the broker's positions which the caller has."""
 
 
 class Upload(msgspec.Struct, frozen=True, tag=True):
@@ -155,3 +157,6 @@ class Reply(msgspec.Struct, frozen=True, omit_defaults=True):
     metadata_batch: tuple[int, int] | None = None
     settings: dict[str, str | None] | None = None
     """In the reply to `Poll`: the broker's settings that belong to the cluster. None from an earlier release."""
+    has_only_changes: bool = False
+    """Whether `positions` and `removed` are the changes since `Resume.known_digest`. Earlier releases send all."""
+    removed: list[PartitionKey] = []

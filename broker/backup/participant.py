@@ -13,25 +13,23 @@ The pause is limited to 50 ms; on a slow network that limit grows, up to 1 s.
 from __future__ import annotations
 
 import asyncio
-import hashlib
-from collections.abc import Iterable, Iterator
 from typing import Final
 
-import msgspec
+from msgspec.structs import replace
 
-from broker.backup.log_snapshot import LogSnapshot
-from broker.backup.messages import Pause, Poll, Position, Reply, Resume, Upload, Uploaded
+from broker.backup.messages import Pause, Poll, Reply, Resume, Upload, Uploaded
+from broker.backup.position_table import PositionTable
 from broker.backup.store import ENCRYPTED_MARK, BackupStore
 from broker.backup.uploader import Uploader
 from broker.environment.environment import Environment
-from broker.environment.time_slicing import TimeSlicer, portions
-from broker.replication.replica import Replica
+from broker.environment.time_slicing import compute_in_slices
 from broker.replication.replica_manager import ReplicaManager
 from config.backup_secret import SECRET_KEY
 from protocol.ids import Uuid
 
 PAUSE_MS_MAX: Final = 1000
 UPLOAD_WAIT_S: Final = 2.0
+_OTHER_CUT: Final = Reply(error="another coordinator has begun a backup point", is_race=True)
 
 
 class Participant:
@@ -41,7 +39,7 @@ class Participant:
         self._clock = environment.clock
         self.uploader = Uploader(store, environment)
         self._cut: Uuid | None = None
-        self._snapshots: list[LogSnapshot] = []
+        self._table = PositionTable()
         self._pause_timer: asyncio.TimerHandle | None = None
         self._upload: asyncio.Task[Uploaded] | None = None
 
@@ -52,11 +50,9 @@ class Participant:
             case Pause():
                 return self._pause(call)
             case _ if call.cut != self._cut:
-                return Reply(error="another coordinator has begun a backup point", is_race=True)
+                return _OTHER_CUT
             case Resume():
-                was_paused = self._resume()
-                positions = await self._positions(self._snapshots)
-                return Reply(was_paused=was_paused, positions=positions, digest=_digest(positions))
+                return await self._report(call, was_paused=self._resume())
             case Upload():
                 return await self._wait_for_upload(call)
 
@@ -65,20 +61,19 @@ class Participant:
             if call.url.partition(ENCRYPTED_MARK)[0] == str(self._store.location):
                 return Reply(error=f"its {SECRET_KEY} is not the coordinator's: it has {own}, not {call.url}")
             return Reply(error=f"its barnabas.backup.url is {own}, not {call.url}")
-        return Reply(digest=_digest(await self._positions(_snapshots(list(self._replicas)))))
+        return Reply(digest=await compute_in_slices(self._table.read_digest(self._replicas.by_id), self._clock))
 
-    async def _positions(self, snapshots: Iterable[LogSnapshot]) -> list[Position]:
-        positions: list[Position] = []
-        slicer = TimeSlicer(self._clock)
-        for some in portions(snapshots, 256):
-            positions += [each.position() for each in some]
-            await slicer.pause()
-        return positions
+    async def _report(self, call: Resume, *, was_paused: bool) -> Reply:
+        found = await compute_in_slices(self._table.read_positions(), self._clock)
+        if call.cut != self._cut:
+            return _OTHER_CUT
+        return replace(self._table.report(found, call.cut, call.known_digest), was_paused=was_paused)
 
     def _pause(self, call: Pause) -> Reply:
         self.drop_cut()
         # Nothing yields to the event loop between the snapshots and the pause, so no high watermark can move.
-        self._cut, self._snapshots = call.cut, list(_snapshots(self._replicas))
+        self._cut = call.cut
+        self._table.take_snapshots(self._replicas.by_id)
         if call.limit_ms > 0:
             self._replicas.pause_high_watermarks()
             limit_s = min(call.limit_ms, PAUSE_MS_MAX) / 1000
@@ -96,10 +91,9 @@ class Participant:
 
     async def _wait_for_upload(self, call: Upload) -> Reply:
         if self._upload is None:
-            snapshots = {each.key: each for each in self._snapshots}
+            snapshots = self._table.snapshots  # The next cut changes them, but first cancels the upload.
             if any(task.key not in snapshots for task in call.tasks):
                 return Reply(error="it is asked to upload a partition that is not in its cut")
-            self._snapshots = []
             self._upload = asyncio.create_task(self.uploader.upload(call.backup_id, call.number, snapshots, call.tasks))
         upload = self._upload
         # An upload may outlast the timeout of a request, so the coordinator asks repeatedly.
@@ -112,18 +106,4 @@ class Participant:
         self._resume()
         if self._upload is not None:
             self._upload.cancel()
-        self._cut, self._snapshots, self._upload = None, [], None
-
-
-def _snapshots(replicas: Iterable[Replica]) -> Iterator[LogSnapshot]:
-    """A new leader is left out until its high watermark has reached its epoch: before that, the previous leader may
-    have committed more."""
-    return (
-        LogSnapshot.of(replica, state.leader_epoch, replica.log.high_watermark)
-        for replica in replicas
-        if (state := replica.state).is_leader and replica.log.high_watermark >= (state.leader_epoch_start_offset or 0)
-    )
-
-
-def _digest(positions: list[Position]) -> bytes:
-    return hashlib.blake2b(msgspec.msgpack.encode(positions), digest_size=16).digest()
+        self._cut = self._upload = None

@@ -15,7 +15,7 @@ counts downtime only after an hour.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -29,7 +29,7 @@ from broker.backup.metadata import MetadataDigest, encode_image
 from broker.backup.ownership import adopt, check_ownership, generation_of, record_of
 from broker.backup.status import BackupError, RetryError, UnsupportedError
 from broker.environment.time_slicing import in_slices
-from broker.metadata.image import MetadataImage
+from broker.metadata.image import MetadataImage, TopicsImage
 from config.backup_secret import SECRET_KEY
 from protocol.ids import ZERO_UUID, Uuid
 from storage.backup.encoding import decode_point, encode_point
@@ -78,6 +78,7 @@ class PointWriter:
         self.on_loss: Callable[[str], None] = lambda problem: None
         self._jumps: int | None = None
         """Those of the clock when `latest` was written; None if another writer made it."""
+        self._highest_epoch = TopicsImage(), 0
 
     @property
     def next_number(self) -> int:
@@ -181,10 +182,12 @@ class PointWriter:
         known = {each.id: each for each in (*earlier, *polled, own)}
         return tuple(known.get(each, BrokerSettings(each)) for each in sorted(image.cluster.brokers))
 
-    async def note_deletions(self, partitions: Mapping[PartitionKey, PartitionBackup]) -> None:
+    async def note_deletions(
+        self, partitions: Mapping[PartitionKey, PartitionBackup], only: Collection[PartitionKey] | None = None
+    ) -> None:
         """Must be called at each cut, whether or not a point follows."""
         known = {} if self.latest is None else self.latest.partitions
-        steps = self.erasure.note_deletions(known, partitions, self.draft.positions, self.next_number)
+        steps = self.erasure.note_deletions(known, partitions, self.draft.positions, self.next_number, only)
         await in_slices(steps, self._clock)
 
     async def write(
@@ -196,14 +199,16 @@ class PointWriter:
         *,
         polled: Sequence[BrokerSettings] = (),
         is_clean_stop: bool = False,
+        only: Collection[PartitionKey] | None = None,
     ) -> PointHeader:
-        """Appends a point, whose ranges are those of `latest` or `draft`. Raises RetryError if the number is taken."""
+        """Appends a point, whose ranges are those of `latest` or `draft`. Raises RetryError if the number is taken.
+        With `only`, the other partitions are as in `latest`."""
         assert self.is_owner and self._is_prepared, "a point is written only after the check of the ownership"
         assert not (is_clean_stop and stale), "a clean stop lacks nothing"
         before, begun_s = self.latest, self._clock.monotonic()
         header = await self._header(image, time_ms, tuple(stale), polled, is_clean_stop)
         state = BackupState(header, partitions, self.draft.object_sizes)
-        state, data = await self._executor.run(_encode, None if self.is_full_due else before, state)
+        state, data = await self._executor.run(_encode, None if self.is_full_due else before, state, only)
         await self._context.known_store.remember_records(record_of(each.header) for each in (before, state) if each)
         self.doubt()  # A request that fails may still have created the point.
         try:
@@ -242,13 +247,14 @@ class PointWriter:
                 settings=self._list_settings(image, polled),
             )
         is_start_lost = point_key(header.generation_start) in self.draft.lost_keys
-        highest_epoch = await self._executor.run(_highest_leader_epoch, image)
+        if self._highest_epoch[0] is not image.topics:
+            self._highest_epoch = image.topics, await self._executor.run(_highest_leader_epoch, image)
         return replace(
             self.dated(header, time_ms),
             number=number,
             oldest=header.oldest if self.draft.oldest is None else self.draft.oldest.number,
             generation_start=number if is_start_lost else header.generation_start,
-            highest_leader_epoch=max(header.highest_leader_epoch, highest_epoch),
+            highest_leader_epoch=max(header.highest_leader_epoch, self._highest_epoch[1]),
             next_producer_id=max(header.next_producer_id, image.producer_ids.next_producer_id),
             is_clean_stop=is_clean_stop,
             stale=stale,
@@ -282,7 +288,9 @@ def _highest_leader_epoch(image: MetadataImage) -> int:
     return max((partition.leader_epoch for _, _, partition in image.topics.partitions()), default=0)
 
 
-def _encode(before: BackupState | None, state: BackupState) -> tuple[BackupState, bytes]:
-    point = full_point(state) if before is None else incremental_point(before, state)
+def _encode(
+    before: BackupState | None, state: BackupState, only: Collection[PartitionKey] | None
+) -> tuple[BackupState, bytes]:
+    point = full_point(state) if before is None else incremental_point(before, state, only)
     sizes = point.object_sizes if before is None else state.object_sizes
     return BackupState(point.header, state.partitions, sizes), encode_point(point)

@@ -42,17 +42,18 @@ def repeated_point(state: BackupState, oldest: int) -> Point:
     return full_point(replace(state, header=header))
 
 
-def incremental_point(before: BackupState, state: BackupState) -> Point:
-    """Returns the point that leads from one state to the next."""
+def incremental_point(before: BackupState, state: BackupState, only: Iterable[PartitionKey] | None = None) -> Point:
+    """Returns the point that leads from one state to the next. With `only`, both states must have the same partitions,
+    and differ in no others."""
     changed = tuple(
         _difference(old, partition)
-        for key, partition in state.partitions.items()
-        if (old := before.partitions.get(key)) != partition
+        for key in (state.partitions if only is None else only)
+        if (old := before.partitions.get(key)) != (partition := state.partitions[key])
     )
     return Point(
         header=replace(state.header, base=before.header.base, base_time_ms=_base_time_ms(before.header)),
         partitions=changed,
-        deleted=tuple(key for key in before.partitions if key not in state.partitions),
+        deleted=tuple(key for key in before.partitions if key not in state.partitions) if only is None else (),
         object_sizes=_sizes(state, changed),
     )
 

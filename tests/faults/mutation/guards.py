@@ -84,11 +84,11 @@ GUARDS = [
             *_of("broker.tiering.segment_reader", "SegmentReader._search_start"),
         ],
     ),
+    (["broker/backup/test_idle_partitions.py"], _of("broker.backup.position_table", "_find_changed")),
     (
         ["broker/backup/test_guards.py", "broker/backup/test_tiered.py"],
         [
             *_of("broker.backup.jobs", "delete_expired", "_delete", "find_oldest"),
-            *_of("broker.backup.participant", "_snapshots"),
             *_of("storage.backup.times", "dates_order_points"),
             *_of("broker.backup.service", "BackupService.is_expired", "BackupService.may_change_tiered_storage"),
         ],

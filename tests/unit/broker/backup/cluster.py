@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+from contextlib import nullcontext
 
 from config.backup_secret import SECRET_KEY, parse_secret
 from protocol.errors import ErrorCode
@@ -16,6 +17,7 @@ from storage.backup.opening import open_backup
 from storage.remote.location import parse_url
 from tests.faults.simulation.object_store import SimulatedStore
 from tests.support.virtual_cluster import VirtualCluster
+from tests.unit.broker.backup.full_comparison import compare_with_full_points
 
 URL = "s3://bucket/backup"
 SETTINGS = {
@@ -27,8 +29,9 @@ SETTINGS = {
 
 
 class BackupCluster(VirtualCluster):
-    def __init__(self, size, settings=None):
+    def __init__(self, size, settings=None, *, is_compared=True):
         super().__init__(size, SETTINGS | (settings or {}))
+        self._is_compared = is_compared
         self.store = SimulatedStore(self.loop, random.Random(0))
         secret = (settings or {}).get(SECRET_KEY)
         self.view = open_backup(self.store.view(parse_url(URL)), secret and parse_secret(secret))
@@ -36,6 +39,10 @@ class BackupCluster(VirtualCluster):
         self.ids = {}
         for machine in self.machines:
             machine.store = self.store
+
+    def run(self, test):
+        with compare_with_full_points() if self._is_compared else nullcontext() as self.comparisons:
+            super().run(test)
 
     @property
     def running(self):

@@ -7,7 +7,6 @@ from unittest.mock import patch
 import pytest
 from msgspec.structs import replace
 
-from broker.backup import participant
 from broker.backup.jobs import delete_expired, expire_in_full_store, find_oldest, prepare_store
 from broker.backup.service import BackupService
 from broker.backup.status import BackupStatus, State
@@ -66,17 +65,6 @@ def test_the_oldest_point_is_a_full_one_from_which_a_complete_one_follows(second
 def test_a_point_that_is_given_up_never_becomes_the_oldest_again():
     backup, chain = backup_with((b"a", {}), (b"b", {"is_full": True, "last_complete": 1}))
     assert find_oldest(backup.store, replace(chain.latest(), oldest=2), START_MS + 9000).number == 2
-
-
-@pytest.mark.parametrize(
-    ("is_leader", "epoch_start", "is_in_cut"),
-    [(True, 5, True), (True, None, True), (True, 6, False), (False, 5, False)],
-)
-def test_a_new_leader_is_in_no_cut_before_it_knows_all_committed_records(is_leader, epoch_start, is_in_cut):
-    state = SimpleNamespace(is_leader=is_leader, leader_epoch=3, leader_epoch_start_offset=epoch_start)
-    replica = SimpleNamespace(state=state, log=SimpleNamespace(high_watermark=5))
-    with patch.object(participant.LogSnapshot, "of"):
-        assert len(list(participant._snapshots([replica]))) == is_in_cut
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,129 @@
+"""The positions of the partitions that a broker leads, as of its last cut.
+
+A cut compares each log with its snapshot from the cut before, and only a log that differs gets a new snapshot and
+position. No change of a log has to announce itself, so none can be forgotten.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Iterable, Mapping
+from itertools import islice
+from typing import Final
+
+from broker.backup.log_snapshot import LogSnapshot
+from broker.backup.messages import Position, Reply
+from broker.replication.replica import Replica
+from protocol.ids import Uuid
+from storage.backup.points import PartitionKey
+
+COMPARED_AT_ONCE: Final = 64
+
+Replicas = Mapping[PartitionKey, Replica]
+
+
+class PositionTable:
+    """Its long methods yield wherever they can be interrupted."""
+
+    def __init__(self) -> None:
+        self.snapshots: dict[PartitionKey, LogSnapshot] = {}
+        self.digest = b""
+        """Identifies the positions. It is empty until the first cut, and never the same for two sets of them."""
+        self._positions: dict[PartitionKey, Position] = {}
+        self._outdated: dict[PartitionKey, None] = {}
+        """The partitions whose position is not that of their snapshot yet, or that have none any more."""
+        self._incomplete: dict[PartitionKey, None] = {}
+        """The compacted logs whose size could not be read without waiting. The next attempt may succeed."""
+        self._version = 0
+
+    def take_snapshots(self, replicas: Replicas) -> None:
+        count, changed = _find_changed(replicas.items(), self.snapshots)
+        self.snapshots |= changed
+        self._outdated |= dict.fromkeys(changed)
+        if count != len(self.snapshots):
+            current = _find_changed(replicas.items(), {})[1]
+            for key in [key for key in self.snapshots if key not in current]:
+                del self.snapshots[key]
+                self._outdated[key] = None
+
+    def read_positions(self) -> Generator[None, None, dict[PartitionKey, Position | None]]:
+        """Returns the argument for `report`, which must follow before further snapshots are taken."""
+        found: dict[PartitionKey, Position | None] = {}
+        for key in self._outdated | self._incomplete:
+            found[key] = None if (snapshot := self.snapshots.get(key)) is None else snapshot.position()
+            yield
+        return found
+
+    def report(self, found: Mapping[PartitionKey, Position | None], cut: Uuid, known_digest: bytes) -> Reply:
+        """Returns only the changes if the caller has the positions from before them."""
+        is_known = bool(known_digest) and known_digest == self.digest
+        changed, removed = [], []
+        for key, position in found.items():
+            if position is None:
+                if self._positions.pop(key, None) is not None:
+                    removed.append(key)
+            elif position != self._positions.get(key):
+                self._positions[key] = position
+                changed.append(position)
+        self._outdated = {}
+        self._incomplete = {
+            key: None for key, each in found.items() if each and each.is_compacted and each.committed_bytes < 0
+        }
+        if changed or removed or not self.digest:
+            self._version += 1
+            self.digest = cut + self._version.to_bytes(8)
+        if is_known:
+            return Reply(digest=self.digest, positions=changed, removed=removed, has_only_changes=True)
+        return Reply(digest=self.digest, positions=list(self._positions.values()))
+
+    def read_digest(self, replicas: Replicas) -> Generator[None, None, bytes]:
+        """Returns `digest` if a cut would find the same positions now, and otherwise an empty one."""
+        digest, total = self.digest, 0
+        if self._outdated:
+            return b""
+        left = iter(dict(replicas).items())
+        for _ in range(0, len(replicas), COMPARED_AT_ONCE):
+            count, changed = _find_changed(islice(left, COMPARED_AT_ONCE), self.snapshots)
+            total += count
+            for key, snapshot in changed.items():
+                if snapshot.position() != self._positions.get(key):
+                    return b""
+                yield
+            yield
+        for key in self._incomplete:
+            if key not in self.snapshots or self.snapshots[key].position() != self._positions.get(key):
+                return b""
+            yield
+        # Another coordinator may have taken a cut meanwhile.
+        return digest if total == len(self._positions) and digest == self.digest and not self._outdated else b""
+
+
+def _find_changed(
+    replicas: Iterable[tuple[PartitionKey, Replica]], known: Mapping[PartitionKey, LogSnapshot]
+) -> tuple[int, dict[PartitionKey, LogSnapshot]]:
+    """Returns how many of the replicas belong in a cut, and new snapshots for those that differ from the known ones.
+
+    This is all that an idle partition costs, so it makes no call for one. It compares every field of a snapshot.
+    """
+    count, changed = 0, {}
+    for key, replica in replicas:
+        state, log = replica.state, replica.log
+        # Until a new leader's high watermark has reached its epoch, the previous leader may have committed more.
+        if not state.is_leader or log.high_watermark < (state.leader_epoch_start_offset or 0):
+            continue
+        count += 1
+        if not (
+            key in known
+            and (old := known[key]).end_offset == log.high_watermark
+            and old.replica is replica
+            and old.log is log
+            and old.config is log.config
+            and old.segments is log.segments
+            and old.leader_epoch == state.leader_epoch
+            and old.log_start_offset == log.log_start_offset
+            and old.log_end_offset == log.log_end_offset
+            and old.tiered_end_offset == log.tiered_end_offset
+            and old.first_dirty_offset == log.first_dirty_offset
+            and old.truncations == log.truncations
+        ):
+            changed[key] = LogSnapshot.of(replica, state.leader_epoch, log.high_watermark)
+    return count, changed
