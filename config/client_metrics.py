@@ -34,7 +34,7 @@ def check_client_metrics(settings: Mapping[str, str]) -> None:
     """Validates a subscription's settings. Raises ConfigError (UnknownKeyError, IntervalError)."""
     for name in settings:
         if name not in CLIENT_METRICS_KEYS:
-            raise UnknownKeyError(f"{name} is not a client metrics configuration")
+            raise UnknownKeyError(f"Unknown client metrics configuration: {name}")
     values = {name: CLIENT_METRICS_KEYS[name].parse(text) for name, text in settings.items()}
     if _INTERVAL in values and as_int(values[_INTERVAL]) not in _INTERVALS_MS:
         raise IntervalError(f"{_INTERVAL} = {values[_INTERVAL]}: must be from 100 to 3600000, an hour")

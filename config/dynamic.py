@@ -25,6 +25,7 @@ from config.broker_changes import (
 )
 from config.checks import find_key
 from config.definition import (
+    BadValueError,
     ConfigError,
     ConfigKey,
     ConfigValue,
@@ -199,7 +200,7 @@ class ConfigLayers:
         for name, text in overrides.items():
             key = TOPIC_KEYS.get(name)
             if key is None:
-                raise UnknownKeyError(f"{name} is not a topic configuration")
+                raise UnknownKeyError(f"Unknown topic config name: {name}")
             values[name] = key.parse(text)
         shortest, longest = values["min.compaction.lag.ms"], values["max.compaction.lag.ms"]
         if as_int(shortest) > as_int(longest):
@@ -232,12 +233,12 @@ class ConfigLayers:
         values = {name: self._group_default(name) for name in GROUP_KEYS}
         for name, text in overrides.items():
             if name not in GROUP_KEYS:
-                raise UnknownKeyError(f"{name} is not a group configuration")
+                raise UnknownKeyError(f"Unknown group config name: {name}")
             values[name] = GROUP_KEYS[name].parse(text)
             if name == _STREAMS_ASSIGNOR and values[name] not in as_list(self.effective.value(_STREAMS_ASSIGNORS)):
-                raise ConfigError(f"{name} = {text}: {_STREAMS_ASSIGNORS} does not name it")
+                raise BadValueError(name, text, f"{_STREAMS_ASSIGNORS} does not name it")
             if name == "errors.deadletterqueue.topic.name" and str(values[name]).startswith("__"):
-                raise ConfigError(f"{name} = {text}: must not begin with __, as internal topics do")
+                raise BadValueError(name, text, "must not begin with __, as internal topics do")
             _check_repetitions(GROUP_KEYS[name], text)
             self._check_group_bounds(name, values[name])
         for kind in ("consumer", "share", "streams"):
@@ -354,9 +355,9 @@ class ConfigLayers:
     def _check_group_bounds(self, name: str, value: ConfigValue) -> None:
         low, high = _group_bounds(name)
         if low is not None and as_int(value) < as_int(self.effective.value(low)):
-            raise ConfigError(f"{name} = {value}: must not be below {low} ({self.effective.value(low)})")
+            raise BadValueError(name, value, f"must not be below {low} ({self.effective.value(low)})")
         if high is not None and as_int(value) > as_int(self.effective.value(high)):
-            raise ConfigError(f"{name} = {value}: must not be above {high} ({self.effective.value(high)})")
+            raise BadValueError(name, value, f"must not be above {high} ({self.effective.value(high)})")
 
     def _describe_broker_key(self, key: ConfigKey) -> ConfigEntry:
         chain = self._broker_chain(key.name)
@@ -411,7 +412,7 @@ def _check_repetitions(key: ConfigKey | None, text: str) -> None:
     if key is None or key.type is not Type.LIST or not text.strip():
         return
     if len(as_list(key.parse(text))) <= text.count(","):
-        raise ConfigError(f"{key.name} = {key.shown(text)}: a value appears twice")
+        raise BadValueError(key.name, key.shown(text), "a value appears twice")
 
 
 def _raise_all(problems: list[str]) -> None:

@@ -22,16 +22,18 @@ _LEGAL = re.compile(r"[a-zA-Z0-9._-]+")
 
 
 def topic_name_problem(name: str) -> str | None:
-    """Why a topic cannot have this name, or None."""
+    """Why a topic cannot have this name, or None. It begins like Kafka's message, which programs look for."""
     if not name:
-        return "A topic name cannot be empty."
-    if name in (".", ".."):
-        return f"A topic name cannot be '{name}'."
-    if len(name) > MAX_NAME_LENGTH:
-        return f"The topic name is {len(name)} characters long, more than {MAX_NAME_LENGTH}."
-    if not _LEGAL.fullmatch(name):
-        return f"The topic name '{name}' has characters other than ASCII letters, digits, '.', '_' and '-'."
-    return None
+        reason = "it is empty"
+    elif name in (".", ".."):
+        reason = f"it cannot be '{name}'"
+    elif len(name) > MAX_NAME_LENGTH:
+        reason = f"it is {len(name)} characters long, more than {MAX_NAME_LENGTH}"
+    elif not _LEGAL.fullmatch(name):
+        reason = f"'{name}' has characters other than ASCII letters, digits, '.', '_' and '-'"
+    else:
+        return None
+    return f"Topic name is invalid: {reason}."
 
 
 def is_internal(name: str) -> bool:

@@ -52,7 +52,7 @@ class NodeConfigRules:
         try:
             _validate(self._layers_with(cluster, broker), resource, config, old_config)
         except ConfigError as error:
-            raise ApiError(ErrorCode.INVALID_CONFIG, str(error)) from error
+            raise ApiError(ErrorCode.INVALID_CONFIG, error.for_clients) from error
 
     @staticmethod
     def is_known(resource_type: int, key: str) -> bool:
@@ -171,4 +171,4 @@ def _check_client_metrics(name: str, config: Mapping[str, str]) -> None:
     try:
         check_client_metrics(config)
     except (UnknownKeyError, IntervalError) as error:
-        raise ApiError(ErrorCode.INVALID_REQUEST, str(error)) from error
+        raise ApiError(ErrorCode.INVALID_REQUEST, error.for_clients) from error

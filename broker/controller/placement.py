@@ -70,15 +70,14 @@ class ReplicaPlacer:
                 ErrorCode.INVALID_REPLICATION_FACTOR, f"{replication_factor} is not a valid replication factor."
             )
         if racks is None:
-            raise ApiError(
-                ErrorCode.INVALID_REPLICATION_FACTOR,
-                "Every broker is fenced, or has all its log directories cordoned.",
+            raise replication_error(
+                replication_factor, "every broker is fenced, or has all its log directories cordoned"
             )
         if replication_factor > len(self._usable):
-            raise ApiError(
-                ErrorCode.INVALID_REPLICATION_FACTOR,
-                f"The replication factor {replication_factor} is more than the {len(self._usable)} broker(s) that are "
-                "registered and take replicas.",
+            raise replication_error(
+                replication_factor,
+                f"the replication factor {replication_factor} is more than the {len(self._usable)} broker(s) that are "
+                "registered and take replicas",
             )
         if self._writable_racks is None:
             return (racks.place(replication_factor) for _ in range(partition_count))
@@ -88,6 +87,14 @@ class ReplicaPlacer:
             sorted(racks.place(replication_factor), key=lambda broker: broker not in self._writable)
             for _ in range(partition_count)
         )
+
+
+def replication_error(replication_factor: int, reason: str) -> ApiError:
+    """Returns the error for too few brokers. It begins like Kafka's message, which programs look for."""
+    return ApiError(
+        ErrorCode.INVALID_REPLICATION_FACTOR,
+        f"Unable to replicate the partition {replication_factor} time(s): {reason}.",
+    )
 
 
 def _spread(brokers: Collection[BrokerRegistration], replication_factor: int) -> list[int]:

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from broker.controller.configs import ConfigOperation, set_records
 from broker.controller.event_queue import Steps
-from broker.controller.placement import ReplicaPlacer, default_directory
+from broker.controller.placement import ReplicaPlacer, default_directory, replication_error
 from broker.controller.view import (
     MAX_PARTITIONS_PER_REQUEST,
     ControllerResult,
@@ -266,9 +266,8 @@ def _place(
     for replicas in placer.place(count, replication_factor):
         partition = _new_partition(view, replicas)
         if partition is None:
-            raise ApiError(
-                ErrorCode.INVALID_REPLICATION_FACTOR,
-                "All brokers are fenced or shutting down, so none can be the leader.",
+            raise replication_error(
+                replication_factor, "all brokers are fenced or shutting down, so none can be the leader"
             )
         partitions.append(partition)
         yield
@@ -437,11 +436,13 @@ def _create_partitions(
     present = len(topic.partitions)
     added = request.count - present
     if added == 0:
-        raise ApiError(ErrorCode.INVALID_PARTITIONS, f"The topic has {present} partition(s) already.")
+        # Programs that repeat the request recognize this case by Kafka's words.
+        raise ApiError(ErrorCode.INVALID_PARTITIONS, f"Topic already has {present} partition(s).")
     if added < 0:
         raise ApiError(
             ErrorCode.INVALID_PARTITIONS,
-            f"The topic {topic.name} has {present} partition(s), and {request.count} would not be an increase.",
+            f"The topic {topic.name} currently has {present} partition(s), "
+            f"and {request.count} would not be an increase.",
         )
     if topic.name in FIXED_SIZE_TOPICS:
         raise ApiError(

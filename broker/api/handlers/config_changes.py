@@ -87,7 +87,7 @@ async def _alter_stores(
                 wanted = context.node.dynamic_config.layers.after(settings, stored, is_cluster_default=False)
                 await context.node.dynamic_config.check_stores(wanted)
             except ConfigError as error:
-                problems[id(resource)] = ApiError(ErrorCode.INVALID_REQUEST, str(error))
+                problems[id(resource)] = ApiError(ErrorCode.INVALID_REQUEST, error.for_clients)
             except ApiError:
                 pass  # `handle_locally` reports the same error.
 
@@ -221,4 +221,4 @@ def check_broker(resource: BrokerChange, context: RequestContext) -> None:
         layers.check_broker(settings, stored, is_cluster_default=not name)
     except ConfigError as error:
         # Clients expect this code for a well-formed change that cannot be applied (KAFKA-13609).
-        raise ApiError(ErrorCode.INVALID_REQUEST, str(error)) from error
+        raise ApiError(ErrorCode.INVALID_REQUEST, error.for_clients) from error

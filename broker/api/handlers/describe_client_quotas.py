@@ -21,6 +21,12 @@ EXACT, DEFAULT, ANY = 0, 1, 2
 """How a component matches."""
 _ANY_NAME: Final = object()
 
+# Kafka lists an entity's quotas in the order of a Java HashMap, and clients' tests compare whole lists. That map grows
+# at its fourth entry, which changes the order. Before that, the last two keys share a bucket: this is their order if
+# one request has set both, or if they come from a snapshot.
+_ORDER_OF_FEW: Final = ("consumer_byte_rate", "controller_mutation_rate", "request_percentage", "producer_byte_rate")
+_ORDER_OF_ALL: Final = ("producer_byte_rate", "consumer_byte_rate", "controller_mutation_rate", "request_percentage")
+
 Filter = dict[str, object]
 """The wanted name by type: None stands for the default, `_ANY_NAME` for all."""
 
@@ -47,8 +53,13 @@ def _response(entries: list[Entry]) -> DescribeClientQuotasResponse:
 def _entry(entity: QuotaEntity, quotas: Mapping[str, float]) -> Entry:
     return Entry(
         entity=[DescribeClientQuotasResponse.EntityData(entity_type=kind, entity_name=name) for kind, name in entity],
-        values=[DescribeClientQuotasResponse.ValueData(key=key, value=value) for key, value in quotas.items()],
+        values=[DescribeClientQuotasResponse.ValueData(key=key, value=quotas[key]) for key in _ordered_keys(quotas)],
     )
+
+
+def _ordered_keys(quotas: Mapping[str, float]) -> list[str]:
+    order = _ORDER_OF_FEW if len(quotas) < len(_ORDER_OF_ALL) else _ORDER_OF_ALL
+    return [*(key for key in order if key in quotas), *(key for key in quotas if key not in order)]
 
 
 def _filter(request: DescribeClientQuotasRequest) -> Filter:

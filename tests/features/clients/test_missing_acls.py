@@ -95,7 +95,7 @@ def test_the_missing_permission_is_named(guarded: BarnabasNode, line: str, right
 
 
 def test_producing_to_an_invalid_topic_name_is_reported(guarded: BarnabasNode) -> None:
-    assert "The topic name 'my/orders' has characters other than" in run(guarded, "alice", "produce my/orders x")
+    assert "Topic name is invalid: 'my/orders' has characters other" in run(guarded, "alice", "produce my/orders x")
 
 
 def test_a_consumer_can_describe_its_topic(guarded: BarnabasNode) -> None:
