@@ -6,7 +6,7 @@ operator knows which history is the right one, so the member stops with its log 
 
 An end that changes nothing is no history, and is given up. The driver reads it only when a leader lacks it.
 
-Only a voter stores its committed offset. An observer's log can never lead, so it adopts the leader's after a restart.
+The same holds for an observer. Its log never leads, but its partitions have the records of its own history.
 """
 
 from __future__ import annotations
@@ -19,22 +19,14 @@ from raft.quorum_state import FILE_NAME, ElectionState
 from raft.voters import Membership
 
 
-def check_truncation(
-    config: QuorumConfig, leader_id: int | None, offset: int, high_watermark: int, *, is_voter: bool
-) -> None:
+def check_truncation(config: QuorumConfig, leader_id: int | None, offset: int, high_watermark: int) -> None:
     """Raises QuorumInvariantError if the leader would make the log end at an offset below committed records."""
     committed_offset = max(high_watermark, config.stored_committed_offset)
     if offset >= committed_offset:
         return
-    if not is_voter and offset >= config.stored_committed_offset:
-        raise QuorumInvariantError(
-            f"the leader's log diverges from ours at {offset}, below the high watermark: the quorum has lost metadata "
-            "that this node has applied. Restart the node to adopt the leader's log. If it fails again, start it with "
-            "empty directories"
-        )
     problem = _describe_lack(leader_id, offset, committed_offset)
     if offset < high_watermark:
-        problem += " Start it again: it joins if those records changed nothing."
+        problem += " Start it again: it joins only if those records changed nothing."
     raise QuorumInvariantError(f"{problem} {_describe_remedy(config, leader_id)}")
 
 

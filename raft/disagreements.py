@@ -67,7 +67,7 @@ def on_older_epoch(quorum: Quorum, node: Node, epoch: int) -> bool:
         node,
         "is behind the epoch of the quorum that this node has seen",
         f", {epoch} and {quorum.epoch}: either it has lost its metadata, or this node's metadata is from another "
-        "quorum",
+        "quorum. If controllers have gone back to old disks, see `barnabas keep-history --help`",
     )
     return False
 

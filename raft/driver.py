@@ -668,7 +668,7 @@ class RaftDriver:
         offset = effect.offset
         snapshot_id = self._log.latest_snapshot_id
         if not await self._disk.run(self._log.release_idle_end, offset):
-            check_truncation(self.config, effect.leader_id, offset, 0, is_voter=True)  # This names the remedy.
+            check_truncation(self.config, effect.leader_id, offset, 0)  # This names the remedy.
             return
         outcome = f"the leader lacks the metadata from offset {offset} on, which changes nothing and is given up"
         if snapshot_id != self._log.latest_snapshot_id:
@@ -729,7 +729,7 @@ class RaftDriver:
         """Leaves out the NoOpRecords of an idle quorum of one: losing them changes nothing, and a copy of its running
         directory may well lack the last of them."""
         quorum = self._started
-        if quorum.is_voter and not quorum.installing:
+        if not quorum.installing:
             offset = min(self._committed_offset, quorum.synced_offset, self._syncer.awaited_offset)
             self._log.store_committed_offset(offset)
             may_sync = not (quorum.is_only_voter or self._is_syncing_committed or self._is_closed)

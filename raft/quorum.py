@@ -411,9 +411,7 @@ class Quorum:
             self.on_high_watermark(self.state)
 
     def check_truncation(self, offset: int) -> None:
-        committed_records.check_truncation(
-            self.config, self.leader_id, offset, self.committed_offset, is_voter=self.is_voter
-        )
+        committed_records.check_truncation(self.config, self.leader_id, offset, self.committed_offset)
 
     def truncate_to(self, offset: int) -> None:
         if self.committed_offset <= offset < self.config.stored_committed_offset:

@@ -21,7 +21,7 @@ from protocol.ids import METADATA_TOPIC_ID, OffsetAndEpoch
 from protocol.messages.fetch import FetchRequest, FetchResponse
 from protocol.messages.fetch_snapshot import FetchSnapshotRequest, FetchSnapshotResponse
 from protocol.schema import Message
-from raft import checks, disagreements, membership, rpc
+from raft import checks, disagreements, membership, observer_epochs, rpc
 from raft.committed_records import check_same_history
 from raft.connections import INFINITY
 from raft.events import (
@@ -70,6 +70,7 @@ def on_fetch_request(quorum: Quorum, event: RequestArrived, request: FetchReques
         quorum.respond(event.request_id, FetchResponse(error_code=ErrorCode.INVALID_REQUEST))
         return
     partition = request.topics[0].partitions[0]
+    observer_epochs.catch_up_with_observer(quorum, request)
     error = _check_fetch(quorum, request, partition)
     if error != ErrorCode.NONE:
         _respond_fetch_error(quorum, event, error)
@@ -259,6 +260,7 @@ def _send_fetch(quorum: Quorum, node: Node) -> float:
             max_wait_ms=config.fetch_max_wait_ms,
         )
         set_conditions(request, quorum.conditions)
+        observer_epochs.add_observer_epoch(quorum, request)
         if (checksum := quorum.outline.first_checksums.get(quorum.outline.last_epoch)) is not None:
             set_tag(request.topics[0].partitions[0], Tag.EPOCH_CHECKSUM, checksum.to_bytes(4))
         return request
@@ -381,8 +383,7 @@ def _append(quorum: Quorum, partition: FetchResponse.PartitionData, *, is_fresh:
             quorum.apply_control_records(records, batch.base_offset)
             if batch.partition_leader_epoch == quorum.epoch:
                 disagreements.on_control_records(quorum, records)
-    if quorum.must_sync_before_fetch:
-        quorum.request_sync()
+    quorum.request_sync()  # An observer does not wait for it, but stores only a synced offset as committed.
     return True
 
 

@@ -1,9 +1,9 @@
-"""The file in which a voter stores a lower bound of its committed offset, with the epoch of the record before it.
+"""The file in which a node stores a lower bound of its committed offset, with the epoch of the record before it.
 
 Every record below the bound is committed, and synced on this disk. So damage there is no torn write (`log_damage.py`),
 and a leader that lacks such a record belongs to another history (`raft/committed_records.py`).
 
-The file is overwritten in place. It is synced when the log is closed, and with other voters in the background after
+The file is overwritten in place. It is synced when the log is closed, and in a cluster in the background after
 each change of the metadata, so that a snapshot of the disk has it. A power failure leaves an older bound, which is
 still true, or a wrong checksum, which means no bound. It is in the log's folder, so it goes when the log does.
 

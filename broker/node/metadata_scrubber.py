@@ -15,7 +15,7 @@ from broker.environment.environment import Environment
 from broker.metadata.history_choice import read_choice
 from broker.metadata.raft_log import KafkaMetadataLog
 from protocol.errors import DecodeError
-from protocol.extensions.files import LOST_METADATA_END
+from protocol.extensions.files import HISTORY_EXPORT, LOST_METADATA_END
 from raft.driver import RaftDriver
 
 logger = logging.getLogger(__name__)
@@ -62,7 +62,10 @@ class MetadataScrubber:
         with suppress(OSError, DecodeError):
             choice = read_choice(self._environment.files, self._raft.config.directory)
             if choice is not None and choice.awaited_id is not None:
-                return f"This node waits for node {choice.awaited_id}, whose history `barnabas keep-history` has chosen"
+                return (
+                    f"This node waits for node {choice.awaited_id}, whose history `barnabas keep-history` has chosen. "
+                    f"If that node has no vote, one voter needs its {HISTORY_EXPORT}: see `keep-history --help`"
+                )
         return (
             "This node has lost metadata, and waits for a controller that has it. If that is gone for good, accept the "
             f"loss: delete {path}, and restart the node"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Sequence
 from typing import Final
 
@@ -13,9 +14,11 @@ from commands.terminal.questions import NotConfirmedError, confirm, describe_nam
 from common.escaping import escape
 from common.exits import OK, unusable
 from common.quantities import size_text
+from fsck.history.export import read_export
 from fsck.history.planning import DiscardPlan, HistoryError, KeepPlan, NodeFacts, plan_choice, read_facts
 from fsck.history.steps import apply_plan
 from protocol.errors import DecodeError, StorageError
+from protocol.extensions.files import HISTORY_EXPORT
 from protocol.topic_names import is_internal
 from storage.failures import explain
 from storage.files import DiskFiles
@@ -24,7 +27,9 @@ from storage.identity import DirectoryError
 _COMMAND: Final = "keep-history"
 
 
-def keep_history(side: Sequence[int], paths: Sequence[str], *, is_dry: bool, is_agreed: bool) -> int:
+def keep_history(
+    side: Sequence[int], paths: Sequence[str], export_path: str | None, *, is_dry: bool, is_agreed: bool
+) -> int:
     """Returns the exit code."""
     directories = without_repetition(paths)
     files = DiskFiles()
@@ -32,9 +37,11 @@ def keep_history(side: Sequence[int], paths: Sequence[str], *, is_dry: bool, is_
         for directory in directories:
             if problem := problem_with(directory):
                 return unusable(_COMMAND, problem)
+        # The owner of the directories may be unable to read the operator's copy.
+        imported = None if export_path is None else read_export(files, export_path)
         with act_as_owner(directories), lock_directories(directories):
             facts = read_facts(files, directories)
-            plan = plan_choice(facts, side)
+            plan = plan_choice(facts, side, imported)
             for line in _describe_plan(facts, plan, side):
                 print(escape(line), flush=True)
             if is_dry:
@@ -48,6 +55,11 @@ def keep_history(side: Sequence[int], paths: Sequence[str], *, is_dry: bool, is_
     except OSError as error:
         return unusable(_COMMAND, explain(error, str(error.filename or directories[0])))
     nodes = ",".join(map(str, side))
+    if isinstance(plan, KeepPlan) and plan.needs_voter:
+        path = shlex.quote(f"{facts.metadata_dir}/{HISTORY_EXPORT}")
+        voters = ", ".join(map(str, sorted(facts.voter_ids)))
+        print(escape(f"Copy {path} to one of the voters ({voters}). It has the cluster's credentials."))
+        print(f"There, run `barnabas {_COMMAND} {nodes} DIR --metadata FILE`, with the path of the copy as FILE.")
     print(f"Done. Once `barnabas {_COMMAND} {nodes} DIR` has run on every node, start them in any order.")
     return OK
 
@@ -59,8 +71,12 @@ def _describe_plan(facts: NodeFacts, plan: KeepPlan | DiscardPlan, side: Sequenc
         size = size_text(sum(each.size for each in plan.logs))
         yield f"Its metadata is set aside, and replaced by that of node {side[0]}."
         yield f"Its next start sets about {size} of records aside as stray logs, and copies the kept ones."
+        if plan.imported is None and side[0] not in facts.voter_ids:
+            yield f"If node {side[0]} has no vote, one voter needs --metadata. Its command names the file."
         return
     yield "The cluster continues with this history, in higher leader epochs."
+    if plan.needs_voter:
+        yield "This node has no vote, so its metadata is written to a file, which one voter needs."
     if names := [str(each) for each in plan.lagging]:
         yield (
             f"Warning: the kept replica was not in sync for {describe_names(names, 'partition')}, and may lack "

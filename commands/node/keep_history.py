@@ -12,6 +12,9 @@ Stop all nodes, run this command with the same NODES on each of them, and start 
 
 The cluster continues with the topics, settings and records of NODES. The other logs are set aside in folders that end
 in -stray, and copied again; none is deleted. After an interruption, run the command again.
+
+If the first of NODES has no vote, begin there. The command writes a file; copy it to one voter, and add --metadata FILE
+to the command on that voter.
 """
 
 
@@ -26,9 +29,10 @@ def add(commands: Commands) -> None:
         "nodes",
         type=_parse_nodes,
         metavar="NODES",
-        help="the id of the controller whose history is kept, and of other nodes that share it: 3, or 1,2",
+        help="the id of the node whose history is kept, and of other nodes that share it: 3, or 1,2",
     )
     parser.add_argument("directory", nargs="+", metavar="DIR", help="all log directories of this node")
+    parser.add_argument("--metadata", metavar="FILE", help="on a voter: the file from a chosen node without a vote")
     parser.add_argument("--dry-run", action="store_true", help="only show the plan")
     parser.add_argument("--yes", action="store_true", help="do not ask")
     parser.set_defaults(run=run)
@@ -44,4 +48,6 @@ def _parse_nodes(text: str) -> list[int]:
 def run(options: argparse.Namespace) -> int:
     from commands.fsck.keep_history import keep_history
 
-    return keep_history(options.nodes, options.directory, is_dry=options.dry_run, is_agreed=options.yes)
+    return keep_history(
+        options.nodes, options.directory, options.metadata, is_dry=options.dry_run, is_agreed=options.yes
+    )

@@ -1,5 +1,6 @@
 """`barnabas keep-history`: ends two histories of a cluster by keeping one. It runs on each stopped node.
 
+    export.py       the file that carries the metadata of a node without a vote to a voter
     kept_image.py   the metadata with which the cluster continues
     planning.py     reads a node's directories, and decides what to do there
     steps.py        changes the files
@@ -8,4 +9,6 @@ The chosen voter gets a snapshot with far higher epochs and offsets. All other n
 vote only for that snapshot, so the nodes can start in any order. At its next start, each broker sets its partitions'
 logs aside (`broker/node/discarded_logs.py`). A node that was left out refuses the snapshot
 (`protocol/extensions/histories.py`).
+
+A chosen node without a vote cannot lead. It writes that snapshot to a file, and the operator gives the file to a voter.
 """

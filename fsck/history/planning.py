@@ -13,6 +13,7 @@ from broker.metadata.image import MetadataImage
 from broker.metadata.log_damage import read_lost_end
 from broker.metadata.raft_log import DIRECTORY_NAME
 from broker.node.discarded_logs import LogFolder, describe_missing_space, find_partition, list_logs
+from fsck.history.export import HistoryExport
 from fsck.history.kept_image import (
     build_kept_image,
     choose_source,
@@ -41,6 +42,7 @@ class HistoryError(Exception):
 
 class NodeFacts(NamedTuple):
     node_id: int
+    cluster_id: str | None
     metadata_dir: str
     metadata_folder: str
     """The name of the node's own metadata log, which an unfinished choice may have set aside."""
@@ -65,12 +67,17 @@ class KeepPlan(NamedTuple):
     """The partitions that continue from a replica that was not in sync."""
     elsewhere: list[TopicPartition]
     """The partitions without a replica on the kept side."""
+    side: Sequence[int]
+    needs_voter: bool
+    """Whether this node has no vote, so that a voter must continue its metadata."""
 
 
 class DiscardPlan(NamedTuple):
     choice: HistoryChoice
     logs: list[LogFolder]
     """An estimate by the node's own metadata. The kept metadata decides."""
+    imported: HistoryExport | None = None
+    """The metadata with which this voter continues."""
 
 
 def read_facts(files: Files, log_dirs: Sequence[str]) -> NodeFacts:
@@ -90,6 +97,7 @@ def read_facts(files: Files, log_dirs: Sequence[str]) -> NodeFacts:
     names = filter(None, (parse_name(entry) for each in log_dirs for entry in files.list_dir(each)))
     return NodeFacts(
         node_id=first.node_id,
+        cluster_id=first.cluster_id,
         metadata_dir=metadata_dir,
         metadata_folder=folder,
         earlier_choice=choice,
@@ -130,8 +138,13 @@ def is_complete(metadata: SalvagedMetadata, lost_end: OffsetAndEpoch | None) -> 
     return all(last_offset + 1 == metadata.end_offset for _, last_offset in metadata.lost)
 
 
-def plan_choice(facts: NodeFacts, side: Sequence[int]) -> KeepPlan | DiscardPlan:
-    """`side` are the nodes whose records are kept. The first one's metadata is. Raises HistoryError."""
+def plan_choice(facts: NodeFacts, side: Sequence[int], imported: HistoryExport | None = None) -> KeepPlan | DiscardPlan:
+    """`side` are the nodes whose records are kept. The first one's metadata is; if that node has no vote, one voter
+    gets it as `imported`. Raises HistoryError."""
+    if imported is not None:
+        choice = _build_choice(facts)
+        _check_can_import(facts, side, imported, choice)
+        return _plan_discard(facts, side)._replace(choice=choice, imported=imported)
     return _plan_keep(facts, side) if facts.node_id == side[0] else _plan_discard(facts, side)
 
 
@@ -139,9 +152,7 @@ def _check_can_keep(facts: NodeFacts, side: Sequence[int]) -> None:
     node_id = facts.node_id
     brokers = facts.image.cluster.brokers
     if not facts.is_metadata_complete or facts.image.is_empty:
-        raise HistoryError(f"the metadata of node {node_id} is damaged or incomplete: choose another controller")
-    if node_id not in facts.voter_ids:
-        raise HistoryError(f"node {node_id} is no voter, so it cannot lead: put one of {sorted(facts.voter_ids)} first")
+        raise HistoryError(f"the metadata of node {node_id} is damaged or incomplete: choose another node")
     for each in side[1:]:
         if each not in {*brokers, *facts.voter_ids}:
             raise HistoryError(f"the history of node {node_id} has no node {each}")
@@ -149,12 +160,33 @@ def _check_can_keep(facts: NodeFacts, side: Sequence[int]) -> None:
         raise HistoryError(f"node {node_id} has further log directories: name all of its log.dirs")
 
 
+def _check_can_import(facts: NodeFacts, side: Sequence[int], imported: HistoryExport, choice: HistoryChoice) -> None:
+    node_id = facts.node_id
+    if imported.cluster_id != facts.cluster_id:
+        raise HistoryError(f"that file is from the cluster {imported.cluster_id}, and this is {facts.cluster_id}")
+    if list(imported.side) != list(side):
+        raise HistoryError(f"that file is from `keep-history {','.join(map(str, imported.side))}`: name the same nodes")
+    if node_id not in imported.voters or imported.voters[node_id] not in {None, *facts.directory_ids}:
+        raise HistoryError(
+            f"node {node_id} with this disk is no voter in the history of node {side[0]}: run the command without "
+            f"--metadata here, and with it on another of the voters {sorted(imported.voters)}"
+        )
+    if count_choices(imported.offset) < choice.choices_min or imported.epoch < choice.raft_epoch_min:
+        raise HistoryError(f"that file is from an earlier choice: run the command on node {side[0]} again")
+
+
+def _rank_node(facts: NodeFacts) -> int:
+    """Returns a number that no other node with this metadata has."""
+    others = {facts.node_id, *facts.image.cluster.brokers} - set(facts.voter_ids)
+    return [*sorted(facts.voter_ids), *sorted(others)].index(facts.node_id)
+
+
 def _plan_keep(facts: NodeFacts, side: Sequence[int]) -> KeepPlan:
     _check_can_keep(facts, side)
     raft_epoch = max(facts.end.epoch, facts.election_epoch) + EPOCH_GAP
     if max(raft_epoch, compute_leader_epoch(facts.image)) > _EPOCH_MAX:
         raise HistoryError("the leader epochs of this history are used up")
-    offset = compute_next_start(facts.end.offset, sorted(facts.voter_ids).index(facts.node_id))
+    offset = compute_next_start(facts.end.offset, _rank_node(facts))
     sources = choose_sources(facts.image, side, facts.folders)
     lagging = []
     for topic, index, partition in facts.image.topics.partitions():
@@ -167,6 +199,8 @@ def _plan_keep(facts: NodeFacts, side: Sequence[int]) -> KeepPlan:
         snapshot_id=OffsetAndEpoch(offset, raft_epoch),
         lagging=lagging,
         elsewhere=[name for name, source in sources.items() if source not in side],
+        side=side,
+        needs_voter=facts.node_id not in facts.voter_ids,
     )
 
 

@@ -22,7 +22,7 @@ def count_choices(offset: int) -> int:
     return offset // HISTORY_OFFSETS // _RANGES_PER_CHOICE
 
 
-def compute_next_start(end_offset: int, voter_rank: int) -> int:
-    """Returns where a log continues once it is chosen. Two voters that each keep their own get different ranges."""
-    number = (count_choices(end_offset) + 1) * _RANGES_PER_CHOICE + voter_rank % _RANGES_PER_CHOICE
+def compute_next_start(end_offset: int, node_rank: int) -> int:
+    """Returns where a log continues once it is chosen. Two nodes that each keep their own get different ranges."""
+    number = (count_choices(end_offset) + 1) * _RANGES_PER_CHOICE + node_rank % _RANGES_PER_CHOICE
     return number * HISTORY_OFFSETS + end_offset % HISTORY_OFFSETS

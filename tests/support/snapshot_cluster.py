@@ -34,12 +34,13 @@ class SnapshotCluster(RepairCluster):
         super().run(with_voters)
 
 
-def keep_history(cluster, side, *nodes):
+def keep_history(cluster, side, *nodes, imported=None):
     """Runs the command on these stopped nodes, or on all."""
     for machine in cluster.machines:
         if not nodes or machine.id in nodes:
             facts = read_facts(machine.disk, [DATA])
-            apply_plan(machine.disk, facts, plan_choice(facts, side), machine._random.uuid, cluster.clock.wall_ms())
+            plan = plan_choice(facts, side, imported)
+            apply_plan(machine.disk, facts, plan, machine._random.uuid, cluster.clock.wall_ms())
 
 
 def list_offered_nodes(message):

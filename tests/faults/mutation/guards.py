@@ -35,7 +35,7 @@ GUARDS = [
     (
         ["fsck/history/test_decisions.py"],
         [
-            *_of("fsck.history.planning", "is_complete", "_check_can_keep"),
+            *_of("fsck.history.planning", "is_complete", "_check_can_keep", "_check_can_import"),
             *_of("fsck.history.kept_image", "choose_source", "list_complete_replicas"),
             *_of("broker.node.discarded_logs", "select_discarded", "describe_missing_space"),
         ],

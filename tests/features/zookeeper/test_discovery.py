@@ -28,6 +28,7 @@ from tests.features.zookeeper.brokers import (
 )
 from tests.support.apache_kafka import ApacheKafka
 from tests.support.certificates import Authority
+from tests.support.launcher import BARNABAS
 from tests.support.librdkafka import cluster_of, create_topic
 from tests.support.node import ROOT, BarnabasNode
 from tests.support.ports import free_ports
@@ -126,7 +127,7 @@ def test_some_voters_with_empty_disks_join_again(brokers: Brokers, lost: int, tm
         assert "has gone on without this disk" in nodes[0].refusal()
 
 
-def test_a_broker_that_is_ahead_of_the_last_voter_stops_and_follows_after_a_restart(brokers: Brokers) -> None:
+def test_a_broker_that_is_ahead_of_the_last_voter_stops_until_a_history_is_chosen(brokers: Brokers) -> None:
     nodes = brokers(1, 2, 3, 4)
     start_together(nodes)
     behind, *lost = until_voters(nodes)
@@ -139,8 +140,15 @@ def test_a_broker_that_is_ahead_of_the_last_voter_stops_and_follows_after_a_rest
         node.lose_disk()
     start_together([behind, *lost])
     ahead.refusal()
-    assert "the quorum has lost metadata that this node has applied" in ahead.log_text()
-    ahead.start()
+    assert "lacks committed metadata" in ahead.log_text()
+    ahead.spawn()
+    assert "keep-history" in ahead.refusal()
+    for node in (behind, *lost):
+        node.stop()
+    for node in nodes:
+        chosen = str(behind.identity.node_id)
+        subprocess.run([*BARNABAS, "keep-history", chosen, node.data, "--yes"], check=True)
+    start_together(nodes)
     assert tool("kafka-topics", "--bootstrap-server", ahead.bootstrap, "--list") == f"{TOPIC}\n"
 
 

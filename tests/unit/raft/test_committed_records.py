@@ -51,19 +51,14 @@ def test_only_a_broker_of_a_static_quorum_is_told_to_delete_its_state():
 
 
 @pytest.mark.parametrize(
-    ("is_voter", "high_watermark", "stored", "remedy"),
-    [
-        (True, 10, 0, "Start it again.*To keep"),
-        (True, 9, 10, "unchanged. To keep"),
-        (False, 0, 10, "To keep"),
-        (False, 10, 0, "Restart the node"),
-    ],
+    ("high_watermark", "stored", "remedy"),
+    [(10, 0, "Start it again.*To keep"), (9, 10, "unchanged. To keep"), (0, 10, "unchanged. To keep")],
 )
-def test_a_log_may_be_truncated_down_to_its_committed_offset(is_voter, high_watermark, stored, remedy):
+def test_a_log_may_be_truncated_down_to_its_committed_offset(high_watermark, stored, remedy):
     settings = QuorumConfig(1, bytes(16), "cluster", stored_committed_offset=stored)
-    check_truncation(settings, 2, 10, high_watermark, is_voter=is_voter)
+    check_truncation(settings, 2, 10, high_watermark)
     with pytest.raises(QuorumInvariantError, match=remedy):
-        check_truncation(settings, 2, 9, high_watermark, is_voter=is_voter)
+        check_truncation(settings, 2, 9, high_watermark)
 
 
 def test_only_an_empty_log_adopts_the_result_of_another_choice():

@@ -821,11 +821,11 @@ def test_follower_appends_syncs_and_only_then_fetches_on() -> None:
     assert (partition.fetch_offset, partition.last_fetched_epoch, partition.high_watermark) == (3, 5, 2)
 
 
-def test_broker_does_not_sync_for_the_quorum() -> None:
+def test_broker_fetches_without_waiting_for_its_sync() -> None:
     machine = following(leader_id=2, epoch=5, voters=3, can_become_voter=False)
     machine.quorum.membership.add_voters(50, VoterSet([voter_node(2), voter_node(3)]))
     machine.answer(FetchRequest, fetch_answer(2, 5, batch(0, 3, 5)))
-    assert [type(effect) for effect in machine.last] == [AppendAsFollower, SendRequest]
+    assert [type(effect) for effect in machine.last] == [AppendAsFollower, SyncLog, SendRequest]
 
 
 def test_high_watermark_is_followed_only_as_far_as_the_log_goes() -> None:

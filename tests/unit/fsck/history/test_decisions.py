@@ -3,6 +3,7 @@
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 
 from broker.environment.errors import StartupError
 from broker.metadata.history_choice import EPOCH_GAP, HistoryChoice
@@ -10,13 +11,16 @@ from broker.metadata.image import MetadataImage, MetadataProvenance, TopicImage,
 from broker.metadata.partitions import PartitionRegistration
 from broker.node.discarded_logs import LogFolder, describe_missing_space, select_discarded
 from fsck.checks.epochs import LEAP_MAX
+from fsck.history.export import HistoryExport, encode_export, read_export
 from fsck.history.kept_image import choose_source
 from fsck.history.planning import HistoryError, NodeFacts, is_complete, plan_choice
+from protocol.errors import DecodeError
 from protocol.extensions.histories import compute_next_start
 from protocol.extensions.log_recovery import Candidate, PendingElection
 from protocol.ids import OffsetAndEpoch, TopicPartition
 from raft.snapshots import MembershipAt
 from tests.support.controller import broker_record, image_of
+from tests.support.memory_files import MemoryFiles
 
 NAME = TopicPartition("orders", 0)
 LOG = LogFolder("/data", "orders-0", NAME, 100, 7)
@@ -39,6 +43,7 @@ def image(brokers=(), **changes):
 
 FACTS = NodeFacts(
     node_id=1,
+    cluster_id="cluster",
     metadata_dir="/data",
     metadata_folder="__cluster_metadata-0",
     earlier_choice=None,
@@ -77,7 +82,6 @@ def test_the_source_of_a_partition(changes, side, absent, source):
     [
         ({"is_metadata_complete": False}, [1], "damaged or incomplete"),
         ({"image": MetadataImage()}, [1], "damaged or incomplete"),
-        ({"voter_ids": {2}}, [1], "no voter"),
         ({}, [1, 4], "has no node 4"),
         ({"directory_ids": frozenset()}, [1], "further log directories"),
         ({"election_epoch": 2**31 - EPOCH_GAP}, [1], "used up"),
@@ -87,6 +91,45 @@ def test_the_source_of_a_partition(changes, side, absent, source):
 def test_refusals(changes, side, words):
     with pytest.raises(HistoryError, match=words):
         plan_choice(FACTS._replace(**changes), side)
+
+
+EXPORT = HistoryExport("cluster", (4,), {1: DIRECTORY}, compute_next_start(50, 3), EPOCH_GAP, b"snapshot", b"log")
+
+
+@pytest.mark.parametrize(
+    ("changes", "words"),
+    [
+        ({"cluster_id": "other"}, "from the cluster other"),
+        ({"side": (4, 5)}, "keep-history 4,5"),
+        ({"voters": {2: DIRECTORY}}, "no voter"),
+        ({"voters": {1: b"x" * 16}}, "no voter"),
+        ({"offset": 50}, "earlier choice"),
+        ({"epoch": 4}, "earlier choice"),
+    ],
+)
+def test_a_voter_refuses_a_file_that_is_not_meant_for_it(changes, words):
+    with pytest.raises(HistoryError, match=words):
+        plan_choice(FACTS, [4], replace(EXPORT, **changes))
+
+
+@pytest.mark.parametrize("directory_id", [DIRECTORY, None])
+def test_a_voter_continues_the_metadata_of_a_node_without_a_vote(directory_id):
+    export = replace(EXPORT, voters={1: directory_id})
+    plan = plan_choice(FACTS, [4], export)
+    assert (plan.imported, plan.choice.awaited_id) == (export, None)
+    own = plan_choice(FACTS._replace(voter_ids={2, 3}), [1])
+    assert own.needs_voter and own.snapshot_id.offset == compute_next_start(50, 2)
+
+
+def test_a_changed_or_foreign_file_is_refused():
+    disk, content = MemoryFiles(), encode_export(EXPORT)
+    disk.make_dirs("/tmp")
+    disk.write_bytes("/tmp/file", content)
+    assert read_export(disk, "/tmp/file") == EXPORT
+    for other in (b"", content[:-1], content.replace(b"snapshot", b"snapshop"), b"node.id=1\n"):
+        disk.write_bytes("/tmp/file", other)
+        with pytest.raises(DecodeError, match="copy it again"):
+            read_export(disk, "/tmp/file")
 
 
 def test_fsck_accepts_the_epochs_of_several_choices_in_a_row():

@@ -1,0 +1,37 @@
+"""Lets an observer reach a quorum whose epoch has gone back, because most voters have returned to old disks.
+
+A leader refuses a fetch from a later epoch. A voter then starts an election, but an observer would wait silently until
+the quorum happens to pass its epoch. So it names that epoch, and the leader moves to it, which Raft always allows. The
+next leader compares the two logs as usual (`committed_records.py`). In one history this ends only a leadership that has
+already been lost, since an observer learns its epochs from voters.
+
+An observer of Apache Kafka or of an earlier release names no epoch, because it would adopt the other history.
+"""
+
+from __future__ import annotations
+
+import logging
+from typing import TYPE_CHECKING
+
+from protocol.extensions.tags import Tag, read_tag, set_tag
+from protocol.messages.fetch import FetchRequest
+from raft.checks import EPOCH_MAX
+
+if TYPE_CHECKING:
+    from raft.quorum import Quorum
+
+logger = logging.getLogger(__name__)
+
+
+def add_observer_epoch(quorum: Quorum, request: FetchRequest) -> None:
+    is_leader_silent = quorum.now.ms - quorum.leader_heard_ms > quorum.config.fetch_timeout_ms
+    if is_leader_silent and not quorum.may_start_election and quorum.outline.end_offset > 0:
+        set_tag(request, Tag.OBSERVER_EPOCH, quorum.epoch.to_bytes(4))
+
+
+def catch_up_with_observer(quorum: Quorum, request: FetchRequest) -> None:
+    """The request must be from this cluster."""
+    epoch = int.from_bytes(read_tag(request, Tag.OBSERVER_EPOCH) or b"")
+    if quorum.is_leader and quorum.epoch < epoch <= EPOCH_MAX:
+        logger.warning("a node without a vote has already seen epoch %d, so epoch %d ends", epoch, quorum.epoch)
+        quorum.transition_to_unattached(epoch)
