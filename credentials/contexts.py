@@ -61,6 +61,7 @@ def server_context(properties: Properties, stores: Stores) -> ssl.SSLContext:
     if stores.key is None:
         raise CredentialsError(f"{KEYSTORE}.location is not set: a TLS listener needs a certificate and its key")
     _load(context, stores.key)
+    context.num_tickets = 1  # OpenSSL would send two. A resumed session gets a new one anyway.
     wanted = properties.get(CLIENT_AUTH, "none").strip().lower()
     if wanted not in _CLIENT_AUTH:
         raise CredentialsError(f"{CLIENT_AUTH} = {wanted}: must be required, requested or none")

@@ -84,7 +84,7 @@ def _judge_disks(node: int, reports: Reports, after_ms: int) -> Impairment | Non
 
 def _judge_listeners(node: int, reports: Reports, after_ms: int) -> Impairment | None:
     if reports[node].responsive_ms < after_ms:
-        return None  # Its accept queue may have overflowed for lack of CPU time.
+        return None  # Its accept queue may have overflowed for lack of CPU time, or in a storm of logins.
     probes = _probes_of(node, reports)
     for probe in sorted(probes, key=lambda each: each.role != ListenerRole.REPLICATION):
         results = [each for each in probes if each.name == probe.name]

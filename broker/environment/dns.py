@@ -52,6 +52,11 @@ class Resolver:
         host = self._hosts.get(name)
         return host is not None and host.addresses is None and host.is_resolving
 
+    def last_addresses(self, name: str) -> list[str]:
+        """Returns the result of the name's last good lookup, if there is one, without asking DNS."""
+        host = self._hosts.get(name)
+        return [] if host is None else host.addresses or []
+
     async def resolve(self, name: str) -> list[str]:
         """Returns the addresses of a host, in the order in which to try them. Raises `socket.gaierror`."""
         host = self._get_host(name)

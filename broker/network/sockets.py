@@ -7,6 +7,7 @@ import errno
 import logging
 import os
 import re
+import select
 import socket
 import sys
 from collections.abc import Iterable, Sequence
@@ -175,6 +176,13 @@ def _bind(family: int, address: tuple[Any, ...], *, dual_stack: bool = False) ->
         bound.close()
         raise
     return bound
+
+
+def has_peer_closed(descriptor: int) -> bool:
+    """Whether the peer has closed or reset a connection, even if its last bytes have not been read."""
+    poll = select.poll()
+    poll.register(descriptor, getattr(select, "POLLRDHUP", select.POLLHUP))  # macOS reports a close as POLLHUP.
+    return bool(poll.poll(0))
 
 
 def connections_max(descriptors: int) -> int:

@@ -21,6 +21,7 @@ from contextlib import suppress
 from enum import Enum
 from typing import Any, Final, Protocol, cast
 
+from broker.network.sockets import has_peer_closed
 from broker.network.unread_input import take_over_input
 from credentials.errors import AuthenticationError
 from credentials.handshakes import describe_handshake_error
@@ -169,7 +170,7 @@ class TlsTransport(asyncio.BufferedProtocol):
         if self._has_begun:
             # The last input may contain an alert with the reason, and its step may still be queued.
             self._step_handshake()
-        if not self._is_secured and self._has_bytes and self._failure is None:
+        if not self._is_secured and self._has_bytes and self._failure is None and not self._awaits_first_step:
             # Some clients disconnect without an alert when they do not trust the certificate.
             self._failure = AuthenticationError("it disconnected during the TLS handshake")
         if not self._is_secured:
@@ -197,8 +198,18 @@ class TlsTransport(asyncio.BufferedProtocol):
 
     # The handshake.
 
+    @property
+    def _awaits_first_step(self) -> bool:
+        """A client that leaves in this state has given up waiting for the server, which is no failed authentication."""
+        return self._is_server and not self._has_begun and self._incoming.pending > 0
+
     def _step_handshake(self) -> None:
         if self._raw is None or self._is_secured or self._failure is not None:
+            return
+        # The loop reports a close only in the iteration after the one that has read the last bytes.
+        sock = self._raw.get_extra_info("socket") if self._awaits_first_step else None
+        if sock is not None and (self._raw.is_closing() or has_peer_closed(sock.fileno())):
+            self._raw.close()
             return
         try:
             self._tls.do_handshake()

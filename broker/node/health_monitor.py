@@ -86,7 +86,8 @@ class HealthMonitor:
         self._update_probe_targets()  # The controller relies on a report being as new as this broker's metadata.
         responsive_s = self._loop_monitor.responsive_s
         listeners = tuple(self._probes.describe(responsive_s))
-        return HealthReport(self._describe_disks(), listeners, int(responsive_s * 1000))
+        accepting_s = self._services.clock.monotonic() - self._broker.server.acceptor.behind_s
+        return HealthReport(self._describe_disks(), listeners, int(min(responsive_s, accepting_s) * 1000))
 
     def _describe_disks(self) -> tuple[DiskHealth, ...]:
         """A directory that has failed has no replicas left, so its disk no longer matters."""

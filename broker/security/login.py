@@ -111,7 +111,7 @@ class Login:
     def find_existing_user(self, scram_users: Container[tuple[int, str]]) -> str | None:
         """Returns the user of a failed login, even if its password is for the other SCRAM mechanism."""
         server = self._server
-        if isinstance(server, ScramServer) and (name := server.claimed_user):
+        if isinstance(server, ScramServer) and (name := server.refused_user):
             return name if any((each.type, name) in scram_users for each in MECHANISMS.values()) else None
         return server.refused_user if isinstance(server, PlainServer) else None
 

@@ -160,9 +160,14 @@ class ScramServer:
         self.identity: Identity | None = None
 
     @property
-    def claimed_user(self) -> str | None:
-        """The name that the client has sent, unless it is a token's. It may not exist."""
-        return None if self._first is None or self._first[0].is_token else self._first[0].name
+    def refused_user(self) -> str | None:
+        """The name that the client has failed to prove, unless it is a token's. It may not exist.
+
+        A client that is only too slow, as many are that start at once, has not shown a wrong password.
+        """
+        if self._first is None or self._first[0].is_token or not self._is_over or self.identity is not None:
+            return None
+        return self._first[0].name
 
     def evaluate(self, response: bytes) -> bytes:
         if self._is_over:

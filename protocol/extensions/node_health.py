@@ -70,7 +70,7 @@ class HealthReport(msgspec.Struct, frozen=True, omit_defaults=True):
     disks: tuple[DiskHealth, ...] = ()
     listeners: tuple[ListenerHealth, ...] = ()
     responsive_ms: int = 0
-    """The time since the node's event loop last stalled. No age in this report is greater."""
+    """The time since the node's event loop last stalled, or fell behind in accepting connections."""
 
 
 class Impairment(msgspec.Struct, frozen=True):

@@ -9,7 +9,7 @@ first request. A client quota throttles it after a request. Requests that have s
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Hashable
 from enum import Enum
 from typing import Final
 
@@ -29,12 +29,14 @@ THROTTLED: Final = AdmissionState.THROTTLED
 
 
 class Admission:
-    __slots__ = ("_handshakes", "_step", "_throttle", "state")
+    __slots__ = ("_handshakes", "_step", "_throttle", "queue_key", "state")
 
     def __init__(self, handshakes: HandshakeQueue) -> None:
         self.state = ADMITTED
         """Most connections never wait. The server calls `defer` for the others, before their first byte."""
         self._handshakes = handshakes
+        self.queue_key: Hashable = None
+        """Selects the queue in which the TLS handshake waits."""
         self._step: Callable[[], None] | None = None
         """The step of the TLS handshake that has not run yet."""
         self._throttle: asyncio.TimerHandle | None = None
@@ -52,13 +54,13 @@ class Admission:
             return False
         self.state = ADMITTED
         if self._step is not None:
-            self._handshakes.step(self._take_step)
+            self._handshakes.step(self._take_step, self.queue_key)
         return True
 
     def schedule_handshake_step(self, step: Callable[[], None], has_begun: bool) -> None:
         is_queued, self._step = self._step is not None, step
         if not is_queued and self.state is not WAITING:
-            self._handshakes.step(self._take_step, has_begun=has_begun)
+            self._handshakes.step(self._take_step, self.queue_key, has_begun=has_begun)
 
     def _take_step(self) -> None:
         step, self._step = self._step, None
@@ -83,4 +85,6 @@ class Admission:
         """Drops the timer and the step, because they refer to a connection that is gone."""
         if self._throttle is not None:
             self._throttle.cancel()
+        if self._step is not None:
+            self._handshakes.cancel(self._take_step, self.queue_key)
         self._throttle = self._step = None

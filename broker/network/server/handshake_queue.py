@@ -1,22 +1,35 @@
 """Schedules TLS handshakes, and times out connections that do not authenticate.
 
 A TLS handshake costs a millisecond of CPU time, so 1,000 reconnecting clients would stall all others for a second. Each
-loop iteration therefore runs only a few steps. A client has ten seconds for its TLS handshake and another ten for SASL.
-The time that it waits for the node does not count.
+loop iteration therefore runs only some steps, in this order:
 
-Kafka has no such limit, apart from `connections.max.idle.ms`.
+1. Handshakes in progress go first, because their work would be wasted if they timed out.
+2. The queues of new handshakes take turns. The server gives other nodes queues of their own.
+3. A queue is first in, first out, until its oldest client has waited for `OVERLOAD_AFTER_S`. Many clients give up after
+   some seconds and connect again, so the oldest would leave in the middle of its login, and so would each one after it.
+   The newest then goes first. Every `OLDEST_EVERY`th step is still the oldest's, so a patient client cannot starve.
+
+A client has ten seconds for its TLS handshake and another ten for SASL. The time that it waits for the node does not
+count. Kafka has no such limit, apart from `connections.max.idle.ms`.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections import deque
-from collections.abc import Callable
+from collections import OrderedDict, deque
+from collections.abc import Callable, Hashable
 from typing import Final, Protocol
 
 TURN_S: Final = 0.005
-"""The time for handshakes in one loop iteration."""
+"""The time for handshakes in one iteration of a loop that has little else to do."""
+TURN_SHARE: Final = 0.25
+TURN_MAX_S: Final = 0.05
+"""A turn grows with the rest of the iteration, or a saturated node would admit hardly anybody."""
+OVERLOAD_AFTER_S: Final = 1.0
+OLDEST_EVERY: Final = 4
 AUTHENTICATION_TIMEOUT_S: Final = 10.0
+
+Step = Callable[[], None]
 
 
 class PendingConnection(Protocol):
@@ -28,42 +41,79 @@ class PendingConnection(Protocol):
     def reject(self, reason: str) -> None: ...
 
 
+class _NewHandshakes:
+    """One queue of first steps. Pure."""
+
+    def __init__(self) -> None:
+        self.queued_s: OrderedDict[Step, float] = OrderedDict()
+        self._taken = 0
+
+    def is_overloaded(self, now_s: float) -> bool:
+        return now_s - next(iter(self.queued_s.values())) >= OVERLOAD_AFTER_S
+
+    def take(self, now_s: float) -> Step:
+        self._taken += 1
+        return self.queued_s.popitem(last=self.is_overloaded(now_s) and self._taken % OLDEST_EVERY != 0)[0]
+
+
 class HandshakeQueue:
     def __init__(self, loop: asyncio.AbstractEventLoop, monotonic: Callable[[], float]) -> None:
         self._loop = loop
         self._monotonic = monotonic
-        self._steps: deque[Callable[[], None]] = deque()
-        self._begun_steps: deque[Callable[[], None]] = deque()
+        self._queues: OrderedDict[Hashable, _NewHandshakes] = OrderedDict()
+        """The queues that are not empty. The first one is next."""
+        self._begun_steps: deque[Step] = deque()
         self._is_scheduled = False
         self._left_s: dict[PendingConnection, float] = {}
         """The time that each connection has left for its current phase."""
 
-    def step(self, step: Callable[[], None], *, has_begun: bool = False) -> None:
-        """Queues a handshake step.
-
-        Handshakes in progress go first, because their work would be wasted if they timed out.
-        """
+    def step(self, step: Step, queue_key: Hashable = None, *, has_begun: bool = False) -> None:
+        """Queues a handshake step."""
         if has_begun:
             self._begun_steps.append(step)
         else:
-            self._steps.append(step)
+            if queue_key not in self._queues:
+                self._queues[queue_key] = _NewHandshakes()
+            self._queues[queue_key].queued_s[step] = self._monotonic()
         self._schedule()
 
-    def _schedule(self) -> None:
-        if (self._begun_steps or self._steps) and not self._is_scheduled:
-            self._is_scheduled = True
-            self._loop.call_soon(self._take_turn)
+    def cancel(self, step: Step, queue_key: Hashable = None) -> None:
+        """Removes the first step of a closed connection, which would otherwise use up a turn of the oldest."""
+        if (queue := self._queues.get(queue_key)) is not None:
+            queue.queued_s.pop(step, None)
+            if not queue.queued_s:
+                del self._queues[queue_key]
 
-    def _take_turn(self) -> None:
-        end_s = self._monotonic() + TURN_S
+    def count_overloaded(self) -> int:
+        """Returns the number of handshakes in overloaded queues."""
+        now_s = self._monotonic()
+        return sum(len(each.queued_s) for each in self._queues.values() if each.is_overloaded(now_s))
+
+    def _schedule(self) -> None:
+        if (self._begun_steps or self._queues) and not self._is_scheduled:
+            self._is_scheduled = True
+            self._loop.call_soon(self._take_turn, self._monotonic())
+
+    def _take_turn(self, scheduled_s: float) -> None:
+        now_s = self._monotonic()
+        end_s = now_s + min(max((now_s - scheduled_s) * TURN_SHARE, TURN_S), TURN_MAX_S)
         try:
-            while steps := self._begun_steps or self._steps:
-                steps.popleft()()
+            while self._begun_steps and self._monotonic() < end_s:
+                self._begun_steps.popleft()()
+            while self._queues:  # At least one, or clients that send their handshakes byte by byte could block all.
+                self._take_new_step(now_s)()
                 if self._monotonic() >= end_s:
                     break
         finally:
             self._is_scheduled = False
             self._schedule()
+
+    def _take_new_step(self, now_s: float) -> Step:
+        key, queue = self._queues.popitem(last=False)
+        step = queue.take(now_s)
+        if queue.queued_s:
+            self._queues[key] = queue
+        return step
 
     def begin(self, connection: PendingConnection) -> None:
         """Starts the timeout of a connection's next phase: the TLS handshake or SASL."""

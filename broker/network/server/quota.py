@@ -74,16 +74,28 @@ class ConnectionQuota(Generic[G]):
     def waiting(self) -> int:
         return sum(map(len, self._waiting.values()))
 
-    def refusal(self, host: str) -> str | None:
+    @property
+    def room(self) -> int:
+        """The number of further connections that may be admitted or wait."""
+        limits = self.limits
+        return max(limits.max_connections - self.count, 0) + limits.max_waiting - self.waiting
+
+    def refusal(self, host: str, listener_name: str) -> str | None:
         """Returns why a connection from this host is rejected; None if it may be admitted or wait."""
         limit = self.limits.per_ip_overrides.get(host, self.limits.max_per_ip)
         if self._by_ip[host] >= limit >= 0:
             self.refused += 1
             return f"{self._by_ip[host]} connections of {host} are open, no more are allowed (max.connections.per.ip)"
-        if self.waiting >= self.limits.max_waiting:
+        if self._is_queue_full(listener_name):
             self.refused += 1
             return f"{self.waiting} connections are already waiting (max.connections)"
         return None
+
+    def _is_queue_full(self, listener_name: str) -> bool:
+        if listener_name == self.limits.protected_listener:
+            return len(self._waiting.get(listener_name, ())) >= self.limits.max_waiting
+        # All clients of a node that starts may wait. Rejected ones would retry at once, and slow the start down.
+        return self.waiting >= self.limits.max_waiting if self.is_open else self.room <= 0
 
     def arrive(self, connection: G) -> None:
         """Counts a new connection. The caller must eventually call `leave`."""

@@ -122,6 +122,8 @@ def send(house: SecuredBroker, endpoint: Endpoint, parts: list[bytes]) -> None:
     with connect(house, endpoint) as connection, contextlib.suppress(ConnectionError):
         for part in parts:
             connection.sendall(part)
+        if endpoint is FRONT:
+            assert_serving(house)  # The node would not parse the handshake of a client that has left.
         with contextlib.suppress(OSError):  # it may have gone by now
             connection.shutdown(socket.SHUT_WR)
         assert is_closed(connection)

@@ -124,6 +124,20 @@ def test_the_others_take_over(fault, is_controller):
     cluster.check(test)
 
 
+def test_a_node_whose_accept_queue_overflows_is_not_impaired():
+    cluster = Cluster()
+
+    async def test():
+        victim = cluster.standbys[0]
+        cluster.strike(victim, CLIENTS)
+        for _ in range(HANDOVER_S):
+            victim.node.broker.server.acceptor.behind_s = victim.node.broker.server.monotonic()
+            await cluster.assert_no_verdict(for_s=1)
+        await cluster.until(lambda: victim.id not in cluster.leaders, HANDOVER_S)  # The port is closed after all.
+
+    cluster.check(test)
+
+
 @pytest.mark.extended
 def test_a_node_leads_again_after_it_has_been_well_for_minutes():
     cluster = Cluster({"metadata.max.idle.interval.ms": "0"})

@@ -218,6 +218,13 @@ def test_a_taken_default_port_explains_how_to_set_another(monkeypatch: pytest.Mo
             NodeListeners(load_node_config(at_port=settings).config).bind()
 
 
+def test_9000_connections_fit_into_16384_open_files(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The manual says so."""
+    monkeypatch.setattr(node_listeners, "raise_descriptor_limit", lambda: 16_384)
+    limits = connection_limits(load_node_config(overrides=STATIC).config, {})
+    assert limits.max_connections == 10_752 and limits.max_per_ip > 9000
+
+
 def test_limits_of_a_listener() -> None:
     settings = {"listener.name.plaintext.max.connections": "5", "max.connection.creation.rate": "7"}
     layers = ConfigLayers(load_node_config(overrides=STATIC).config, {}, settings)

@@ -128,6 +128,19 @@ def test_users_of_the_metadata() -> None:
         )
 
 
+def test_only_a_failed_proof_speaks_against_a_user() -> None:
+    """A login that times out before it would otherwise be reported as a wrong password."""
+    bench = Bench(image_of((credential_record("SCRAM-SHA-256=[name=alice,password=secret]", b"0123456789abcdef"), 0)))
+    login = bench.login()
+    login.handshake("SCRAM-SHA-256", 1)
+    client = ScramClient(ScramLogin(MECHANISMS["SCRAM-SHA-256"], "alice", "wrong"), "client")
+    proof = client.respond(login.authenticate(client.respond(b"")).token)
+    assert login.find_existing_user(bench.image.scram.credentials) is None
+    with pytest.raises(LoginFailedError):
+        login.authenticate(proof)
+    assert login.find_existing_user(bench.image.scram.credentials) == "alice"
+
+
 def test_an_unknown_user_looks_the_same_on_every_node() -> None:
     record = credential_record("SCRAM-SHA-512=[name=alice,password=secret,iterations=8192]", b"0123456789abcdef")
 

@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+from functools import partial
+
+import pytest
 
 from broker.network.server import handshake_queue as module
 from broker.network.server.handshake_queue import AUTHENTICATION_TIMEOUT_S, HandshakeQueue
@@ -34,6 +37,63 @@ async def test_started_handshakes_go_first_and_a_turn_is_limited() -> None:
     for _ in range(4):
         await asyncio.sleep(0)
     assert done == ["begun", "first", "others", "second", "third"]
+
+
+class Bench:
+    """A queue whose steps take a millisecond each."""
+
+    def __init__(self):
+        self.now_s, self.done = 0.0, []
+        self.handshakes = HandshakeQueue(asyncio.get_running_loop(), lambda: self.now_s)
+
+    def add(self, names, queue_key=None, has_begun=False):
+        steps = [partial(self._step, name) for name in names]
+        for step in steps:
+            self.handshakes.step(step, queue_key, has_begun=has_begun)
+        return steps
+
+    def _step(self, name):
+        self.done.append(name)
+        self.now_s += 0.001
+
+    async def run_until_done(self, count):
+        while len(self.done) < count:
+            await asyncio.sleep(0)
+        return self.done[:count]
+
+
+async def test_under_overload_the_newest_go_first_and_the_oldest_keep_a_share() -> None:
+    bench = Bench()
+    cancelled, *_ = bench.add(range(9))
+    assert bench.handshakes.count_overloaded() == 0
+    bench.handshakes.cancel(cancelled)
+    bench.now_s += module.OVERLOAD_AFTER_S
+    assert bench.handshakes.count_overloaded() == 8
+    assert await bench.run_until_done(8) == [8, 7, 6, 1, 5, 4, 3, 2]
+
+
+async def test_queues_take_turns() -> None:
+    bench = Bench()
+    bench.add(range(100), "clients")
+    bench.add("ab", "nodes")
+    assert await bench.run_until_done(6) == [0, "a", 1, "b", 2, 3]
+
+
+async def test_started_handshakes_cannot_block_new_ones() -> None:
+    bench = Bench()
+    bench.add(range(100), has_begun=True)
+    bench.add(["new"])
+    await asyncio.sleep(0)
+    assert bench.done[-1] == "new" and len(bench.done) < 10
+
+
+@pytest.mark.parametrize(("others_s", "steps"), [(0.001, 5), (0.1, 25), (3, 50)])
+async def test_a_turn_grows_with_the_other_work_up_to_a_limit(others_s, steps) -> None:
+    bench = Bench()
+    bench.add(range(100))
+    bench.now_s += others_s
+    await asyncio.sleep(0)
+    assert steps <= len(bench.done) <= steps + 1
 
 
 async def test_a_step_that_fails_does_not_hold_up_others() -> None:

@@ -20,7 +20,7 @@ def arrived(quota: ConnectionQuota[Peer], *names: str) -> list[Peer]:
     """A connection to each of the listeners."""
     peers = [Peer(name) for name in names]
     for peer in peers:
-        assert quota.refusal(peer.client_host) is None
+        assert quota.refusal(peer.client_host, peer.listener_name) is None
         quota.arrive(peer)
         quota.enter(peer)
     return peers
@@ -46,19 +46,34 @@ def test_connections_above_the_limit_wait_for_a_place_in_order() -> None:
 def test_the_number_of_waiting_connections_is_limited() -> None:
     quota: ConnectionQuota[Peer] = ConnectionQuota(ConnectionLimits(0, max_waiting=2))
     arrived(quota, "PLAINTEXT", "PLAINTEXT")
-    assert "max.connections" in (quota.refusal("2.2.2.2") or "")
+    assert "max.connections" in (quota.refusal("2.2.2.2", "PLAINTEXT") or "")
     assert quota.refused == 1
+
+
+def test_waiting_clients_do_not_lock_out_brokers() -> None:
+    quota: ConnectionQuota[Peer] = ConnectionQuota(ConnectionLimits(0, protected_listener="NODES", max_waiting=2))
+    assert places(arrived(quota, "CLIENTS", "CLIENTS", "NODES")) == [False, False, True]
+    assert quota.refusal("1.1.1.1", "CLIENTS") is not None
+
+
+def test_all_clients_that_fit_may_wait_for_a_node_to_start() -> None:
+    quota: ConnectionQuota[Peer] = ConnectionQuota(ConnectionLimits(10, max_waiting=2))
+    quota.is_open = False
+    peers = arrived(quota, *["PLAINTEXT"] * 12)
+    assert quota.refusal("1.1.1.1", "PLAINTEXT") is not None
+    quota.is_open = True
+    assert list(quota.admitted()) == peers[:10]
 
 
 def test_an_address_has_a_limit_of_its_own() -> None:
     quota: ConnectionQuota[Peer] = ConnectionQuota(ConnectionLimits(1, max_per_ip=2, per_ip_overrides={"9.9.9.9": 0}))
     peers = arrived(quota, "PLAINTEXT", "PLAINTEXT")
     assert places(peers) == [True, False]
-    assert "max.connections.per.ip" in (quota.refusal("1.1.1.1") or "")
-    assert "max.connections.per.ip" in (quota.refusal("9.9.9.9") or "")
-    assert quota.refusal("2.2.2.2") is None
+    assert "max.connections.per.ip" in (quota.refusal("1.1.1.1", "PLAINTEXT") or "")
+    assert "max.connections.per.ip" in (quota.refusal("9.9.9.9", "PLAINTEXT") or "")
+    assert quota.refusal("2.2.2.2", "PLAINTEXT") is None
     quota.leave(peers[0])
-    assert quota.refusal("1.1.1.1") is None
+    assert quota.refusal("1.1.1.1", "PLAINTEXT") is None
 
 
 def test_a_listener_may_have_limits_of_its_own() -> None:

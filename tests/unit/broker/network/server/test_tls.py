@@ -101,6 +101,7 @@ def test_a_reason_is_heard_that_comes_right_before_the_end() -> None:
     """Handshakes are queued, but closing a connection is not."""
     steps: list[Callable[[], None]] = []
     owner, socket_transport = Mock(), Mock()
+    socket_transport.get_extra_info.return_value = None
     context = server_context(SERVER, read_stores(SERVER, read_file))
     ours = TlsTransport(owner, context, schedule=lambda step, _: steps.append(step))
     ours.connection_made(socket_transport)
@@ -242,10 +243,12 @@ async def test_a_damaged_handshake_harms_nobody_else() -> None:
                 damaged[random.randrange(len(damaged))] = random.randrange(256)
             client = await harness.connect()
             client.writer.write(damaged + random.randbytes(random.randrange(400)))
-            client.writer.write_eof()
+        await _check_served(harness, NAMELESS)  # The server would not parse the handshake of a client that has left.
+        for writer in harness.writers[:100]:
+            writer.close()
         await until(lambda: harness.server.closed_count["PLAINTEXT"] == 100)
         await _check_served(harness, NAMELESS)
-        assert harness.server.connection_count == 1
+        assert harness.server.connection_count == 2
 
 
 async def test_a_client_that_resumes_its_session_is_still_known() -> None:

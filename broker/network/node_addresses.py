@@ -1,0 +1,18 @@
+"""Finds the addresses from which other brokers probably connect, so that their logins need not wait for clients'.
+
+It is only a hint for scheduling, and grants nothing. It asks no name server: a node keeps resolving its peers' names
+for its own connections and probes.
+"""
+
+from __future__ import annotations
+
+from broker.metadata.image import ClusterImage
+from broker.network.sockets import address_of
+
+
+def find_node_addresses(cluster: ClusterImage) -> frozenset[str]:
+    """Returns them in the format of `address_of`."""
+    from broker.environment.dns import resolver  # only needed with TLS
+
+    hosts = {each.host for broker in cluster.brokers.values() for each in broker.listeners.values()}
+    return frozenset(address_of(each) for host in hosts for each in resolver.last_addresses(host) or [host])

@@ -1,0 +1,67 @@
+"""Accepts new connections in batches.
+
+uvloop accepts one connection per listener and loop iteration, which on a busy node is some dozens per second. In a
+storm, the kernel's accept queue would then overflow: clients give up in it, and other nodes cannot connect at all. So
+whenever the loop accepts a connection, the acceptor takes those behind it too. Errors, such as a lack of descriptors,
+are left to the loop, which meets them next.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import socket
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Final
+
+BATCH_MAX: Final = 128
+"""Opening them takes about 20 ms. It is also the shortest accept queue that systems have by default."""
+UNOPENED_MIN: Final = 8
+"""This many sockets may be on their way to the server even if it has no room for them, and will close them."""
+
+ProtocolFactory = Callable[[], asyncio.BaseProtocol]
+
+
+class Acceptor:
+    def __init__(self, backlog: int, monotonic: Callable[[], float], find_room: Callable[[], int]) -> None:
+        """`find_room` returns how many more sockets the server has descriptors for."""
+        self._loop = asyncio.get_running_loop()
+        self._batch_size = min(backlog, BATCH_MAX)
+        self._monotonic = monotonic
+        self._find_room = find_room
+        self._unopened: set[asyncio.Task[None]] = set()
+        self.behind_s = -math.inf
+        """When an accept queue last held more than a batch, and so may have overflowed."""
+
+    def accept(self, bound: socket.socket, make: ProtocolFactory) -> asyncio.BaseProtocol:
+        """Returns the protocol for the connection that the loop has accepted on `bound`."""
+        if isinstance(bound, socket.socket):  # A simulated listener has no accept queue.
+            self._accept_batch(bound, make)
+        return make()
+
+    def _accept_batch(self, bound: socket.socket, make: ProtocolFactory) -> None:
+        for _ in range(min(self._batch_size, max(self._find_room(), UNOPENED_MIN) - len(self._unopened))):
+            try:
+                connected, _ = bound.accept()
+            except OSError:
+                return
+            task = self._loop.create_task(self._open(bound, connected, make))
+            self._unopened.add(task)
+            task.add_done_callback(self._unopened.discard)
+        self.behind_s = self._monotonic()
+
+    async def _open(self, bound: socket.socket, connected: socket.socket, make: ProtocolFactory) -> None:
+        if bound.fileno() < 0:  # The listener has been closed since.
+            connected.close()
+            return
+        try:
+            await self._loop.connect_accepted_socket(make, connected)
+        except OSError:  # The client has reset the connection.
+            with suppress(OSError):
+                connected.close()
+
+    async def wait_until_opened(self) -> None:
+        """Returns once no accepted socket is left with the acceptor."""
+        if self._unopened:
+            await asyncio.wait(self._unopened)
