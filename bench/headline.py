@@ -1,32 +1,46 @@
-"""Generates the sections of README.md and docs/performance.md that show the results of `bench.run`."""
+"""Generates the sections of docs/performance.md that show the results of `bench.run`, and the README's table."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
+from dataclasses import asdict
 from pathlib import Path
 from typing import NamedTuple
 
-from bench.generated_rows import GENERATED_ROWS, MEMORY, NOT_SYNCED, SYNCED
-from bench.pages import PERFORMANCE, Section, wrap
+from bench.fleet import figures as fleet
+from bench.fleet.page import DATA as FLEET_DATA
+from bench.generated_rows import GENERATED_ROWS
+from bench.pages import NOT_MEASURED, PERFORMANCE, Section, wrap
 from bench.results import Results, describe_conditions, median_and_spread, server_title, three_digits
 from bench.row import Row
 from bench.rows import ROWS, START
 from bench.streams_row import STREAMS
-from bench.tool_rows import PACED_P99, READ_RATE, TOOL_ROWS, WRITE_RATE
+from bench.tool_rows import READ_RATE, TOOL_ROWS, WRITE_RATE
 
+_README = Path("README.md")
 _WITH_OWN_TABLE = (*TOOL_ROWS, *GENERATED_ROWS)
-_SIZES = ("one node", "three nodes")
 
 
 class _Headline(NamedTuple):
     """A line of the README's table."""
 
     title: str
-    row: Row
+    unit: str
+    row: str
     figure: str
 
-    def is_measured(self, results: Results) -> bool:
-        return self.row.name in results and self.figure in results.figures(self.row.name, "kafka")
+
+# A release measures these again, so they come from rows that take only minutes.
+_HEADLINES = (
+    _Headline("start of an empty node", "ms", START.name, "start"),
+    _Headline("its idle memory", "MB", START.name, "idle memory"),
+    _Headline("one fast producer, without TLS", "records/s", TOOL_ROWS[0].name, WRITE_RATE),
+    _Headline("one fast consumer, without TLS", "records/s", TOOL_ROWS[0].name, READ_RATE),
+    _Headline("many clients: CPU time", "% of a core", fleet.STEADY, fleet.CPU),
+    _Headline("many clients: memory", "MB", fleet.STEADY, fleet.MEMORY),
+    _Headline("many clients: p99 of a write", "ms", fleet.STEADY, fleet.WRITE_P99),
+    _Headline("many clients: p99 of a commit", "ms", fleet.STEADY, fleet.COMMIT_P99),
+)
 
 
 def sections(results: Results) -> list[Section]:
@@ -35,40 +49,44 @@ def sections(results: Results) -> list[Section]:
     for name, rows in ("streams", [STREAMS]), ("clients", others), *((row.name, [row]) for row in _WITH_OWN_TABLE):
         if measured := [row for row in rows if row.name in results]:
             found.append(Section(PERFORMANCE, name, _table(results, measured)))
-    if shown := [each for each in _list_headlines() if each.is_measured(results)]:
-        found.append(Section(Path("README.md"), "comparison", _comparison(results, shown)))
-    return found
+    return [*found, comparison(results, Results(FLEET_DATA))]
 
 
-def _list_headlines() -> Iterator[_Headline]:
-    yield _Headline("start of an empty node", START, "start")
-    yield _Headline("its idle memory (Kafka with 1 GB of heap)", START, "idle memory")
-    for size, row in zip(_SIZES, TOOL_ROWS, strict=True):
-        yield _Headline(f"{size} without TLS: writing", row, WRITE_RATE)
-        yield _Headline(f"{size} without TLS: reading", row, READ_RATE)
-    for size, row in zip(_SIZES, GENERATED_ROWS, strict=True):
-        for mode in (SYNCED, NOT_SYNCED):
-            yield _Headline(f"{size} from `init`, {mode}: writing", row, f"{mode}: {WRITE_RATE}")
-            yield _Headline(f"{size} from `init`, {mode}: p99 latency", row, f"{mode}: {PACED_P99}")
-        yield _Headline(f"{size} from `init`: memory (Kafka with a fixed heap)", row, MEMORY)
-    yield _Headline("three nodes under Kafka Streams: CPU time", STREAMS, "CPU time")
-    yield _Headline("their memory (Kafka with 512 MB of heap each)", STREAMS, "memory")
-
-
-def _comparison(results: Results, headlines: Sequence[_Headline]) -> str:
-    rows = [each.row for each in headlines]
-    lines = [f"| | Barnabas | {_kafka(results, rows)} | ratio |", "|---|---:|---:|---:|"]
-    for title, row, figure in headlines:
-        unit = row.figures[figure].unit.partition(",")[0]
-        ours, theirs = (three_digits(results.median(row.name, each, figure)) for each in ("barnabas", "kafka"))
-        lines.append(f"| {title} | {ours} {unit} | {theirs} {unit} | {_ratio(results, row, figure):.2f} |")
-    cores = " and ".join(sorted({str(results.conditions(row.name).cores) for row in rows}))
+def comparison(results: Results, fleet_results: Results) -> Section:
+    """Returns the README's table, with the headline figures that have been measured."""
+    lines, conditions = [], []
+    for title, unit, row, figure in _HEADLINES:
+        stored = fleet_results if row == fleet.STEADY else results
+        if row in stored and figure in stored.figures(row, "kafka"):
+            ours, theirs = (stored.median(row, server, figure) for server in ("barnabas", "kafka"))
+            lines.append(
+                f"| {title} | {three_digits(ours)} {unit} | {three_digits(theirs)} {unit} | {ours / theirs:.2f} |"
+            )
+            conditions.append(stored.conditions(row))
+    if not lines:
+        return Section(_README, "comparison", NOT_MEASURED)
+    kafka = server_title("kafka", map(asdict, conditions))
+    cores = " and ".join(sorted({str(each.cores) for each in conditions}))
     note = (
-        f"These are medians, with all nodes and clients on {cores} shared cores. Rates are from Kafka's own perf "
-        "tools, with 1 KB records. [Performance](docs/performance.md) has the conditions, the ranges, and the cases "
-        "in which Apache Kafka is faster."
+        f"These are medians for one node, which shares {cores} cores with its clients. Records of the fast clients "
+        f"have 1 KB. {_describe_fleet(fleet_results)}Kafka's memory follows from its heap of 1 GB. "
+        "[Performance](docs/performance.md) has the method, three nodes, and the cases in which Apache Kafka is faster."
     )
-    return "\n".join(lines) + "\n\n" + wrap(note)
+    table = "\n".join((f"| | Barnabas | {kafka} | ratio |", "|---|---:|---:|---:|", *lines))
+    return Section(_README, "comparison", f"{table}\n\n{wrap(note)}")
+
+
+def _describe_fleet(results: Results) -> str:
+    if fleet.STEADY not in results:
+        return ""
+    connections, partitions = (
+        three_digits(results.median(fleet.STEADY, "barnabas", name))
+        for name in (fleet.CONNECTIONS, fleet.PARTITION_COUNT)
+    )
+    return (
+        f"*Many clients* are {connections} mostly idle connections on {partitions} partitions, with TLS, passwords and "
+        "synced writes. "
+    )
 
 
 def _kafka(results: Results, rows: Sequence[Row]) -> str:

@@ -9,6 +9,7 @@ from typing import Final, NamedTuple
 
 ROOT: Final = Path(__file__).resolve().parents[1]
 PERFORMANCE: Final = Path("docs/performance.md")
+NOT_MEASURED: Final = "This has not been measured yet."
 
 
 class Section(NamedTuple):

@@ -86,7 +86,7 @@ def commit() -> str:
         done = subprocess.run(["git", *words], capture_output=True, text=True, cwd=DATA.parent, check=False)
         return done.stdout.strip()
 
-    written = ("bench/*.json", "bench/*.md", "README.md", "docs/performance.md")
+    written = ("bench/*.json", "bench/*.md", "README.md", "docs/performance.md", "docs/limits.md")
     changed = git("status", "--porcelain", "--untracked-files=no", *(f":!/{pattern}" for pattern in written))
     return (git("describe", "--always") or "unknown") + ("-dirty" if changed else "")
 
@@ -114,6 +114,9 @@ class Results:
 
     def conditions(self, row: str) -> Conditions:
         return Conditions(**{key: value for key, value in self._rows[row].items() if key != "measured"})
+
+    def measured(self, row: str) -> Mapping[str, Rounds]:
+        return dict(self._rows[row]["measured"])
 
     def figures(self, row: str, server: str) -> list[str]:
         return list(self._rows[row]["measured"][server])

@@ -104,10 +104,14 @@ class Kafka(ApacheKafka):
 
 
 def cpu_seconds(server: Server) -> float:
-    """User and system time of its processes and their children. For those that live, it is exact to the nanosecond,
+    return tree_cpu_s(server.pids)
+
+
+def tree_cpu_s(pids: Sequence[int]) -> float:
+    """User and system time of these processes and their children. For those that live, it is exact to the nanosecond,
     where /proc has ticks of 10 ms."""
     total_s = 0.0
-    for each in _processes(server):
+    for each in _processes(pids):
         times = each.cpu_times()
         total_s += cpu_clock_s(each.pid) + times.children_user + times.children_system
     return total_s
@@ -142,16 +146,16 @@ def compiler_cpu_s(pid: int) -> float:
 
 
 def resident_megabytes(server: Server) -> float:
-    return sum(each.memory_info().rss for each in _processes(server)) / 1e6
+    return sum(each.memory_info().rss for each in _processes(server.pids)) / 1e6
 
 
 def proportional_megabytes(server: Server) -> float:
     """Counts the pages that processes share only once (PSS)."""
-    return float(sum(each.memory_full_info().pss for each in _processes(server))) / 1e6
+    return float(sum(each.memory_full_info().pss for each in _processes(server.pids))) / 1e6
 
 
-def _processes(server: Server) -> list[psutil.Process]:
-    own = [psutil.Process(pid) for pid in server.pids]
+def _processes(pids: Sequence[int]) -> list[psutil.Process]:
+    own = [psutil.Process(pid) for pid in pids]
     return [*own, *(child for each in own for child in each.children(recursive=True))]
 
 

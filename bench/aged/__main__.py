@@ -43,7 +43,7 @@ def measure(directory: Path, checkout: Path, sizes: Sizes) -> dict[str, Cost]:
     return costs
 
 
-def sections(results: Results) -> list[Section]:
+def section(results: Results) -> Section:
     tasks = results.figures("year", "cpu_s")
     lines = [
         "| task | CPU s, a tenth | CPU s, a year | MB read, a tenth | MB read, a year | then MB of memory, a year |",
@@ -57,16 +57,9 @@ def sections(results: Results) -> list[Section]:
     sentence = (
         "With 500 GB in 200 partitions, 10,000 small segments and 3,000 groups, a node starts in "
         f"{results.median('year', 'seconds', START):.1f} s with {memory_mb[START]:.0f} MB, "
-        f"and has at most {max(memory_mb.values()):.0f} MB after any"
+        f"and has at most {max(memory_mb.values()):.0f} MB after any task."
     )
-    return [
-        Section(PERFORMANCE, "aged", "\n\n".join((wrap(f"{sentence} task."), "\n".join(lines), conditions))),
-        Section(
-            Path("README.md"),
-            "aged",
-            wrap(sentence) + "\n[ordinary task](docs/performance.md#a-node-with-a-year-of-data).",
-        ),
-    ]
+    return Section(PERFORMANCE, "aged", "\n\n".join((wrap(sentence), "\n".join(lines), conditions)))
 
 
 def main() -> None:
@@ -76,7 +69,7 @@ def main() -> None:
     parser.add_argument("--only", choices=SIZES, help="one of the two sizes")
     parser.add_argument("--checkout", type=Path, default=ROOT, help="measure the node of another checkout")
     parser.add_argument("--directory", type=Path, help="the parent of the data; by default the temporary directory")
-    parser.add_argument("--write", action="store_true", help="store the figures, and regenerate the pages")
+    parser.add_argument("--write", action="store_true", help="store the figures, and regenerate the page")
     options = parser.parse_args()
     if options.write and (options.only or options.checkout != ROOT):
         parser.error("--write needs both sizes of this checkout")
@@ -92,8 +85,7 @@ def main() -> None:
         results.put(name, conditions, figures)
     if options.write:
         results.save()
-        for section in sections(results):
-            section.write()
+        section(results).write()
 
 
 if __name__ == "__main__":

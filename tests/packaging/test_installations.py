@@ -1,4 +1,4 @@
-"""Real installations, with libraries from the package index, as the README describes them."""
+"""Real installations, with libraries from the package index, as the manual describes them."""
 
 import json
 import os
@@ -73,8 +73,8 @@ def install(folder, *requirements):
 
 @pytest.mark.parametrize("installer", ["pip", "uv"])
 def test_the_fixture_changes_no_library_of_an_application(installer, uv, repository, tool_folder, tmp_path):
-    [in_readme] = set(re.findall(r'pip install "(git\+URL#[^"]+)"', (ROOT / "README.md").read_text()))
-    requirement = in_readme.replace("URL", repository[0].as_uri())
+    [in_manual] = set(re.findall(r'pip install "(git\+URL#[^"]+)"', (ROOT / "docs/testing.md").read_text()))
+    requirement = in_manual.replace("URL", repository[0].as_uri())
     environment = tmp_path / "environment"
     programs = install(environment, *APPLICATION)
     before = set(pip(environment, "list", "--format=freeze").split())

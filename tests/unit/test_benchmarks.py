@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from bench import fairness, headline, processes, run, transaction_syncs
+from bench import fairness, headline, processes, run, starts, transaction_syncs
 from bench.aged import __main__ as aged
 from bench.capacity import bytecodes, durable, produce, results
 from bench.capacity.__main__ import select_rows
@@ -18,10 +18,12 @@ from bench.capacity.load import ResponseError
 from bench.capacity.measure import FLOOR, Plan, Round, Series, is_stable, measure
 from bench.capacity.rows import ROWS
 from bench.capacity.workload import Client
+from bench.fleet import page as fleet_page
 from bench.generated_rows import GENERATED_ROWS
-from bench.pages import ROOT
+from bench.pages import NOT_MEASURED, ROOT
 from bench.results import Conditions, Results
 from bench.row import Figure, Row
+from bench.rows import START
 from protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
 from tests.support.needs import needs
 
@@ -116,14 +118,13 @@ def test_publishing_averages_warmed_up_rows_and_names_those_where_kafka_is_faste
 
 
 def test_the_readme_compares_the_figures_that_are_measured(tmp_path):
-    stored = Results(tmp_path / "results.json")
-    row = GENERATED_ROWS[1]
-    measured = {"barnabas": {name: [1, 2, 9] for name in row.figures}, "kafka": {name: [8] for name in row.figures}}
-    stored.put(row.name, Conditions("2026-01-01 00:00", "abc", 3, 1, "3.11", "4.4.0", 2, 0.1), measured)
-    table = headline.sections(stored)[-1].text
-    assert "| three nodes from `init`, synced: writing | 2 records/s | 8 records/s | 0.25 |" in table
-    assert "| three nodes from `init`, not synced: p99 latency | 2 ms | 8 ms | 0.25 |" in table
-    assert "one node" not in table
+    stored, of_fleet = Results(tmp_path / "results.json"), Results(tmp_path / "fleet.json")
+    assert headline.comparison(stored, of_fleet).text == NOT_MEASURED
+    conditions = Conditions("2026-01-01 00:00", "abc", 3, 1, "3.11", "4.4.0", 2, 0.1)
+    stored.put(START.name, conditions, {"barnabas": {"start": [1, 2, 9]}, "kafka": {"start": [8]}})
+    table = headline.comparison(stored, of_fleet).text
+    assert "| start of an empty node | 2 ms | 8 ms | 0.25 |" in table
+    assert "idle memory" not in table and "any clients" not in table
 
 
 @pytest.mark.parametrize(
@@ -159,7 +160,8 @@ def test_the_pages_show_the_stored_results():
     tables = ["streams", "clients", "perf tools, one node", "perf tools, three nodes"]
     tables += [row.name for row in GENERATED_ROWS]
     assert [section.name for section in measured] == [*tables, "comparison", "processes"]
-    measured += aged.sections(Results(aged.DATA))
+    measured += fleet_page.sections(Results(fleet_page.DATA))
+    measured += aged.section(Results(aged.DATA)), starts.section(Results(starts.DATA))
     measured.append(durable.section(results.load(data=durable.DATA)))
     measured.append(transaction_syncs.section(Results(transaction_syncs.DATA)))
     for section in *results.sections(results.load()), *measured:

@@ -16,7 +16,6 @@ from functools import cache
 from itertools import chain
 from pathlib import Path
 
-from bench.pages import Section
 from tests.kafka.upstream_suite.selections import SELECTIONS
 
 HERE = Path(__file__).parent
@@ -146,18 +145,8 @@ def _left_out() -> str:
     return "\n".join(lines)
 
 
-def readme_section(outcomes: Outcomes) -> Section:
-    _, on_kafka, here, _, _ = _counts(list(outcomes.values()))
-    text = (
-        f"In a selection of Apache Kafka's own test classes, {on_kafka:,} tests start a cluster and pass on Kafka.\n"
-        f"[{here:,} of them pass here unmodified](tests/kafka/upstream_suite/outcomes.md)."
-    )
-    return Section(Path("README.md"), "kafka-tests", text)
-
-
-def write_documents(outcomes: Outcomes) -> None:
+def write_document(outcomes: Outcomes) -> None:
     DOCUMENT.write_text(document(outcomes))
-    readme_section(outcomes).write()
 
 
 def _only_here(outcomes: Outcomes) -> str:
@@ -242,4 +231,4 @@ def _name_counts() -> Counter[str]:
 
 
 if __name__ == "__main__":
-    write_documents(read_outcomes())
+    write_document(read_outcomes())

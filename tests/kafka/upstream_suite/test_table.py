@@ -6,7 +6,6 @@ from pathlib import Path
 
 import pytest
 
-from bench.pages import ROOT
 from tests.kafka.upstream_suite import table
 from tests.kafka.upstream_suite.run import read_report
 from tests.kafka.upstream_suite.selections import SELECTIONS, selected
@@ -41,10 +40,6 @@ REPORT = "\n".join(
 
 def test_the_document_is_up_to_date() -> None:
     assert table.DOCUMENT.read_text() == table.document(table.read_outcomes()), "make docs"
-
-
-def test_the_readme_has_the_current_count() -> None:
-    assert table.readme_section(table.read_outcomes()).applied() == (ROOT / "README.md").read_text(), "make docs"
 
 
 def test_every_test_that_passes_only_on_kafka_has_a_reason() -> None:

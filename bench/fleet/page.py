@@ -1,0 +1,136 @@
+"""Generates the sections of docs/performance.md and docs/limits.md that show the stored results of the scenarios."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from statistics import median
+from typing import Final
+
+from bench.fleet import figures
+from bench.fleet.scenarios import SCENARIOS, STEPS
+from bench.pages import NOT_MEASURED, PERFORMANCE, ROOT, Section, wrap
+from bench.results import Results, Rounds, describe_conditions, median_and_spread, server_title, three_digits
+
+DATA: Final = ROOT / "bench/fleet.json"
+LIMITS: Final = Path("docs/limits.md")
+PLANNED_SHARE: Final = 2 / 3
+"""Two nodes must be able to carry the load of three."""
+
+_LOAD: Final = (figures.PARTITION_COUNT, figures.CONNECTIONS, figures.REQUESTS, figures.WRITTEN, figures.READ)
+_TAILS: Final = (figures.WRITE_P99, figures.COMMIT_P99)
+_SHOWN: Final = {
+    figures.STEADY: (
+        *_LOAD,
+        figures.CPU,
+        figures.MEMORY,
+        figures.WRITE_P50,
+        figures.WRITE_P99,
+        figures.END_TO_END_P50,
+        figures.END_TO_END_P99,
+        figures.COMMIT_P50,
+        figures.COMMIT_P99,
+    ),
+    figures.PARTITIONS: (
+        *_LOAD,
+        figures.CPU,
+        figures.NODE_CPU,
+        figures.CHILD_CPU,
+        figures.WATCHER_CPU,
+        figures.MEMORY,
+        *_TAILS,
+    ),
+    figures.CORE: (
+        *_LOAD,
+        figures.CPU,
+        figures.LOOP_CPU,
+        figures.CLIENT_CPU,
+        figures.MEMORY,
+        *_TAILS,
+    ),
+}
+"""The other scenarios show all their figures."""
+
+
+def sections(results: Results) -> list[Section]:
+    found = [
+        Section(PERFORMANCE, f"fleet, {name}", _describe_scenario(results, name) if name in results else NOT_MEASURED)
+        for name in SCENARIOS
+    ]
+    return [*found, Section(LIMITS, "sizing", _describe_sizing(results))]
+
+
+def table(columns: Mapping[str, Rounds], shown: Sequence[str] = (), *, has_ratio: bool = False) -> str:
+    """The ratio is the first column over the second."""
+    titles = [*columns, "ratio"] if has_ratio else list(columns)
+    lines = [f"| | unit | {' | '.join(titles)} |", f"|---|---|{'---:|' * len(titles)}"]
+    for name in shown or next(iter(columns.values())):
+        values = [rounds[name] for rounds in columns.values()]
+        cells = [_format_cell(name, each) for each in values]
+        if has_ratio:
+            ours, theirs = map(median, values)
+            cells.append(f"{ours / theirs:.2f}" if theirs and name not in _LOAD else "")
+        lines.append(f"| {name} | {figures.UNITS.get(name, '')} | {' | '.join(cells)} |")
+    return "\n".join(lines)
+
+
+def _format_cell(name: str, values: Sequence[float]) -> str:
+    """The load is a condition, and a count that never varies needs no range either."""
+    is_plain = name in _LOAD or (name not in figures.UNITS and min(values) == max(values))
+    return three_digits(median(values)) if is_plain else median_and_spread(values)
+
+
+def _describe_scenario(results: Results, scenario: str) -> str:
+    conditions = results.conditions(scenario)
+    titles = {server: server_title(server, [{"kafka": conditions.kafka}]) for server in ("barnabas", "kafka")}
+    columns = {titles.get(name, name): rounds for name, rounds in results.measured(scenario).items()}
+    parts = [table(columns, _SHOWN.get(scenario, ()), has_ratio=scenario == figures.STEADY)]
+    if scenario == figures.CORE:
+        parts.append(wrap(_describe_steps(results)))
+    elif scenario == figures.PARTITIONS:
+        parts.append(_describe_backup(results))
+    return "\n\n".join((*parts, wrap(describe_conditions([conditions]))))
+
+
+def _describe_backup(results: Results) -> str:
+    columns = figures.WITH_BACKUP, figures.WITHOUT_BACKUP
+    with_backup, without = (results.median(figures.PARTITIONS, each, figures.CPU) for each in columns)
+    if with_backup <= without:
+        return "The backup's CPU time is below the noise of this measurement."
+    return f"By the difference of the medians, the backup takes {with_backup - without:.1f} % of a core."
+
+
+def _find_step_of_one_core(results: Results) -> str | None:
+    """Returns the largest step that was sustained with at most one core for all processes."""
+    steps = results.measured(figures.CORE) if figures.CORE in results else {}
+    return next((name for name in reversed(list(steps)) if median(steps[name][figures.CPU]) <= 100), None)
+
+
+def _describe_steps(results: Results) -> str:
+    step, sustained = _find_step_of_one_core(results), len(results.measured(figures.CORE))
+    served = (
+        f"**One core serves {step}**: {_describe_share(results, step, 1)}."
+        if step
+        else "Even the first step takes more than one core."
+    )
+    if sustained == len(STEPS):
+        return f"{served} No larger step was tried."
+    return f"{served} Step {sustained + 1} was not sustained on this machine."
+
+
+def _describe_sizing(results: Results) -> str:
+    step = _find_step_of_one_core(results)
+    if step is None:
+        return NOT_MEASURED
+    return wrap(f"On the measured machine, that is {_describe_share(results, step, PLANNED_SHARE)}.")
+
+
+def _describe_share(results: Results, step: str, share: float) -> str:
+    def format_figure(name: str, factor: float = share) -> str:
+        return three_digits(float(f"{results.median(figures.CORE, step, name) * factor:.2g}"))
+
+    # A node gets no further replicas when another one fails.
+    return (
+        f"{format_figure(figures.PARTITION_COUNT, 1)} partitions, {format_figure(figures.CONNECTIONS)} connections, "
+        f"{format_figure(figures.WRITTEN)} MB/s in and {format_figure(figures.READ)} MB/s out"
+    )

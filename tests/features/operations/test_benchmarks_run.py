@@ -1,0 +1,59 @@
+"""The benchmarks of many clients and of first starts run, at a tiny size. No test needs a server to keep up."""
+
+import shutil
+import sys
+
+import pytest
+
+from bench import starts
+from bench.fleet import figures, page, scenarios
+from bench.fleet.__main__ import by_figure
+from bench.fleet.load import build_clients
+from bench.fleet.scenarios import SCENARIOS, Plan
+from bench.results import Conditions, Results
+from tests.support.needs import needs_linux, needs_tool
+
+pytestmark = [pytest.mark.long, pytest.mark.xdist_group("fleet")]
+
+
+@pytest.fixture(scope="module")
+def clients(tmp_path_factory):
+    needs_linux("the benchmark reads /proc")
+    needs_tool(shutil.which("go") is not None, "go")
+    return build_clients(tmp_path_factory.mktemp("clients"))
+
+
+@pytest.mark.parametrize(
+    ("scenario", "positive"),
+    [
+        (figures.STEADY, (figures.CPU, figures.MEMORY, figures.REQUESTS)),
+        (figures.STORM, (figures.NEW_CONNECTIONS, figures.STORM_TIME)),
+        (figures.RESTARTS, (figures.SLOWEST_PROBE,)),
+        (figures.PARTITIONS, (figures.NODE_CPU,)),
+        (figures.CORE, (figures.LOOP_CPU,)),
+    ],
+)
+def test_a_scenario_yields_a_table(clients, tmp_path, monkeypatch, scenario, positive):
+    monkeypatch.setattr(scenarios, "STEPS", scenarios.STEPS[:2])
+    plan = Plan(tmp_path, clients, peer="none", rounds=1, round_s=2, settle_s=0, scale=0.01)
+    measured = by_figure(SCENARIOS[scenario](plan))
+    for name, column in measured.items():
+        assert all(column[figure][0] > 0 for figure in (figures.CONNECTIONS, *positive)), (name, column)
+    if scenario == figures.STEADY:
+        measured["kafka"] = measured["barnabas"]
+    stored = Results(tmp_path / "fleet.json")
+    stored.put(scenario, Conditions.now(1, plan.scale), measured)
+    [text] = (each.text for each in page.sections(stored) if each.name == f"fleet, {scenario}")
+    assert "| connections |" in text
+
+
+def test_good_starts_leave_nothing_behind(tmp_path):
+    assert starts.count_failures(2, 2, tmp_path, tmp_path / "failures") == 0
+    assert list(tmp_path.iterdir()) == []
+
+
+def test_the_output_of_a_failed_start_is_kept(tmp_path, monkeypatch):
+    monkeypatch.setattr(starts, "PROGRAM", (sys.executable, "-c", "raise SystemExit('no luck')"))
+    assert starts.count_failures(2, 1, tmp_path, tmp_path / "failures") == 2
+    assert [log.read_text() for log in tmp_path.glob("failures/*/*/node.log")] == ["no luck\n"] * 2
+    assert all("exit code 1" in file.read_text() for file in tmp_path.glob("failures/*/*/reason.txt"))
