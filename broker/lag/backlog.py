@@ -64,6 +64,8 @@ class BacklogTracker:
         for number, position in positions.items():
             known = self.state.stalls.get(number)
             position.is_watched = policy.limit_s < math.inf and (is_steady or policy.has_own_limit or known is not None)
+            if position.idle_inputs and known is None:
+                continue
             if (stall := _find_stall(position, known, policy.limit_s, now_s, now_ms)) is not None:
                 stalls[number] = stall
                 verdicts.append(Verdict(_name_stall(position, policy), number, stall.measure_wait_s(now_ms)))
@@ -79,7 +81,7 @@ class BacklogTracker:
             self._active_s = now_s
             if pause_s > thresholds.stuck_s:
                 self._consumed_s = 0.0
-            elif not any(_is_working_off_backlog(each, thresholds) for each in positions):
+            elif not any(_is_working_off_backlog(each, thresholds) for each in positions if not each.idle_inputs):
                 self._consumed_s += pause_s
         return self._consumed_s >= STEADY_AFTER_LIMITS * thresholds.stuck_s
 

@@ -6,7 +6,7 @@ A tombstone does not say why it was written. Offsets that are gone before they w
 from __future__ import annotations
 
 import logging
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING
 
 from broker.coordinator.groups.offsets import OffsetKey
@@ -28,9 +28,10 @@ class ExpiringOffsets:
         """For each stalled partition, when its offset expires."""
         self._positions: Mapping[Key, Position] = {}
 
-    def note_stalls(self, stalled: Collection[Key], positions: Mapping[Key, Position]) -> None:
+    def note_stalls(self, stalled: Collection[Key], list_positions: Callable[[], Mapping[Key, Position]]) -> None:
         """An offset that has gone during this sample stays here for `take_expired`."""
         self._due_ms = {key: due_ms for key, due_ms in self._due_ms.items() if self._is_gone(key)}
+        positions = list_positions() if stalled or self._due_ms else {}
         self._positions = {**self._positions, **positions} if self._due_ms else positions
         for key in stalled:
             if (due_ms := self._shard.find_expiry_ms(OffsetKey(self._group_id, *key[0]))) is not None:

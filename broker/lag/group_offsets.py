@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import math
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from itertools import islice
 from typing import TYPE_CHECKING, Final
 
@@ -34,6 +34,9 @@ CONSOLE_GROUPS: Final = ("console-consumer-", "console-share-consumer")
 
 Key = tuple[TopicPartition, Uuid]
 """With its id, a topic that is created again begins a new history."""
+TopicKey = tuple[str, Uuid]
+TopicOffsets = dict[TopicKey, dict[int, int]]
+"""Offsets by topic and partition."""
 
 
 def has_members(shard: GroupShard, group_id: str, topic: str) -> bool:
@@ -86,28 +89,34 @@ def _decode_assignment(data: bytes) -> list[TopicPartition]:
     return [TopicPartition(each.topic, n) for each in assignment.assigned_partitions for n in each.partitions]
 
 
-def read_commits(shard: GroupShard, group_id: str, image: Callable[[], MetadataImage]) -> Iterator[tuple[Key, int]]:
+def read_commits(
+    shard: GroupShard, group_id: str, image: Callable[[], MetadataImage]
+) -> Iterator[tuple[TopicKey, dict[int, int]]]:
+    """Yields each topic with the committed offsets of its partitions."""
     for name, offsets in list(shard.store.committed.by_group.get(group_id, {}).items()):
         if (topic := image().topics.by_name.get(name)) is None:
             continue
-        for number, each in list(offsets.items()):
-            if each.committed_offset >= 0 and number in topic.partitions and is_valid_for(each.topic_id, topic.id):
-                yield (TopicPartition(name, number), topic.id), each.committed_offset
+        valid = {
+            number: each.committed_offset
+            for number, each in offsets.items()
+            if each.committed_offset >= 0 and number in topic.partitions and is_valid_for(each.topic_id, topic.id)
+        }
+        yield (name, topic.id), valid
 
 
 def find_expected(
-    shard: GroupShard, group_id: str, image: MetadataImage, earlier: Iterable[TopicPartition]
-) -> Iterator[Key]:
-    """Yields the partitions in which a group should commit. Those of `earlier` members remain after a crash."""
+    shard: GroupShard, group_id: str, image: MetadataImage, earlier: Mapping[str, Collection[int]]
+) -> Iterator[tuple[TopicKey, dict[int, int]]]:
+    """Yields the partitions in which a group should commit, with `NO_COMMIT`. Those of `earlier` members remain after
+    a crash."""
     topics = image.topics.by_name
     for name in sorted(_read_subscriptions(shard, group_id)):
         if name in topics:
-            yield from ((TopicPartition(name, number), topics[name].id) for number in topics[name].partitions)
+            yield (name, topics[name].id), dict.fromkeys(topics[name].partitions, NO_COMMIT)
     if shard.groups.get(group_id) is not None:
-        for each in earlier:
-            topic = topics.get(each.topic)
-            if topic and each.partition in topic.partitions and not has_left_topic(shard, group_id, each.topic):
-                yield each, topic.id
+        for name, numbers in earlier.items():
+            if numbers and (topic := topics.get(name)) and not has_left_topic(shard, group_id, name):
+                yield (name, topic.id), {each: NO_COMMIT for each in numbers if each in topic.partitions}
 
 
 def _read_subscriptions(shard: GroupShard, group_id: str) -> Collection[str]:
@@ -122,7 +131,7 @@ def _read_subscriptions(shard: GroupShard, group_id: str) -> Collection[str]:
 
 async def read_queue(
     groups: GroupCoordinator, shard: GroupShard, group_id: str, image: MetadataImage
-) -> Mapping[Key, int] | None:
+) -> TopicOffsets | None:
     """Returns the offsets that a queue would have if it had completed its records in order; None if that fails."""
     if (group := shard.share.groups.get(group_id)) is None:
         return {}
@@ -134,12 +143,12 @@ async def read_queue(
             states = await groups.share.summaries(keys)
     except TimeoutError:
         return None
-    offsets = {}
+    offsets: TopicOffsets = {}
     for key, state in states.items():
         if state.error:
             return None
         done = NO_COMMIT if state.start_offset < 0 else state.start_offset + max(0, state.delivery_complete_count)
-        offsets[TopicPartition(topics[key.topic_id].name, key.partition), key.topic_id] = done
+        offsets.setdefault((topics[key.topic_id].name, key.topic_id), {})[key.partition] = done
     return offsets
 
 

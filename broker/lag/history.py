@@ -38,6 +38,17 @@ class EndOffsetHistory:
         """The last stable offset; None without a current sample."""
         return self._ends[-1] if self._ends and not self.failures else None
 
+    def sample(self, end: int, high_watermark: int, lowest_commit: int, now_s: float) -> bool:
+        """Returns whether a group was behind, so that `start` matters."""
+        is_caught_up = len(self._ends) == 1 and high_watermark == end == self._ends[0] <= lowest_commit
+        if is_caught_up and not self.failures and self.unstable is None:
+            return False
+        is_behind = lowest_commit < (end if self.end is None else self.end)
+        self.add(end, now_s)
+        self.add_high_watermark(high_watermark, now_s)
+        self.forget_before(max(lowest_commit, self.start))
+        return is_behind
+
     def add(self, end: int, now_s: float) -> None:
         self.failures = 0
         self._known_from = min(self._known_from, end) if self._ends else end

@@ -1,6 +1,7 @@
 """Samples the groups that this broker coordinates, and reports their lag in time and their backlogs.
 
 It keeps one `Position` for each partition of a group, and one bounded history for each partition that has any.
+A partition without new records or unread ones costs only the comparisons that show it.
 """
 
 from __future__ import annotations
@@ -9,11 +10,21 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from copy import copy
 from heapq import nsmallest
-from typing import TYPE_CHECKING, Final
+from itertools import chain
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from broker.coordinator.groups.end_offsets import EARLIEST, EndOffsets
 from broker.environment.time_slicing import TimeSlicer, in_slices, portions
-from broker.lag.group_offsets import NO_COMMIT, Key, find_expected, has_members, read_commits, read_policy, read_queue
+from broker.lag.group_offsets import (
+    NO_COMMIT,
+    TopicKey,
+    TopicOffsets,
+    find_expected,
+    has_members,
+    read_commits,
+    read_policy,
+    read_queue,
+)
 from broker.lag.history import EndOffsetHistory
 from broker.lag.position import Position, Thresholds, summarize
 from broker.lag.retention import RetentionUsage
@@ -35,10 +46,17 @@ if TYPE_CHECKING:
     from config.dynamic import ConfigLayers
 
 PARTITIONS_AT_ONCE: Final = 500
+LOCAL_PARTITIONS_AT_ONCE: Final = 32
 SEARCHES_MAX: Final = 200
 """The limit for one sample. The others follow in the next ones."""
 UNUSED_GROUP_INTERVALS: Final = 6
 """A cluster collects thousands of groups without members or commits. Only every so many samples read those."""
+
+
+class _RemotePartition(NamedTuple):
+    name: TopicPartition
+    history: EndOffsetHistory
+    lowest_commit: int
 
 
 class LagMonitor:
@@ -61,10 +79,10 @@ class LagMonitor:
         self._clock = clock
         self._watched = watched
         self._refusals = refusals
-        self._histories: dict[Key, EndOffsetHistory] = {}
+        self._histories: dict[TopicKey, dict[int, EndOffsetHistory]] = {}
         self._sampled: dict[str, SampledGroup] = {}
         self._samples = 0
-        self._lowest: dict[Key, int] = {}
+        self._lowest: TopicOffsets = {}
         """The lowest committed offsets at the last sample, which still count for the unused groups."""
 
     def close(self) -> None:
@@ -134,9 +152,10 @@ class LagMonitor:
     def _read_group(self, group: SampledGroup) -> Iterator[None]:
         group.policy = read_policy(group.id, group.id in group.shard.share.groups, self._image(), self._layers())
         earlier = group.find_uncommitted(self._find_stored(group))
-        offsets = dict.fromkeys(find_expected(group.shard, group.id, self._image(), earlier), NO_COMMIT)
-        for key, committed in read_commits(group.shard, group.id, self._image):
-            offsets[key] = committed
+        expected = find_expected(group.shard, group.id, self._image(), earlier)
+        offsets: TopicOffsets = {}
+        for key, some in chain(expected, read_commits(group.shard, group.id, self._image)):
+            offsets[key] = offsets[key] | some if key in offsets else some
             yield
         group.offsets = offsets
 
@@ -144,38 +163,54 @@ class LagMonitor:
         """If that fails, the queue keeps its last verdict."""
         group.offsets = await read_queue(self._groups, group.shard, group.id, self._image())
 
-    def _find_partitions(self, groups: list[SampledGroup], lowest: dict[Key, int]) -> Iterator[None]:
+    def _find_partitions(self, groups: list[SampledGroup], lowest: TopicOffsets) -> Iterator[None]:
         """Fills in the lowest committed offset of each partition."""
         for group in groups:
-            for key, committed in (group.offsets or {}).items():
-                offset = (
-                    group.positions[key].committed if committed == NO_COMMIT and key in group.positions else committed
-                )
-                lowest[key] = min(offset, lowest.get(key, offset))
+            for key, offsets in (group.offsets or {}).items():
+                positions, found = group.topics.get(key, {}), lowest.setdefault(key, {})
+                for number, committed in offsets.items():
+                    offset = (
+                        positions[number].committed if committed == NO_COMMIT and number in positions else committed
+                    )
+                    if number not in found or offset < found[number]:
+                        found[number] = offset
                 yield
 
-    async def _sample_partitions(self, lowest: dict[Key, int]) -> None:
-        histories = {}
+    async def _sample_partitions(self, lowest: TopicOffsets) -> None:
+        remote: list[_RemotePartition] = []
+        await in_slices(self._sample_local_partitions(lowest, remote), self._clock)
         slicer = TimeSlicer(self._clock)
-        for keys in portions(lowest, PARTITIONS_AT_ONCE):
-            partitions = [partition for partition, _ in keys]
-            high_watermarks = await self._offsets.of(partitions)
+        for some in portions(remote, PARTITIONS_AT_ONCE):
+            high_watermarks = await self._offsets.of(each.name for each in some)
             ends = await self._offsets.of(high_watermarks, is_read_committed=True)
             now_s = self._clock.monotonic()
             behind = {}
-            for key in keys:
-                history = histories[key] = self._histories[key] if key in self._histories else EndOffsetHistory()
-                if (end := ends.get(key[0])) is None:
+            for name, history, lowest_commit in some:
+                if name not in ends:
                     history.failures += 1
-                    continue
-                if lowest[key] < (end if history.end is None else history.end):
-                    behind[key[0]] = history
-                history.add(end, now_s)
-                history.add_high_watermark(high_watermarks[key[0]], now_s)
-                history.forget_before(max(lowest[key], history.start))
+                elif history.sample(ends[name], high_watermarks[name], lowest_commit, now_s):
+                    behind[name] = history
                 await slicer.pause()
             for partition, start in (await self._offsets.of(behind, EARLIEST)).items():
                 behind[partition].start = start
+
+    def _sample_local_partitions(self, lowest: TopicOffsets, remote: list[_RemotePartition]) -> Iterator[None]:
+        """Adds those that this broker does not lead to `remote`."""
+        histories: dict[TopicKey, dict[int, EndOffsetHistory]] = {}
+        for key, offsets in lowest.items():
+            known = self._histories.get(key, {})
+            of_topic = histories[key] = {each: known[each] if each in known else EndOffsetHistory() for each in offsets}
+            for numbers in portions(offsets, LOCAL_PARTITIONS_AT_ONCE):
+                logs, now_s = self._offsets.find_local_logs(key[0], numbers), self._clock.monotonic()
+                for number in numbers:
+                    history = of_topic[number]
+                    if number not in logs:
+                        remote.append(_RemotePartition(TopicPartition(key[0], number), history, offsets[number]))
+                        continue
+                    log = logs[number]
+                    if history.sample(log.last_stable_offset, log.high_watermark, offsets[number], now_s):
+                        history.start = log.log_start_offset
+                yield
         self._histories = histories
 
     def _sample_positions(
@@ -187,7 +222,7 @@ class LagMonitor:
             own = Thresholds(interval_s, group.policy.limit_s)
             yield from group.sample(self._histories, self._find_stored(group), own, now_s)
             yield from group.sample_members(self._image(), now_s)
-            doubtful += [(key[0], each) for key, each in group.positions.items() if each.needs_search(now_s, own)]
+            doubtful += group.find_doubtful(own, now_s)
 
     def _judge(self, shards: dict[int, GroupShard], groups: list[SampledGroup]) -> Iterator[None]:
         thresholds = self._thresholds()
@@ -256,12 +291,15 @@ class LagMonitor:
             own = thresholds._replace(stuck_s=read_policy(group_id, False, self._image(), self._layers()).limit_s)
             partitions = {}
             unmeasured = None
-            for key, committed in read_commits(shard, group_id, self._image):
-                partition = key[0]
-                if is_visible(group_id, partition.topic):
-                    position = self._preview(group_id, key, committed, has_members(shard, group_id, partition.topic))
+            for key, offsets in read_commits(shard, group_id, self._image):
+                known = self._sampled[group_id].topics.get(key, {}) if group_id in self._sampled else {}
+                is_subscribed = has_members(shard, group_id, key[0])
+                for number, committed in offsets.items() if offsets and is_visible(group_id, key[0]) else ():
+                    partition = TopicPartition(key[0], number)
+                    position = self._preview(known.get(number), committed, is_subscribed)
                     partitions[str(partition)] = self._describe(partition, position, thresholds, own, retention)
                     unmeasured = str(partition) if position.is_unmeasured else unmeasured
+                    await pause()
                 await pause()
             if partitions:
                 lag = summarize(group_id, partitions)
@@ -275,9 +313,8 @@ class LagMonitor:
             for group_id in list(shard.store.committed.by_group) if only is None else [only]:
                 yield shard, group_id
 
-    def _preview(self, group_id: str, key: Key, committed: int, has_members: bool) -> Position:
+    def _preview(self, known: Position | None, committed: int, has_members: bool) -> Position:
         """Returns the position with the changes since the last sample, without storing them."""
-        known = self._sampled[group_id].positions.get(key) if group_id in self._sampled else None
         if known is not None and not known.has_commit:
             known = None
         if known is not None and known.committed == committed and known.has_members == has_members:

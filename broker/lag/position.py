@@ -78,6 +78,8 @@ class Position(msgspec.Struct, eq=False, gc=False):
     """The log start offsets of the last two samples. Only the earlier one was read before `committed`."""
     sampled_end: int | None = None
     sampled_wait_s: float = 0.0
+    idle_inputs: tuple[object, ...] | None = None
+    """Set while nothing is left to read or to report. Another sample with these inputs would change nothing."""
 
     # What the last sample has found, for `member_backlog.py`.
     last_move: Move | None = None
@@ -127,6 +129,19 @@ class Position(msgspec.Struct, eq=False, gc=False):
 
     def sample(self, committed: int, now_s: float, thresholds: Thresholds) -> None:
         """Is called once per interval, after the history has its sample."""
+        history = self.history
+        inputs = committed, history.end, history.start, history.unstable, self.has_members, self.is_watched
+        if inputs != self.idle_inputs:
+            self._sample(committed, now_s, thresholds)
+            self.idle_inputs = inputs if self._is_idle() else None
+
+    def _is_idle(self) -> bool:
+        if self.history.end is None or self.history.unstable is not None or self.has_unread_offsets:
+            return False
+        has_changed = self.last_move is not None or self.growth != 0 or self.earlier_start != self.sampled_start
+        return not (has_changed or self.is_readable or self.deleted.pending)
+
+    def _sample(self, committed: int, now_s: float, thresholds: Thresholds) -> None:
         end = self.history.end
         self._sample_growth(committed, now_s)
         if committed != self.committed:

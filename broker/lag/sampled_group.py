@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import math
-from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Generator, Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from broker.lag.backlog import RANKS, BacklogTracker, GroupPolicy
@@ -13,6 +12,8 @@ from broker.lag.group_offsets import (
     CONSOLE_GROUPS,
     NO_COMMIT,
     Key,
+    TopicKey,
+    TopicOffsets,
     find_partly_subscribed,
     has_left_topic,
     has_members,
@@ -29,14 +30,17 @@ if TYPE_CHECKING:
     from broker.environment.environment import Clock
     from broker.metadata.image import MetadataImage
 
+Histories = Mapping[TopicKey, Mapping[int, EndOffsetHistory]]
+
 
 class SampledGroup:
     def __init__(self, group_id: str, shard: GroupShard) -> None:
         self.id = group_id
         self.shard = shard
         self.policy = GroupPolicy(math.inf)
-        self.positions: Mapping[Key, Position] = {}
-        self.offsets: Mapping[Key, int] | None = None
+        self.topics: Mapping[TopicKey, Mapping[int, Position]] = {}
+        """The positions by topic and partition."""
+        self.offsets: TopicOffsets | None = None
         """Those of the sample that is being taken."""
         self.is_unused = False
         self.backlog: Backlog | None = Backlog(group_id, BacklogKind.UNDECIDED)
@@ -45,46 +49,89 @@ class SampledGroup:
         self.lost_records: dict[str, int] = {}
         """The offsets that the last sample has found deleted unread, by topic."""
 
-    def find_uncommitted(self, stored: WatchedGroup) -> dict[TopicPartition, int]:
+    def list_positions(self) -> dict[Key, Position]:
+        return {
+            (TopicPartition(name, number), topic_id): position
+            for (name, topic_id), positions in self.topics.items()
+            for number, position in positions.items()
+        }
+
+    def find_uncommitted(self, stored: WatchedGroup) -> dict[str, dict[int, int]]:
         """Returns the offsets from which the wait is measured in partitions without a commit."""
-        found = {key[0]: each.committed for key, each in self.positions.items() if not each.has_commit}
+        found = {
+            name: {number: each.committed for number, each in positions.items() if not each.has_commit}
+            for (name, _), positions in self.topics.items()
+        }
         for name, topic in stored.items():
-            found |= {TopicPartition(name, n): each.offset for n, each in topic.stalls.items() if not each.has_commit}
+            if stalled := {number: each.offset for number, each in topic.stalls.items() if not each.has_commit}:
+                found[name] = found.get(name, {}) | stalled
         return found
 
     def sample(
-        self, histories: Mapping[Key, EndOffsetHistory], stored: WatchedGroup, thresholds: Thresholds, now_s: float
+        self, histories: Histories, stored: WatchedGroup, thresholds: Thresholds, now_s: float
     ) -> Iterator[None]:
         """Moves the positions to `offsets`."""
         uncommitted = self.find_uncommitted(stored)
-        positions = {}
-        for key, offset in (self.offsets or {}).items():
-            history = histories[key]
-            has_commit = offset != NO_COMMIT
-            committed = offset if has_commit else uncommitted.get(key[0], history.end)
-            if committed is not None:
-                position = self.positions.get(key)
-                if position is None or position.has_commit != has_commit or position.history is not history:
-                    position = Position(history, committed, now_s, has_commit=has_commit)
-                position.has_members = has_members(self.shard, self.id, key[0].topic)
-                position.sample(committed, now_s, thresholds)
-                if (commit := self.shard.store.committed.get(self.id, *key[0])) is not None:
-                    position.note_commit(commit.record_offset, now_s)
-                positions[key] = position
+        topics = {}
+        for key, offsets in (self.offsets or {}).items():
+            steps = self._sample_topic(key, offsets, histories[key], uncommitted.get(key[0], {}), thresholds, now_s)
+            if positions := (yield from steps):
+                topics[key] = positions
             yield
-        self.positions, self.offsets = positions, None
+        self.topics, self.offsets = topics, None
+
+    def _sample_topic(
+        self,
+        key: TopicKey,
+        offsets: Mapping[int, int],
+        histories: Mapping[int, EndOffsetHistory],
+        uncommitted: Mapping[int, int],
+        thresholds: Thresholds,
+        now_s: float,
+    ) -> Generator[None, None, dict[int, Position]]:
+        positions, before = {}, self.topics.get(key, {})
+        is_subscribed = has_members(self.shard, self.id, key[0])
+        commits = self.shard.store.committed.by_group.get(self.id, {}).get(key[0], {})
+        for number, offset in offsets.items():
+            history = histories[number]
+            has_commit = offset != NO_COMMIT
+            committed = offset if has_commit else uncommitted.get(number, history.end)
+            if committed is None:
+                continue
+            position = before.get(number)
+            if position is None or position.has_commit != has_commit or position.history is not history:
+                position = Position(history, committed, now_s, has_commit=has_commit)
+            positions[number] = position
+            position.has_members = is_subscribed
+            position.sample(committed, now_s, thresholds)
+            if number in commits and (commit_id := commits[number].record_offset) != position.commit_id:
+                position.note_commit(commit_id, now_s)
+            if not position.idle_inputs:
+                yield
+        return positions
 
     def sample_members(self, image: MetadataImage, now_s: float) -> Iterator[None]:
         """Is called after `sample`. The partitions without a known member count as those of one consumer."""
         limit_s = self.policy.limit_s
-        unassigned = {key[0]: each for key, each in self.positions.items() if each.is_expected_to_read}
-        if any(has_old_records(each, limit_s) for each in unassigned.values()):
+        positions = [each for of_topic in self.topics.values() for each in of_topic.values()]
+        if any(
+            has_old_records(each, limit_s) and each.is_expected_to_read for each in positions if not each.idle_inputs
+        ):
+            unassigned = {key[0]: each for key, each in self.list_positions().items() if each.is_expected_to_read}
             for partitions in read_assignments(self.shard, self.id, image):
                 note_progress([unassigned.pop(each) for each in partitions if each in unassigned], limit_s, now_s)
                 yield
             note_progress(unassigned.values(), limit_s, now_s)
-        for each in self.positions.values():
-            each.is_member_catching_up = each.new_low_s > max(each.moved_s, now_s - limit_s)
+        for each in positions:
+            each.is_member_catching_up = each.new_low_s > each.moved_s and each.new_low_s > now_s - limit_s
+
+    def find_doubtful(self, thresholds: Thresholds, now_s: float) -> list[tuple[TopicPartition, Position]]:
+        return [
+            (TopicPartition(name, number), each)
+            for (name, _), positions in self.topics.items()
+            for number, each in positions.items()
+            if not each.idle_inputs and each.needs_search(now_s, thresholds)
+        ]
 
     def judge(self, stored: WatchedGroup, thresholds: Thresholds, clock: Clock) -> WatchedGroup:
         """Updates `backlog`, and returns the state to store."""
@@ -112,25 +159,25 @@ class SampledGroup:
             if tracker.state != new:
                 states[name] = tracker.state
         self._trackers = trackers
-        self.expiry.note_stalls(stalled, self.positions)
+        self.expiry.note_stalls(stalled, self.list_positions)
         self.backlog = max(backlogs, key=lambda each: (RANKS[each.kind], each.waited_s), default=None)
-        self.is_unused = bool(self.positions) and all(
-            each.is_unused(now_s, thresholds) for each in self.positions.values()
+        self.is_unused = bool(self.topics) and all(
+            each.is_unused(now_s, thresholds) for positions in self.topics.values() for each in positions.values()
         )
         return states
 
     def _count_lost_records(self, topic: str, positions: Mapping[int, Position], reported: Collection[int]) -> None:
         limit_s = self.policy.limit_s
-        count = sum(each.take_lost(limit_s, is_reported=number in reported) for number, each in positions.items())
+        count = sum(
+            each.take_lost(limit_s, is_reported=number in reported)
+            for number, each in positions.items()
+            if not each.idle_inputs
+        )
         if count and limit_s < math.inf:
             self.lost_records[topic] = count
 
-    def _find_topics(self, stored: WatchedGroup) -> Iterator[tuple[str, Uuid, dict[int, Position]]]:
-        topics: defaultdict[tuple[str, Uuid], dict[int, Position]] = defaultdict(dict)
-        for (partition, topic_id), position in self.positions.items():
-            position.is_watched = False
-            topics[partition.topic, topic_id][partition.partition] = position
-        for (name, topic_id), positions in topics.items():
+    def _find_topics(self, stored: WatchedGroup) -> Iterator[tuple[str, Uuid, Mapping[int, Position]]]:
+        for (name, topic_id), positions in self.topics.items():
             # The subscription of another service in the same group says nothing about this topic.
             has_own_members = name in stored and stored[name].has_own_members
             is_given_up = not has_own_members and has_left_topic(self.shard, self.id, name)
@@ -138,4 +185,5 @@ class SampledGroup:
                 yield name, topic_id, positions
             else:
                 for position in positions.values():
+                    position.is_watched = False
                     position.deleted.discard()

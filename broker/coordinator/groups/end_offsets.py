@@ -20,6 +20,7 @@ from protocol.schema import UnsupportedVersionError
 
 if TYPE_CHECKING:
     from broker.network.peer import Peer
+    from storage.log import Log
 
 TIMEOUT_S: Final = 5.0
 LATEST: Final = -1
@@ -53,6 +54,18 @@ class EndOffsets:
         for some in await asyncio.gather(*requests):
             found |= some
         return found
+
+    def find_local_logs(self, name: str, numbers: Iterable[int]) -> dict[int, Log]:
+        """Returns the logs of those partitions of a topic for which `of` would ask no other broker."""
+        topic, replicas = self._image().topics.by_name.get(name), self._replicas.by_name
+        partitions = {} if topic is None else topic.partitions
+        return {
+            each: replica.log
+            for each in numbers
+            if each in partitions
+            and partitions[each].leader == self._node_id
+            and (replica := replicas.get((name, each)))
+        }
 
     def find_empty(self, partitions: Iterable[TopicPartition]) -> asyncio.Future[dict[TopicPartition, int]]:
         """Returns the start offsets of those that are known to have no records."""

@@ -16,6 +16,7 @@ from protocol.ids import ZERO_UUID, TopicPartition
 HOUR = 3600
 TIMES = Thresholds(10, 900)
 KEYS = [(TopicPartition("orders", number), ZERO_UUID) for number in range(4)]
+TOPIC = "orders", ZERO_UUID
 
 
 def follow(committed, end, start=lambda number, t: 0, members=((0, 1, 2, 3),)):
@@ -24,17 +25,17 @@ def follow(committed, end, start=lambda number, t: 0, members=((0, 1, 2, 3),)):
     shard = SimpleNamespace(groups={"billing": state}, store=OffsetStore(), find_expiry_ms=lambda place: None)
     group = sampled_group.SampledGroup("billing", shard)
     group.policy = GroupPolicy(900, has_own_limit=True)
-    histories = {key: EndOffsetHistory() for key in KEYS}
+    histories = {number: EndOffsetHistory() for number in range(len(KEYS))}
     stored, kinds, shown = {}, {}, set()
     with patch.object(sampled_group, "read_assignments", lambda *_: [[KEYS[n][0] for n in each] for each in members]):
         for t in range(0, 3 * HOUR, 10):
-            group.offsets = {key: int(committed(number, t)) for number, key in enumerate(KEYS)}
-            for number, history in enumerate(histories.values()):
+            group.offsets = {TOPIC: {number: int(committed(number, t)) for number in histories}}
+            for number, history in histories.items():
                 history.add(end(number, t), t)
                 history.start = start(number, t)
-            list(group.sample(histories, stored, TIMES, t))
+            list(group.sample({TOPIC: histories}, stored, TIMES, t))
             list(group.sample_members(None, t))
-            for each in group.positions.values():
+            for each in group.list_positions().values():
                 if each.needs_search(t, TIMES):
                     each.record_search((each.next_offset, True), t)
                 shown.add(each.judge(each.measure_wait(t), TIMES))
