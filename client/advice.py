@@ -15,6 +15,7 @@ class _ConnectionOptions(NamedTuple):
     command_config: str | None = None
     profile: str | None = None
     saved_as: str | None = None
+    is_default_node: bool = False
 
 
 _given = [_ConnectionOptions()]
@@ -22,13 +23,18 @@ _given = [_ConnectionOptions()]
 
 @contextmanager
 def advising_for(
-    bootstrap: str | None, command_config: str | None, profile: str | None = None, saved_as: str | None = None
+    bootstrap: str | None,
+    command_config: str | None,
+    profile: str | None = None,
+    saved_as: str | None = None,
+    *,
+    is_default_node: bool = False,
 ) -> Iterator[None]:
     """Makes `command` include these connection options within the block.
 
     `saved_as` describes `command_config` if that is a profile or the administrator's file, which need no option.
     """
-    _given.append(_ConnectionOptions(bootstrap, command_config, profile, saved_as))
+    _given.append(_ConnectionOptions(bootstrap, command_config, profile, saved_as, is_default_node))
     try:
         yield
     finally:
@@ -38,6 +44,11 @@ def advising_for(
 def saved_connection() -> str | None:
     """Returns the description of the profile or administrator's file in use, for a prompt."""
     return _given[-1].saved_as
+
+
+def start_advice() -> str | None:
+    """Returns how to start a node, if the command connects to the one that a plain `barnabas serve` starts."""
+    return "start a node with `barnabas serve` in another terminal" if _given[-1].is_default_node else None
 
 
 def command(*words: str, names: Sequence[str] = (), bootstrap: str | None = None) -> str:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from client.advice import command
+from client.advice import command, start_advice
 from protocol.errors import ErrorCode
 
 
@@ -17,6 +17,10 @@ class UnreachableError(ClientError):
 
     unanswered: object = None
     """The request that was sent without a response, and so may have had its effect."""
+
+
+class NoNodeError(UnreachableError):
+    """Every address refuses connections, and none has ever responded."""
 
 
 class WrongAddressError(UnreachableError):
@@ -99,6 +103,8 @@ def with_remedy(error: ClientError) -> str:
         return f"{error}; TLS works with other nodes, so check this node's key store and trust store"
     if isinstance(error, WrongAddressError):
         return f"{error}; if it runs, name an address there that works from here (`{command('doctor')}` finds it)"
+    if isinstance(error, NoNodeError) and (advice := start_advice()):
+        return f"{error}; {advice}"
     if isinstance(error, UnreachableError):
         return f"{error}; `{command('doctor')}` looks for the cause"
     if isinstance(error, RefusedError) and error.missing_permission is not None:

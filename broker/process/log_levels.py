@@ -15,3 +15,7 @@ def configured_levels(config: NodeConfig, options: argparse.Namespace, environ: 
     if not any(each.startswith("barnabas.log.level=") for each in options.override):
         texts.reverse()  # The variable overrides the file.
     return parse_levels([*texts, *options.log_level])
+
+
+def has_configured_levels(config: NodeConfig, options: argparse.Namespace, environ: Mapping[str, str]) -> bool:
+    return bool(options.log_level or environ.get(LEVEL_VARIABLE, "").strip() or "barnabas.log.level" in config.original)

@@ -85,6 +85,8 @@ class GatewayLauncher:
         self._checked_s: float | None = None
         self.urls: dict[str, str] = {}
         """By service name."""
+        self.links: dict[str, str] = {}
+        """The URLs for people, by the service's title. The console's has its access key."""
         self.problems: list[str] = []
         """The configured services that are not served, each with the reason."""
 
@@ -142,6 +144,7 @@ class GatewayLauncher:
         key = uuid_to_string(self._environment.random.uuid()) if needs_key else ""
         local = HostPort("127.0.0.1" if ip.is_unspecified else host, port)
         url = self.urls[binding.name] = f"{binding.scheme}://{local}"
+        self.links[_title(binding)] = url + (key and f"/?access_key={key}")
         if binding.name == CONSOLE:  # Browsers refuse a link to 0.0.0.0.
             logger.info("the console is at %s/%s", url, key and f"?access_key={key}")
             if ip.is_unspecified:

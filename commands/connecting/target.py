@@ -62,6 +62,13 @@ class Target(NamedTuple):
         """Whether the addresses are those of the administrator's file."""
         return self.servers is None and self.saved_as is not None and self.saved_as == self.config
 
+    @property
+    def is_default_node(self) -> bool:
+        """Whether this is the node that a plain `barnabas serve` starts, and no saved connection suggests another."""
+        if self.config is not None or self.hint is not None:
+            return False
+        return self.bootstrap() in (DEFAULT_BOOTSTRAP, f"127.0.0.1:{DEFAULT_PORT}")
+
     def properties(self) -> dict[str, str]:
         return client_properties(*filter(None, [self.config]), servers=self.bootstrap())
 

@@ -8,10 +8,11 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Final
 
 from client.addresses import Address, parse_addresses
+from client.advice import start_advice
 from client.errors import ClientError
 from client.settings import REGISTRY_URL, Settings
 from commands.clusters.arguments import bootstrap_of, client_of, target_of
-from commands.connecting.target import DEFAULT_PORT, SCHEMA_REGISTRY
+from commands.connecting.target import DEFAULT_BOOTSTRAP, DEFAULT_PORT, SCHEMA_REGISTRY
 from config.services import DRY_RUN_HEADER, REGISTRY
 
 if TYPE_CHECKING:
@@ -91,7 +92,8 @@ def with_remedy(error: ClientError) -> str:
 
     text = str(error).removesuffix(".")
     if isinstance(error, RegistryUnavailableError):
-        return f"{text}; start it, or {NAME_IT}"
+        is_of_default_node = start_advice() is not None and f"{usual_url(DEFAULT_BOOTSTRAP)}:" in text
+        return f"{text}; start it{' with `barnabas serve`' * is_of_default_node}, or {NAME_IT}"
     if isinstance(error, RegistryRefusedError) and error.code == 404:  # A registry's own codes have five digits.
         return f"{text}: this may not be a Schema Registry; {NAME_IT}"
     return f"{text}; {LOG_IN}" if isinstance(error, RegistryRefusedError) and error.status == 401 else str(error)

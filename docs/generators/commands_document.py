@@ -14,6 +14,7 @@ from typing import Final
 from commands.clusters import COMMANDS
 from commands.clusters.arguments import add_common, add_template
 from commands.clusters.main import build_parser
+from commands.command_groups import grouped
 from commands.examples import examples
 from commands.main import build_main_parser
 
@@ -35,8 +36,10 @@ def commands_document() -> str:
     add_common(common)
     add_template(common)
     common_rows = [_format_row(each) for each in _list_arguments(common)]
-    index = [f"| [`{each.dest}`](#barnabas-{each.dest}) | {each.help} |" for each in commands._choices_actions]
-    parts = [_HEAD, "\n".join(["| command | purpose |\n|---|---|", *index])]
+    parts = [_HEAD]
+    for title, purposes in grouped(commands):
+        index = [f"| [`{name}`](#barnabas-{name}) | {purpose} |" for name, purpose in purposes.items()]
+        parts.append("\n".join([f"| {title} | purpose |\n|---|---|", *index]))
     parts += ["## Common options", "\n".join([_TABLE, *common_rows])]
     for name in (each.dest for each in commands._choices_actions):
         parser = build_parser(name) if name in COMMANDS else commands.choices[name]

@@ -1,0 +1,51 @@
+"""Groups the commands by task, for `barnabas --help` and the reference."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from textwrap import fill
+from typing import Final
+
+from commands.node import Commands
+
+HELP_WIDTH: Final = 78
+
+GROUPS: Final = {
+    "everyday work": ("serve", "topic", "produce", "consume", "group", "sql", "schema", "console"),
+    "finding problems": ("doctor", "top", "explain", "txn", "bundle"),
+    "settings and access": ("config", "user", "acl", "quota", "apply", "export", "profile"),
+    "running a production cluster": (
+        "init",
+        "join",
+        "client",
+        "service",
+        "cluster",
+        "change-address",
+        "replace-key",
+        "uninstall",
+    ),
+    "backup and repair": ("backup", "restore", "fsck", "keep-history", "dump-log"),
+    "setting up by hand": ("format", "random-uuid", "properties", "registry", "rest"),
+    "moving from ZooKeeper": ("migrate", "bridge"),
+    "this program": ("completion", "version"),
+}
+"""The most used come first."""
+
+
+def grouped(commands: Commands) -> Iterator[tuple[str, dict[str, str]]]:
+    """Yields each group's title, and the purpose of each of its commands."""
+    purposes = {each.dest: each.help or "" for each in commands._choices_actions}
+    for title, names in GROUPS.items():
+        yield title, {name: purposes[name] for name in names}
+
+
+def groups_text(commands: Commands) -> str:
+    """Returns the list for the help. argparse itself can print subcommands only as one group."""
+    column = max(len(name) for names in GROUPS.values() for name in names) + 4
+    lines = []
+    for title, purposes in grouped(commands):
+        lines.append(f"\n{title}:")
+        for name, purpose in purposes.items():
+            first = f"  {name}".ljust(column)
+            lines.append(fill(purpose, HELP_WIDTH, initial_indent=first, subsequent_indent=" " * column))
+    return "\n".join(lines)
