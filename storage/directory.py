@@ -29,6 +29,7 @@ import posixpath
 from collections.abc import Callable, Container, Generator, Iterable, Mapping, Sequence
 from contextlib import suppress
 from types import MappingProxyType
+from typing import Final
 
 from protocol.errors import ApiError, DecodeError, StorageError
 from protocol.extensions.files import LEFTOVER_PREFIX
@@ -84,6 +85,8 @@ __all__ = [
     "LogDirectory",
     "LogSettings",
 ]
+
+_LOGS_AT_ONCE: Final = 64
 
 logger = logging.getLogger(__name__)
 
@@ -729,9 +732,12 @@ class LogDirectories:
         revoke_files(file for each in due for file in each.open_files)
         yield
         jobs: list[Callable[[], None]] = [TreeRemoval(self._files, path) for each in due for path in each.paths]
-        for log in list(self.logs.values()):  # A future log belongs to its move.
-            if log.next_deletion_ms is not None and (paths := log.take_deletions(now_ms)):
-                jobs.append(FilesRemoval(self._files, log, paths))
+        logs = list(self.logs.values())  # A future log belongs to its move.
+        for start in range(0, len(logs), _LOGS_AT_ONCE):
+            for log in [each for each in logs[start : start + _LOGS_AT_ONCE] if each.next_deletion_ms is not None]:
+                if paths := log.take_deletions(now_ms):
+                    jobs.append(FilesRemoval(self._files, log, paths))
+                yield
             yield
         return jobs
 

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from typing import Final, Generic, NamedTuple, TypeVar
 
+import msgspec
 from msgspec.structs import replace
 
 from broker.backup.batches import check_batches
@@ -48,14 +49,16 @@ UNREADABLE: Final = (BackupFormatError, DamagedCopyError)
 DELETIONS_PER_CHECK: Final = 100
 
 
-class RangeSource(NamedTuple):
+class RangeSource(msgspec.Struct, frozen=True, gc=False):
+    """The event loop pickles thousands of these at once, which takes longer for a named tuple."""
+
     start_offset: int
     end_offset: int
     parts: tuple[tuple[int, int, int], ...]
     """The index of the file, the position and the size of each part."""
 
 
-class UploadedRange(NamedTuple):
+class UploadedRange(msgspec.Struct, frozen=True, gc=False):
     entry: tuple[int, int, int] | None
     """The position, size and checksum; None if no batch is intact."""
     gaps: list[Gap]

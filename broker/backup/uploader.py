@@ -30,6 +30,8 @@ from storage.remote.errors import StoreError, StoreFullError
 FILES_MAX: Final = 2000
 """The number of segment files that one object reads."""
 SCARCE_FILES_MAX: Final = 32
+RANGES_AT_ONCE: Final = 64
+"""The thread returns after so many. While it runs, each system call of the event loop waits for the GIL."""
 BACKLOG_BYTES: Final = 1 << 30
 """After this much, divisible spans end early. The coordinator keeps the progress and takes a new cut, so a failure
 during a long first backup loses little."""
@@ -82,8 +84,9 @@ class Uploader:
         reader = self._environment.executor.lane("backup")
         try:
             while uploads and (ranges := await reader.run(next, objects, None)) is not None:
-                key = object_key(DATA, number, self._environment.random.uuid())
-                await self._upload_object(backup_id, key, ranges, uploaded)
+                if ranges:
+                    key = object_key(DATA, number, self._environment.random.uuid())
+                    await self._upload_object(backup_id, key, ranges, uploaded)
         except StoreError as error:
             uploaded.error, uploaded.is_store_full = str(error), isinstance(error, StoreFullError)
         for each in uploads:
@@ -96,15 +99,18 @@ class Uploader:
     async def _upload_object(self, backup_id: Uuid, key: str, ranges: list[_PlannedRange], uploaded: Uploaded) -> None:
         files: list[File] = []
         sources = []
+        slicer = TimeSlicer(self._environment.clock)
         for each in ranges:
             parts = tuple((len(files) + index, piece.position, piece.size) for index, piece in enumerate(each.pieces))
             files += [piece.file for piece in each.pieces]
             sources.append(RangeSource(each.start_offset, each.end_offset, parts))
+            await slicer.pause()
         stored: UploadedObject = await self._store.run(GuardedJob(backup_id, UploadRanges(key, sources)), files)
         uploaded.object_sizes[key] = stored.size
         self.uploaded_bytes += stored.size
         for each, result in zip(ranges, stored.ranges, strict=True):
             _add_result(each, key, result)
+            await slicer.pause()
 
 
 def _add_result(planned: _PlannedRange, key: str, uploaded: UploadedRange) -> None:
@@ -125,6 +131,7 @@ def _add_result(planned: _PlannedRange, key: str, uploaded: UploadedRange) -> No
 
 
 def _objects(ranges: Iterator[_PlannedRange]) -> Iterator[list[_PlannedRange]]:
+    """Yields the ranges of each object, and an empty list wherever it can be interrupted."""
     planned: list[_PlannedRange] = []
     size = files = 0
     for each in ranges:
@@ -133,6 +140,8 @@ def _objects(ranges: Iterator[_PlannedRange]) -> Iterator[list[_PlannedRange]]:
         if size >= OBJECT_BYTES_MAX or files >= _files_max(each.upload):
             yield planned
             planned, size, files = [], 0, 0
+        elif not len(planned) % RANGES_AT_ONCE:
+            yield []
     if planned:
         yield planned
 

@@ -19,12 +19,14 @@ import math
 import os
 import re
 import resource
+import sys
 import zlib
 from collections import Counter
 from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
 from broker.environment.environment import Clock, thread_cpu_s
+from broker.environment.time_slicing import portions
 from broker.replication.replica import Replica
 from broker.web.metrics.page import Slices
 
@@ -34,6 +36,7 @@ if TYPE_CHECKING:
 
 REPLICAS_MAX: Final = 20_000
 """The maximum number of out-of-sync replicas to report."""
+REPLICAS_AT_ONCE: Final = 64
 GROUPS_MAX: Final = 20_000
 UNCLEANABLE_MAX: Final = 1_000
 _RANDOM_PART: Final = re.compile(r"([0-9a-f]{8})-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}")
@@ -51,7 +54,7 @@ async def diagnosis(node: Node, node_id: int, clock: Clock) -> tuple[list[bytes]
     found: dict[str, Any] = {
         "node": node_id,
         "now_ms": clock.wall_ms(),
-        "descriptors": {"used": len(os.listdir("/dev/fd")), "limit": _limit()},
+        "descriptors": {"used": _count_descriptors(), "limit": _limit()},
     }
     if node.is_broker:
         found["replicas"] = await _replicas(node, clock, slices)
@@ -69,12 +72,13 @@ async def diagnosis(node: Node, node_id: int, clock: Clock) -> tuple[list[bytes]
 async def _replicas(node: Node, clock: Clock, slices: Slices) -> list[dict[str, Any]]:
     offset_ms = clock.wall_ms() - clock.monotonic() * 1000
     found: list[dict[str, Any]] = []
-    for replica in list(node.broker.replicas):
-        state = replica.state
-        if state.is_leader and len(state.isr) < len(state.replicas):
-            found += _out_of_sync(replica, offset_ms)
-            if len(found) >= REPLICAS_MAX:
-                break
+    for some in portions(list(node.broker.replicas), REPLICAS_AT_ONCE):
+        for replica in some:
+            state = replica.state
+            if state.is_leader and len(state.isr) < len(state.replicas):
+                found += _out_of_sync(replica, offset_ms)
+        if len(found) >= REPLICAS_MAX:
+            break
         await slices.pause()
     return found[:REPLICAS_MAX]
 
@@ -120,6 +124,11 @@ async def _groups(node: Node, slices: Slices) -> tuple[dict[str, dict[str, Any]]
 def without_ids(text: str) -> str:
     """Truncates the random parts of ids in a text."""
     return _RANDOM_PART.sub(lambda match: f"{match[1]}...", text)
+
+
+def _count_descriptors() -> int:
+    """Listing thousands of them blocks the event loop for milliseconds. From Linux 6.2 on, the size is their number."""
+    return (sys.platform == "linux" and os.stat("/dev/fd").st_size) or len(os.listdir("/dev/fd"))
 
 
 def _limit() -> int:

@@ -41,6 +41,7 @@ if TYPE_CHECKING:
 
 logger = logging.getLogger(__name__)
 
+FILTERED_AT_ONCE: Final = 512
 INSPECTED_AT_ONCE: Final = 64
 """The number of logs inspected per executor call."""
 INSPECTION_TTL_MS: Final = 60_000
@@ -332,7 +333,11 @@ class LogCleaner:
         known: dict[Replica, _Inspection] = {}
         changed: list[Replica] = []
         slicer = TimeSlicer(self._clock)
-        for replica in list(self._manager):
+        compacted: list[Replica] = []
+        for some in slices(list(self._manager), FILTERED_AT_ONCE):
+            compacted += [each for each in some if each.log.config.is_compacted]
+            await slicer.pause()
+        for replica in compacted:
             await slicer.pause()
             log = replica.log
             if not log.config.is_compacted or replica.is_stopped or log.failure is not None:

@@ -26,7 +26,9 @@ from storage.directory_jobs import FilesRemoval, TreeRemoval
 from storage.log import Log
 
 SLICE: Final = 128
-CHECKPOINT_SLICE: Final = 1024
+CHECKPOINT_SLICE: Final = 128
+SCAN_SLICE: Final = 1024
+"""For work that only reads a few values of each replica."""
 UNSYNCED_BYTES_MAX: Final = 64 << 20
 """What a log directory may keep unsynced across `SYNC_INTERVAL_S`. Recovery has to write those bytes again."""
 SYNC_INTERVAL_S: Final = 60.0
@@ -77,19 +79,21 @@ class LogMaintenance:
         """Writes one file for each directory, unless it would say the same as before. This is also called when the logs
         are closed."""
         marks: dict[str, dict[TopicPartition, int]] = {directory.path: {} for directory in self._directories.online}
-        for part in slices(list(self._manager), CHECKPOINT_SLICE):
+        for part in slices(list(self._manager), SCAN_SLICE):
             for replica in part:
-                of_directory = marks.get(replica.log.log_dir)
-                if of_directory is not None and not replica.is_stopped:
-                    of_directory[replica.topic_partition] = replica.log.high_watermark
+                log = replica.log
+                if log.log_dir in marks and not replica.is_stopped:
+                    marks[log.log_dir][replica.topic_partition] = log.high_watermark
             await asyncio.sleep(0)
         for path, of_directory in marks.items():
             if self._checkpointed.get(path) == of_directory:
                 continue
-            self._checkpointed[path] = of_directory
+            self._checkpointed.pop(path, None)  # If this run is cancelled, the one at the stop must wait for its write.
             directory = self._directories.directories[path]
             job = self._directories.begin_checkpoint_high_watermarks(directory, of_directory)
-            await self._manager.run_in_order(path, job.run)
+            # On the directory's own lane, the writes that wait for a sync would also wait for this file.
+            await self._manager.run_in_order(path, job.run, lane=f"{path}:high-watermarks")
+            self._checkpointed[path] = of_directory
 
     async def checkpoint_offsets(self) -> None:
         """Writes recovery points and log start offsets."""
@@ -179,10 +183,11 @@ class LogMaintenance:
         await check_kept_folders(self._directories, self._manager.safeguards, self._executor.lane(REMOVAL_LANE))
 
     def _by_directory(self) -> Iterator[tuple[str, list[Replica]]]:
-        """Yields the replicas of each directory in slices, as they are at the beginning."""
-        for path, replicas in group_by(self._manager, lambda replica: replica.log.log_dir).items():
-            for part in slices(replicas, SLICE):
-                yield path, [each for each in part if not each.is_stopped]
+        """Yields the replicas that exist at the beginning, in slices that are each in one directory."""
+        for some in slices(list(self._manager), SCAN_SLICE):
+            for path, replicas in group_by(some, lambda replica: replica.log.log_dir).items():
+                for part in slices(replicas, SLICE):
+                    yield path, [each for each in part if not each.is_stopped]
 
     def _on_log(self, replica: Replica, work: Callable[[Log], object]) -> None:
         def do() -> None:

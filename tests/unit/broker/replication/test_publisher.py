@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import errno
+import threading
 from pathlib import Path
 from types import SimpleNamespace
 from unittest import mock
@@ -21,7 +22,7 @@ from storage import checkpoints
 from storage.checkpoints import MetaProperties
 from storage.files import DiskFiles, File
 from storage.identity import write_meta_properties
-from tests.support.waiting import until
+from tests.support.waiting import DEADLINE_S, until
 from tests.unit.broker.mini_node import batch, connected, fetch, mini_node, produce, values_of
 
 
@@ -280,6 +281,18 @@ async def test_offsets_are_checkpointed_while_the_loop_goes_on(tmp_path: Path, m
         path = tmp_path / "data-0" / checkpoints.RECOVERY_POINT_CHECKPOINT
         expected = {TopicPartition("kept", partition): 5 for partition in range(4)}
         await until(lambda: path.exists() and checkpoints.decode_offsets(path.read_bytes()) == expected)
+
+
+async def test_the_checkpoint_of_high_watermarks_is_not_on_the_lane_of_syncs(tmp_path: Path) -> None:
+    async with mini_node(tmp_path) as node:
+        await node.create_topic("t")
+        is_written = threading.Event()
+        sync = node.executor.lane(node.replicas.replica("t", 0).log.log_dir).run(is_written.wait, DEADLINE_S)
+        await LogMaintenance(node.replicas, node.clock, node.executor).checkpoint_high_watermarks()
+        is_written.set()
+        assert await sync
+        path = tmp_path / "data-0" / checkpoints.REPLICATION_OFFSET_CHECKPOINT
+        assert checkpoints.decode_offsets(path.read_bytes()) == {TopicPartition("t", 0): 0}
 
 
 async def test_retention_and_expiry(tmp_path: Path) -> None:
