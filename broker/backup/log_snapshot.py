@@ -53,9 +53,19 @@ class LogSnapshot(msgspec.Struct, frozen=True, gc=False):
     @classmethod
     def of(cls, replica: Replica, leader_epoch: int, end_offset: int) -> LogSnapshot:
         log = replica.log
-        offsets = log.log_start_offset, log.tiered_end_offset, end_offset
-        contents = log.segments, log.truncations, log.config, log.first_dirty_offset, log.log_end_offset
-        return cls(replica, log, leader_epoch, *offsets, *contents)
+        return cls(
+            replica,
+            log,
+            leader_epoch,
+            log.log_start_offset,
+            log.tiered_end_offset,
+            end_offset,
+            log.segments,
+            log.truncations,
+            log.config,
+            log.first_dirty_offset,
+            log.log_end_offset,
+        )
 
     @property
     def key(self) -> PartitionKey:
