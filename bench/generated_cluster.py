@@ -45,7 +45,7 @@ class GeneratedCluster:
         self.nodes = [GeneratedNode(directory / f"node{each + 1}", program) for each in range(replicas)]
         self.bootstrap = f"127.0.0.1:{self.nodes[0].port}"
         self.data = self.nodes[0].folder / "data"
-        self._has_backup = has_backup and name != "kafka"
+        self.has_backup = has_backup and name != "kafka"
         self._kafkas: list[ApacheKafka] = []
         # A real backup is on another machine, and does not compete for the data's disk.
         self._backup = TemporaryDirectory(dir="/dev/shm")
@@ -81,7 +81,7 @@ class GeneratedCluster:
         """Leaves the nodes running, as Barnabas."""
         self.directory.mkdir(parents=True)
         first, *others = self.nodes
-        backup = ("--backup", f"file://{self._backup.name}") if self._has_backup else ()
+        backup = ("--backup", f"file://{self._backup.name}") if self.has_backup else ()
         first.init("--notify", "true", *backup)
         for node_id, node in enumerate(others, 2):
             node.join(node_id, first)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import os
 import signal
 import time
@@ -64,6 +65,12 @@ class FleetCluster(GeneratedCluster):
                 return
             if deadline.has_passed:
                 raise NotMeasuredError(f"the replicas were not in sync within {IN_SYNC_LIMIT_S} s")
+
+    def read_backup_age_s(self) -> float:
+        """Returns the age of the newest point, which is infinite unless the node reports a working backup."""
+        done = self.nodes[0].run("backup", "status", "--json", code=None)
+        age_s = json.loads(done.stdout)["age_s"] if done.returncode == 0 else None
+        return math.inf if age_s is None else float(age_s)
 
     def count_impairments(self) -> int:
         """Returns how often a node has been judged impaired so far."""

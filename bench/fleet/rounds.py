@@ -5,6 +5,7 @@ A server that falls behind does less work than it was offered, so its CPU time w
 
 from __future__ import annotations
 
+import math
 import time
 from collections.abc import Sequence
 from pathlib import Path
@@ -18,6 +19,8 @@ from bench.fleet.load import Fleet, Load, Report
 from bench.servers import compiler_cpu_s, cpu_clock_s, proportional_megabytes, tree_cpu_s
 
 LATENCY_MAX_MS: Final = 1000
+BACKUP_AGE_MAX_S: Final = 15
+"""Three intervals."""
 DONE_SHARE_MIN: Final = 0.9
 """The rest may be on its way when a round ends."""
 _FAILURES: Final = ("failed writes", "failed commits", "failed connections", "failed lag queries", "assignments")
@@ -30,8 +33,12 @@ class Round(NamedTuple):
     """The signs that the server fell behind. A round that has one is never published."""
 
 
-def find_shortfalls(load: Load, report: Report) -> list[str]:
+def find_shortfalls(load: Load, report: Report, backup_age_s: float = 0) -> list[str]:
     found = [f"{report.counts[name]} {name}" for name in _FAILURES if report.counts[name]]
+    if backup_age_s > BACKUP_AGE_MAX_S:
+        found.append(
+            f"the backup was {backup_age_s:.0f} s old" if backup_age_s < math.inf else "the backup did not work"
+        )
     for kind in _TIMED:
         latency = report.latencies[kind]
         if latency.p99_ms > LATENCY_MAX_MS:
@@ -81,7 +88,8 @@ def measure_round(cluster: FleetCluster, fleet: Fleet, seconds: float) -> Round:
         figures.COMMIT_P50: report.latencies["OffsetCommit"].p50_ms,
         figures.COMMIT_P99: report.latencies["OffsetCommit"].p99_ms,
     }
-    return Round(measured, find_shortfalls(fleet.load, report))
+    backup_age_s = cluster.read_backup_age_s() if cluster.has_backup else 0
+    return Round(measured, find_shortfalls(fleet.load, report, backup_age_s))
 
 
 def _read_cpu_s(cluster: FleetCluster, fleet: Fleet) -> dict[str, float]:

@@ -1,6 +1,7 @@
 """The fleet benchmark publishes only rounds in which the servers kept up, and its pages show what is stored."""
 
 import json
+import math
 import shutil
 from contextlib import nullcontext
 from types import SimpleNamespace
@@ -42,6 +43,11 @@ def report_with(counts, latencies):
 )
 def test_each_sign_of_falling_behind_is_named(counts, latencies, expected):
     assert find_shortfalls(Load(), report_with(counts, latencies)) == expected
+
+
+def test_a_backup_must_keep_up_too():
+    found = [find_shortfalls(Load(), report_with({}, {}), age_s) for age_s in (6, 40, math.inf)]
+    assert found == [[], ["the backup was 40 s old"], ["the backup did not work"]]
 
 
 @pytest.mark.parametrize(
