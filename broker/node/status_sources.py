@@ -43,7 +43,7 @@ def broker_sources(node: Node) -> StatusSources:
             _source(node_status.GATEWAY_ERROR, lambda: _find_gateway_error(node)),
             _source(node_status.HEALTH, lambda: node.health.status()),
             _source(node_status.SCRUB, lambda: node.broker.scrubber.status()),
-            _source(node_status.DIFFERENCES, lambda: node.broker.repair_history.content.differences),
+            _source(node_status.DIFFERENCES, lambda: node.broker.repairs.list_differences()),
             _source(node_status.FORECAST, node.forecast),
             _source(node_status.SATURATION, lambda: node.saturation.status(with_users=True)),
             _source(node_status.REFUSALS, lambda: node.broker.refusal_monitor.report()),

@@ -3,6 +3,7 @@
 The scrubber (scrubber.py), a reader, or the loading of a log suspects a segment. The repair service (service.py) then
 schedules an attempt (log_repair.py), which verifies the segment, marks its damaged offsets as *holes*, and fills them
 with batches from other brokers (peers.py). `storage/damage` defines the terms, and works on the files.
+`comparison/` finds replicas that are intact, but have different records.
 
 Damage on one replica must never remove a committed batch from another. That would happen if a damaged leader shortened
 its log, because its followers would do the same. So a damaged log keeps its start and its end, and only refuses to read

@@ -1,5 +1,6 @@
-"""Stores the scrubber's position and the recent repairs across restarts. If the file is lost, the scrubber starts over,
-and earlier repairs no longer count towards a failing disk.
+"""Stores the scrubber's position, the recent repairs and the differences between replicas across restarts. If the file
+is lost, the scrubber starts over and finds the differences again, and earlier repairs no longer count towards a failing
+disk.
 """
 
 from __future__ import annotations
@@ -11,9 +12,10 @@ from typing import Final, NamedTuple
 import msgspec
 
 from broker.environment.environment import Environment
+from broker.environment.time_slicing import group_by
 from protocol.extensions.replica_differences import ReplicaDifference
 from protocol.extensions.serialization import to_json
-from protocol.ids import Uuid
+from protocol.ids import TopicPartition, Uuid, uuid_to_string
 
 DAY_MS: Final = 86_400_000
 FAULTS_PER_DISK_MAX: Final = 100
@@ -28,6 +30,33 @@ class Repair(NamedTuple):
     segment: str
 
 
+class Difference(msgspec.Struct, frozen=True, gc=False):
+    """An offset at which this broker has another record than some other replica."""
+
+    topic: str
+    partition: int
+    topic_id: Uuid
+    offset: int
+    hashes: dict[int, int]
+    """The hash of each broker's record, when it was last read."""
+    found_ms: int
+
+    @property
+    def name(self) -> str:
+        return str(TopicPartition(self.topic, self.partition))
+
+    def describe(self) -> ReplicaDifference:
+        sides = group_by(sorted(self.hashes), self.hashes.__getitem__)
+        return ReplicaDifference(
+            topic=self.topic,
+            partition=self.partition,
+            topic_id=uuid_to_string(self.topic_id),
+            offset=self.offset,
+            sides=tuple(map(tuple, sides.values())),
+            found_ms=self.found_ms,
+        )
+
+
 class History(msgspec.Struct):
     started_ms: int = 0
     finished_ms: int | None = None
@@ -36,7 +65,8 @@ class History(msgspec.Struct):
     repairs: list[Repair] = []
     skipped: dict[str, str] = {}
     """The logs that the scrubber could not read completely when it last tried, each with the cause."""
-    differences: list[ReplicaDifference] = []
+    differences: dict[str, Difference] = {}
+    """By the name of the partition."""
 
     def recent_repairs(self, now_ms: int) -> list[Repair]:
         return [each for each in self.repairs if abs(now_ms - each.time_ms) < DAY_MS]
@@ -62,8 +92,11 @@ class HistoryFile:
             data = await self._environment.executor.run(self._environment.files.read_bytes, self._path)
             self.content = msgspec.json.decode(data, type=History)
 
-    async def store(self) -> None:
+    async def store(self) -> bool:
+        """Returns whether the file was written."""
         lane = self._environment.executor.lane("run-state")
         data = to_json(self.content)
         with suppress(OSError):  # The logs report the disk's trouble.
             await lane.run(self._environment.files.write_atomically, self._path, data)
+            return True
+        return False

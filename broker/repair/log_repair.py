@@ -26,6 +26,7 @@ from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
 from protocol.errors import ApiError, DecodeError
 from protocol.records.batch import CURRENT_MAGIC, RecordBatch
+from storage.damage.digests import DigestBuilder
 from storage.damage.holes import Defect, Evidence, Verdict
 from storage.damage.log_verification import LogVerifier, SegmentReport, shows_compaction, widen_gaps
 from storage.damage.lost_ends import accept_lost_start, count_lost_first_segments
@@ -108,10 +109,12 @@ class LogRepair:
 
     # Checking.
 
-    async def verify(self, segment: Segment, on_read: OnRead | None = None) -> SegmentReport:
+    async def verify(
+        self, segment: Segment, on_read: OnRead | None = None, digests: DigestBuilder | None = None
+    ) -> SegmentReport:
         """Reads the segment from the disk, and changes nothing. `on_read` gets the byte counts, and may pause."""
         size, end_offset = await self._change(segment, lambda: (segment.size, self._end_of(segment)))
-        steps = self._verifier.steps(segment, size, end_offset)
+        steps = self._verifier.steps(segment, size, end_offset, digests)
         try:
             while counts := await self._lane.run(lambda: list(islice(steps, STEPS_PER_JOB))):
                 if on_read is not None:

@@ -1,7 +1,8 @@
 """Reads all segments of this broker in turn, at a limited rate, and hands those that look wrong to the repair service.
 
 Internal topics come first. A pass continues after a restart. A segment that cannot be read is skipped, and its log is
-reported until a later pass has read all of it.
+reported until a later pass has read all of it. The same read gives the digests with which `comparison/` compares the
+replicas.
 """
 
 from __future__ import annotations
@@ -11,6 +12,9 @@ import logging
 from collections.abc import Awaitable, Callable
 from typing import Final
 
+from broker.repair.comparison.responder import RunningPass
+from broker.repair.comparison.scrub_pass import Coverage, PassComparison, ScrubbedLog
+from broker.repair.comparison.service import ComparisonService
 from broker.repair.history import DAY_MS, HistoryFile
 from broker.repair.service import RepairService
 from broker.replication.replica import Replica
@@ -19,6 +23,7 @@ from config.node_config import NodeConfig
 from protocol.errors import ApiError, StorageError
 from protocol.extensions.safeguards import Reason
 from protocol.extensions.scrub_status import ScrubStatus
+from protocol.ids import TopicPartition
 from protocol.internal_topics import INTERNAL_TOPICS
 from storage.failures import UNREADABLE
 from storage.readable_log import floor_of
@@ -42,6 +47,7 @@ class Scrubber:
         self,
         manager: ReplicaManager,
         repairs: RepairService,
+        comparison: ComparisonService,
         history: HistoryFile,
         config: Callable[[], NodeConfig],
         scrub_metadata: Callable[[], Awaitable[bool]],
@@ -50,6 +56,7 @@ class Scrubber:
         self._manager = manager
         self._clock = manager.clock
         self._repairs = repairs
+        self._comparison = comparison
         self._history = history
         self._config = config
         self._scrub_metadata = scrub_metadata
@@ -57,6 +64,9 @@ class Scrubber:
         self._task: asyncio.Task[None] | None = None
         self._requested_rate: int | None = None
         self._read_bytes = self._total_bytes = self._unchecked = 0
+        self._coverage = Coverage()
+        self._last_read: tuple[str, int] | None = None
+        """The last log that the running pass has finished."""
 
     @property
     def _is_running(self) -> bool:
@@ -79,6 +89,10 @@ class Scrubber:
             recent_repairs=len(history.recent_repairs(now_ms)),
             holes=self._repairs.holes,
             unchecked=self._unchecked,
+            differences=len(history.differences),
+            compared_bytes=self._coverage.compared_bytes,
+            uncompared_bytes=self._coverage.uncompared_bytes,
+            uncompared_reasons=tuple(sorted(self._coverage.reasons)),
         )
 
     def follow_schedule(self) -> None:
@@ -106,14 +120,23 @@ class Scrubber:
             history.position = None
         self._requested_rate = bytes_per_second
         self._read_bytes = self._total_bytes = self._unchecked = 0
-        self._task = asyncio.get_running_loop().create_task(self._run(), name="scrubber")
+        comparison = self._comparison.begin_pass(self._pace, bytes_per_second)
+        self._coverage = comparison.coverage
+        self._last_read = None
+        running = None if bytes_per_second is None else RunningPass(bytes_per_second, self._will_read)
+        self._comparison.responder.running_pass = running
+        self._task = asyncio.get_running_loop().create_task(self._run(comparison), name="scrubber")
+
+    def _will_read(self, name: TopicPartition) -> bool:
+        """All brokers read in the same order, so two passes never wait for each other."""
+        return self._is_running and (self._last_read is None or _order(*name) > _order(*self._last_read))
 
     async def stop(self) -> None:
         if self._task is not None:
             self._task.cancel()
             await asyncio.wait((self._task,))
 
-    async def _run(self) -> None:
+    async def _run(self, comparison: PassComparison) -> None:
         history = self._history.content
         resumed = self._history.content.position
         names = sorted(self._manager.by_name, key=lambda each: _order(*each))
@@ -123,8 +146,16 @@ class Scrubber:
             replica = self._manager.find(*name)
             if replica is not None and (resumed is None or _order(*name) >= _order(*resumed[:2])):
                 offset = resumed[2] if resumed is not None and resumed[:2] == name else 0
-                self._unchecked += not await self._scrub(replica, offset)
+                scrubbed = comparison.begin_log(replica, offset)
+                self._unchecked += not await self._scrub(replica, offset, scrubbed)
+                if scrubbed is not None:
+                    comparison.end_log(scrubbed)
+                self._last_read = name
+                if comparison.is_batch_full:
+                    await self._compare(comparison)
                 await asyncio.sleep(0)
+        self._comparison.responder.running_pass = None
+        await self._compare(comparison)
         self._unchecked += await self._repairs.wait_for_attempts() + self._manager.offline_count
         history.finished_ms = self._clock.wall_ms()
         history.position = None
@@ -132,8 +163,13 @@ class Scrubber:
         await self._history.store()
         logger.info("The scrubber has read %d bytes; %d holes are left", self._read_bytes, self._repairs.holes)
 
-    async def _scrub(self, replica: Replica, offset: int) -> bool:
-        """Checks the segments from this offset on. Returns whether all of them were read."""
+    async def _compare(self, comparison: PassComparison) -> None:
+        if comparison.has_damage:
+            await self._repairs.wait_for_attempts()  # The repaired segments can then be compared too.
+        await comparison.compare_batch()
+
+    async def _scrub(self, replica: Replica, offset: int, scrubbed: ScrubbedLog | None) -> bool:
+        """Checks the segments from this offset on, and collects their digests. Returns whether all were read."""
         from broker.repair.log_repair import LogChangedError, LogRepair  # Most test nodes never need it.
 
         name = str(replica.topic_partition)
@@ -148,8 +184,12 @@ class Scrubber:
             segments = replica.log.segments
             number = floor_of(segments, offset)
             segment = segments[number]
+            segment_end = segments[number + 1].base_offset if number + 1 < len(segments) else end_offset
+            part = None if scrubbed is None else scrubbed.digests.begin_part(offset, segment_end)
+            is_intact = False
             try:
-                report = await repair.verify(segment, self._on_read)
+                report = await repair.verify(segment, self._on_read, part)
+                is_intact = not (report.holes or segment.holes)
                 if report.holes or report.doubts or report.has_wrong_indexes or segment.holes:
                     self._repairs.request(replica, segment.base_offset)
             except (LogChangedError, OSError, ApiError, StorageError) as error:
@@ -165,8 +205,10 @@ class Scrubber:
                     problem = problem or f"the scrubber could not check {segment.path()}: {error}"
                     skipped[name] = problem
                 is_complete = False
+            if scrubbed is not None and part is not None:
+                scrubbed.add_segment(part, segment.size, is_intact=is_intact)
             attempts = 0
-            offset = segments[number + 1].base_offset if number + 1 < len(segments) else end_offset
+            offset = segment_end
         if problem is None:
             skipped.pop(name, None)
         return is_complete

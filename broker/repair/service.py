@@ -6,6 +6,7 @@ Each replica has at most one attempt at a time. A hole that cannot be filled is 
 from __future__ import annotations
 
 import asyncio
+import heapq
 import logging
 from contextlib import closing
 from dataclasses import dataclass, field
@@ -14,7 +15,7 @@ from typing import Final
 
 from broker.environment.time_slicing import TimeSlicer
 from broker.metadata.registrations import LOST_DIRECTORY
-from broker.repair.history import HistoryFile, Repair
+from broker.repair.history import Difference, HistoryFile, Repair
 from broker.repair.offline_leaders import OfflineLeaders, has_successor
 from broker.repair.single_replicas import may_accept_loss
 from broker.replication.publisher import AssignDirectory
@@ -22,6 +23,7 @@ from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
 from common.backoff import exponential_delay
 from protocol.errors import ApiError, StorageError
+from protocol.extensions.replica_differences import ReplicaDifference
 from protocol.extensions.safeguards import Blockage, Reason
 from protocol.ids import TopicPartition
 from protocol.internal_topics import INTERNAL_TOPICS
@@ -38,6 +40,8 @@ RETRY_S: Final = 0.5
 RETRY_MAX_S: Final = 30.0
 ATTEMPTS_AT_ONCE: Final = 4
 READS_PER_SURVEY: Final = 8
+DIFFERENCES_LISTED: Final = 400
+"""No more fit into a status."""
 RECHECK_BYTES_PER_S: Final = 8 << 20
 """Readers that keep asking for a check of the same segment cause no more reading than this."""
 
@@ -78,6 +82,10 @@ def _describe_blockage(replica: Replica) -> Blockage:
     return Blockage(is_only_replica=len(replica.state.replicas) == 1, trim_offset=end_offset if can_trim else None)
 
 
+def _describe_difference(difference: Difference) -> str:
+    return f"replicas have different intact records at offset {difference.offset}; nothing overwrites either"
+
+
 class RepairService:
     def __init__(self, manager: ReplicaManager, history: HistoryFile, assign_directory: AssignDirectory) -> None:
         self._manager = manager
@@ -94,8 +102,9 @@ class RepairService:
         """The logs whose last read is to be checked, in order."""
         self._gaps: set[tuple[TopicPartition, int]] = set()
         self._missing: dict[str, str] = {}
-        self._differences: dict[Replica, int] = {}
-        """An offset at which each of these has other intact records than another replica."""
+        self.differences: dict[Replica, int] = {}
+        """An offset at which each of these has other intact records than another replica, as a repair has noticed.
+        The comparison takes it over once it can read that offset on both sides."""
         self._is_stopped = False
         self.repairs = 0
         manager.directories.on_suspicion = self._suspect_from_any_thread
@@ -103,7 +112,12 @@ class RepairService:
     @property
     def holes(self) -> int:
         """Includes differences between replicas, so that no scrub calls those ok."""
-        return len(self._differences) + sum(len(each.log.holes) for each in self._cases if not each.is_stopped)
+        differences = len(self.differences) + len(self._history.content.differences)
+        return differences + sum(len(each.log.holes) for each in self._cases if not each.is_stopped)
+
+    def list_differences(self) -> list[ReplicaDifference]:
+        stored = self._history.content.differences
+        return [stored[name].describe() for name in heapq.nsmallest(DIFFERENCES_LISTED, stored)]
 
     async def stop(self) -> None:
         self._is_stopped = True
@@ -185,7 +199,7 @@ class RepairService:
                     missing[str(name)] = f"this replica lacks {defect}"
             if log.damage.accepted and (accepted := _describe_accepted(log)):
                 missing[str(name)] = accepted
-            if _has_impossible_epoch(replica) and replica not in self._differences:
+            if _has_impossible_epoch(replica) and replica not in self.differences:
                 self.request(replica, *(each.base_offset for each in log.segments))
             if log.last_read_offset is not None:
                 self._read[name] = None
@@ -201,7 +215,7 @@ class RepairService:
         self._gaps = gaps
         for replica, case in self._cases.items():
             self._place_leadership(replica, case)
-        self._report()
+        self.report()
         for name in list(islice(self._read, READS_PER_SURVEY)):
             del self._read[name]
             if (replica := manager.find(*name)) is not None:
@@ -232,7 +246,7 @@ class RepairService:
             delay_s = exponential_delay(RETRY_S, RETRY_MAX_S, case.failures)
             case.timer = self._loop.call_later(delay_s, self.request, replica)
             case.failures = case.failures + 1
-        self._report()
+        self.report()
 
     def _on_disk_error(self, replica: Replica, error: Exception) -> None:
         if isinstance(error, OSError) and not isinstance(error, FileNotFoundError):
@@ -286,7 +300,7 @@ class RepairService:
             case.suspects.update(each.base_offset for each in damaged)
             self._add_to_history(replica, damaged[0] if damaged else log.active, is_disk_fault=True)
         if repair.difference is not None:
-            self._differences[replica] = repair.difference.offset
+            self.differences[replica] = repair.difference.offset
         if self.repairs != before:
             await self._history.store()
 
@@ -326,8 +340,8 @@ class RepairService:
             case.has_resigned = resigns
             self._assign_directory(replica.topic_id, replica.topic_partition.partition, directory_id)
 
-    def _report(self) -> None:
-        """Updates the safeguards for holes that stay, missing records, and failing disks."""
+    def report(self) -> None:
+        """Updates the safeguards for holes that stay, missing records, different replicas, and failing disks."""
         manager = self._manager
         details = {Reason.RECORDS_MISSING: dict(self._missing), Reason.SEGMENT_DAMAGED: {}}
         blockages: dict[Reason, dict[str, Blockage]] = {reason: {} for reason in details}
@@ -345,15 +359,17 @@ class RepairService:
                     f"readers of this replica stop at {holes[0]}{more}.{writes} "
                     f"It is not repaired ({cause or 'no other replica is in sync'})"
                 )
-        self._differences = {
+        proven = self._history.content.differences
+        self.differences = {
             replica: offset
-            for replica, offset in self._differences.items()
+            for replica, offset in self.differences.items()
             if not replica.is_stopped and replica.log.log_start_offset <= offset
+            if str(replica.topic_partition) not in proven
         }
         details[Reason.REPLICAS_DIFFER] = {
             str(replica.topic_partition): f"{OtherRecordsError(offset)}; repair overwrites neither"
-            for replica, offset in self._differences.items()
-        }
+            for replica, offset in self.differences.items()
+        } | {name: _describe_difference(each) for name, each in proven.items()}
         details[Reason.DISK_FAILING] = dict.fromkeys(
             filter(self._is_failing, manager.directories.directories),
             "its segments were damaged again and again within a day, and are no longer repaired",

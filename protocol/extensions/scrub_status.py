@@ -30,5 +30,12 @@ class ScrubStatus(msgspec.Struct, frozen=True, kw_only=True):
     recent_repairs: int = 0
     """Those of the last day."""
     holes: int = 0
+    """Includes the differences, so that the command of release 0.5 does not call those ok."""
     unchecked: int = 0
     """The replicas that the pass could not read."""
+    differences: int = 0
+    """The partitions in which this broker has proven that replicas differ."""
+    compared_bytes: int | None = None
+    """The bytes that the pass has found equal on all other replicas. None from a release that compares nothing."""
+    uncompared_bytes: int = 0
+    uncompared_reasons: tuple[str, ...] = ()

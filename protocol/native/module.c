@@ -95,7 +95,7 @@ static PyMethodDef methods[] = {
 };
 
 /* __init__.py checks this number. Increase it when a function is changed or added. */
-enum { EDITION = 12 };
+enum { EDITION = 13 };
 
 static int set_edition(PyObject *module)
 {

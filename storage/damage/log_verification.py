@@ -10,6 +10,7 @@ from typing import NamedTuple
 from protocol.errors import ApiError, DecodeError
 from storage import transaction_index
 from storage.checkpoints import META_PROPERTIES
+from storage.damage.digests import DigestBuilder
 from storage.damage.holes import Defect, Evidence, HoleError
 from storage.damage.uncached_file import open_uncached
 from storage.damage.unreadable import read_whole_file
@@ -96,9 +97,12 @@ class LogVerifier:
             self._log.suspect(segment.base_offset)
             raise HoleError(self.report.holes[0] if self.report.holes else f"the indexes of {segment.path()}")
 
-    def steps(self, segment: Segment, size: int, end_offset: int) -> Iterator[int]:
+    def steps(
+        self, segment: Segment, size: int, end_offset: int, digests: DigestBuilder | None = None
+    ) -> Iterator[int]:
         """Verifies the segment, and sets `report`. It yields the number of bytes read in each step, so that the caller
-        can pause. The segment may also be a repaired copy that is not yet part of the log.
+        can pause. The segment may also be a repaired copy that is not yet part of the log. Its batches are added to
+        `digests`.
 
         If no producer snapshot gives the open transactions at its start, earlier segments are read too."""
         segments = self._log.segments
@@ -107,8 +111,8 @@ class LogVerifier:
             first -= 1
         for earlier, following in zip(segments[first:number], segments[first + 1 : number + 1], strict=True):
             with suppress(OSError):  # Like a hole, this leaves the open transactions unknown.
-                yield from self._verify(earlier, earlier.size, following.base_offset)
-        yield from self._verify(segment, size, end_offset)
+                yield from self._verify(earlier, earlier.size, following.base_offset, None)
+        yield from self._verify(segment, size, end_offset, digests)
 
     def _find_open_transactions(self, segments: list[Segment], number: int) -> bool:
         """Sets `_open` to the transactions that are open at the start of this segment. Returns False if that requires
@@ -126,7 +130,7 @@ class LogVerifier:
             self._open = {}
         return number == 0 or segments[number - 1] is self._previous
 
-    def _verify(self, segment: Segment, size: int, end_offset: int) -> Iterator[int]:
+    def _verify(self, segment: Segment, size: int, end_offset: int, digests: DigestBuilder | None) -> Iterator[int]:
         log = self._log
         known_open = self._open
         is_closed = not segment.is_active and size == segment.size
@@ -144,6 +148,8 @@ class LogVerifier:
         indexes = self._read_indexes(segment, end_offset)
         if indexes is not None:
             check.expect_indexes(*indexes)
+        if digests is not None:
+            check.collect_digests(digests)
         yield from check.steps()
         if any(each.evidence is Evidence.UNREADABLE for each in check.holes):
             self._require_readable_disk()

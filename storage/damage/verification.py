@@ -17,6 +17,7 @@ from protocol.native import native as _native
 from protocol.records.batch import CURRENT_MAGIC, RecordBatch
 from protocol.records.control import ControlRecordType, decode_control_key
 from storage.damage.batch_chain import CHUNK_BYTES, BatchChain
+from storage.damage.digests import DigestBuilder
 from storage.damage.holes import Defect, Evidence, Verdict
 from storage.files import PositionalReader
 from storage.leader_epochs import LeaderEpochs
@@ -28,6 +29,7 @@ DOUBTS_MAX: Final = 8
 """More gaps in one segment are the work of compaction, and more epochs in doubt point to a wrong checkpoint."""
 _NEW_TRANSACTIONS: Final = array("q", bytes(16 * 64))
 """Room for the transactions that begin during one call of the fast path."""
+_NO_DIGESTS: Final = DigestBuilder(0, 0, 0)
 
 
 class SegmentVerification:
@@ -54,6 +56,7 @@ class SegmentVerification:
         self._offset_slot = self._time_slot = 0
         self._stored_aborted: dict[int, AbortedTransaction] = {}
         self._may_be_removed: Callable[[int], bool] = lambda offset: False
+        self._digests = _NO_DIGESTS
         self.holes: list[Defect] = []
         self.doubts: list[Defect] = []
         """The defects to compare with other replicas."""
@@ -79,6 +82,10 @@ class SegmentVerification:
         self._stored_aborted = {each.last_offset: each for each in stored}
         self._may_be_removed = may_be_removed
 
+    def collect_digests(self, digests: DigestBuilder) -> None:
+        """Adds each valid batch to the digests."""
+        self._digests = digests
+
     @property
     def next_offset(self) -> int:
         return self._chain.next_offset
@@ -100,6 +107,7 @@ class SegmentVerification:
             if found.magic == CURRENT_MAGIC:  # A compressed message of an old format shows only its last offset.
                 self._note(Defect(Evidence.GAP, expected, found.base_offset, found.position, found.position))
             self._add(found)
+            self._digests.add(found)
             if _native is not None and found.magic == CURRENT_MAGIC:
                 self._take_fast_path(found)
             expected = batches.next_offset
@@ -179,11 +187,14 @@ class SegmentVerification:
             return
         table = array("q", chain.from_iterable(self.open_transactions.items())) + _NEW_TRANSACTIONS
         slots = self._offset_slot, self._time_slot, len(self.open_transactions)
+        digests = self._digests
         progress = _native.verify_batches(
             batches.buffered,
             (batches.position, batches.next_offset, self.max_timestamp, *slots),
             (self._base_offset, end_offset, last.partition_leader_epoch, self._is_compacted),
             *(offsets.positions, offsets.relative_offsets, times.timestamps, times.relative_offsets, table),
+            (digests.start_offset, digests.end_offset, digests.shift),
+            digests.table,
         )
         batches.position, batches.next_offset, self.max_timestamp, self._offset_slot, self._time_slot, count = progress
         self.open_transactions = dict(zip(table[: 2 * count : 2], table[1 : 2 * count : 2], strict=True))

@@ -11,7 +11,9 @@ from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackup
 
 _Handler = Callable[[NodeServices, bytes], Awaitable[bytes]]
 
-_HANDLERS: Final[dict[str, _Handler]] = {}
+_HANDLERS: Final[dict[str, _Handler]] = {
+    "CompareReplicas": lambda node, call: node.comparison.handle(call),
+}
 """By the tag of the call. All other calls are the backup's."""
 
 

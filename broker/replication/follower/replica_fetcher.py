@@ -393,6 +393,8 @@ class ReplicaFetcher:
         if removed_end is not None and not self._manager.removed_tombstones.admit_records(replica, removed_end):
             machine.mark_outdated(state, data.high_watermark)
             return
+        if state.is_returning and not state.has_matched:
+            self._manager.returned_followers[replica] = state.offset
         records: Any = data.records
         is_cut_short = False
         try:

@@ -243,7 +243,9 @@ class FetchState:
         "cut",
         "failing_since_s",
         "failures",
+        "has_matched",
         "is_disk_full",
+        "is_returning",
         "key",
         "lag",
         "last_fetched_epoch",
@@ -263,6 +265,10 @@ class FetchState:
         self.cut: Truncation | None = None
         self.lag: int | None = None
         """How far the log was behind the leader's high watermark with the last response."""
+        self.has_matched = False
+        """Whether the leader has accepted the log's end since the last truncation."""
+        self.is_returning = False
+        """Whether the replica was outside the ISR when it began to follow in this epoch."""
         self.failures = 0
         self.failing_since_s = 0.0
         self.ready_s = 0.0
@@ -294,7 +300,7 @@ class FetchState:
     def truncate(self, cut: Truncation) -> None:
         if self.unconfirmed is not None and not cut.is_whole and cut.offset < self.unconfirmed.next_offset:
             cut = Truncation(min(cut.offset, self.unconfirmed.previous_end))
-        self.phase, self.cut = FetchPhase.TRUNCATING, cut
+        self.phase, self.cut, self.has_matched = FetchPhase.TRUNCATING, cut, False
 
     @property
     def is_lagging(self) -> bool:
@@ -345,6 +351,10 @@ class FetcherStateMachine:
     def is_current(self, state: FetchState) -> bool:
         return self._states.get(state.key) is state
 
+    def has_matched(self, key: FetchKey, leader_epoch: int) -> bool:
+        state = self._states.get(key)
+        return state is not None and state.leader_epoch == leader_epoch and state.has_matched
+
     # Which partitions.
 
     def add(self, replica: Follower, leader_epoch: int, *, is_in_sync: bool = False) -> bool:
@@ -357,6 +367,7 @@ class FetcherStateMachine:
         self.remove(key)
         state = self._states[key] = FetchState(replica, leader_epoch)
         if not is_in_sync:
+            state.is_returning = True
             self._lagging[key] = None
         self._touch(state)
         return True
@@ -604,6 +615,7 @@ class FetcherStateMachine:
         if state.is_disk_full:
             self._changed[state.key] = None
         state.resume()
+        state.has_matched = True
         self._set_lag(state, high_watermark)
         if is_cut_short:
             self.pause(state, now_s)

@@ -1,4 +1,4 @@
-"""`barnabas cluster scrub`: lets the brokers read all their segments now, and repair what is damaged."""
+"""`barnabas cluster scrub`: lets the brokers read all their segments now, repair damage, and compare the replicas."""
 
 from __future__ import annotations
 
@@ -27,6 +27,9 @@ _COLUMNS: Final = (
     Column("read_bytes", "read", is_number=True, text=size_text),
     Column("repairs", is_number=True),
     Column("holes", is_number=True),
+    Column("compared_bytes", "compared", is_number=True, text=size_text),
+    Column("not_compared_bytes", "not compared", is_number=True, text=size_text),
+    Column("differences", is_number=True),
     Column("result"),
     Column("problem"),
 )
@@ -53,18 +56,31 @@ class _Pass:
         except ValueError:
             self.problem = "it is Apache Kafka or an older release, and has no scrubber"
 
+    @property
+    def reasons(self) -> list[str]:
+        """Why some of its logs were not compared."""
+        is_older = self.status.compared_bytes is None and self.status.read_bytes
+        return ["it is an older release"] if is_older else list(self.status.uncompared_reasons)
+
     def row(self) -> Row:
         status, problem = self.status, self.problem
         if problem is None and status.finished_ms == self._first.finished_ms:
             problem = "its pass was interrupted"
         elif problem is None and status.unchecked:
             problem = f"{status.unchecked} of its logs could not be checked"
+        holes = status.holes - status.differences
+        result = "damaged" if holes else "differs" if status.differences else "ok" if problem is None else "unknown"
+        is_older = status.compared_bytes is None
         return {
             "broker": self._broker,
             "read_bytes": status.read_bytes,
             "repairs": max(status.repairs - self._first.repairs, 0),
-            "holes": status.holes,
-            "result": "damaged" if status.holes else "ok" if problem is None else "unknown",
+            "holes": holes,
+            "compared_bytes": status.compared_bytes or 0,
+            "not_compared_bytes": status.read_bytes if is_older else status.uncompared_bytes,
+            "not_compared_reasons": self.reasons,
+            "differences": status.differences,
+            "result": result,
             "problem": problem,
         }
 
@@ -81,12 +97,23 @@ def run(options: argparse.Namespace) -> int:
             if is_fenced[broker]:
                 each.problem = "it is not running"
             else:
+                each.ask(SCRUB_STATUS_KEY)  # With open connections, the passes start together and share their digests.
+        for each in passes.values():
+            if each.problem is None:
                 each.start(options.throttle or 0)
         _wait(list(passes.values()))
     rows = [each.row() for each in passes.values()]
     show(rows, _COLUMNS, output_format(options))
     if any(row["holes"] for row in rows):
         note("`barnabas doctor` names the holes, and what you can do.", output_format(options))
+    for broker, each in passes.items():
+        if each.reasons:
+            note(f"Not compared on broker {broker}: {'; '.join(each.reasons)}.", output_format(options))
+    if any(row["differences"] for row in rows):
+        note(
+            "Replicas have different records. `barnabas doctor` names them, and what you can do.",
+            output_format(options),
+        )
     return OK if all(row["result"] == "ok" for row in rows) else FAILED
 
 

@@ -179,6 +179,7 @@ def read_batches(native: Any, data: array[int]) -> None:
     if replicated := native.read_replicated(data, offset, epoch, any_crc):
         assert sum(size for _, size, *_ in replicated) == len(data)
     indexes = array("i", [0, 90]), array("i", [9, 20]), array("q", [1000]), array("i", [20]), array("q", [7, 0, 0, 0])
+    indexes += (offset, min(offset + 9, INT64_MAX), epoch % 70), array("Q", bytes(48))  # Not all ranges fit.
     position, *_ = native.verify_batches(data, (0, offset, -1, 0, 0, 1), (0, INT64_MAX, epoch, True), *indexes)
     assert 0 <= position <= len(data)
     key_map, output, places = bytearray(64 + 24 * 64), bytearray(2 * len(data) + 999), bytearray(24 * 9)
@@ -209,8 +210,10 @@ def scan_runs(native: Any, data: array[int]) -> None:
         listed = {each.base_offset for each in run.producer_batches(memoryview(data))}
         assert listed >= set({each.producer_id: each.base_offset for each in general if each.has_producer_id}.values())
     indexes = array("i"), array("i"), array("q"), array("i"), array("q", [7, 0, 0, 0])
+    digests = array("Q", bytes(64))
+    indexes += (0, INT64_MAX, 61), digests
     position, *_ = native.verify_batches(data, (0, offset, -1, 0, 0, 1), (0, INT64_MAX, epoch, True), *indexes)
-    assert position in (0, *ends)
+    assert position in (0, *ends) and sum(digests[1::2]) == position
 
 
 def consecutive_batches() -> list[bytes]:

@@ -26,6 +26,7 @@ from protocol.messages.incremental_alter_configs import IncrementalAlterConfigsR
 from protocol.topic_names import is_internal
 from tests.faults.simulation.check import Check, running
 from tests.faults.simulation.check_backup import BackupCheck
+from tests.faults.simulation.check_comparison import ComparisonCheck
 from tests.faults.simulation.check_consumers import ConsumerCheck
 from tests.faults.simulation.check_files import FileCheck
 from tests.faults.simulation.check_groups import EpochHistory, GroupCheck, GroupHistory
@@ -210,12 +211,14 @@ class World:
         self.topic_check = TopicCheck(self)
         self.queue_check = QueueCheck(self)
         self.tiering_check = TieringCheck(self)
+        self.comparison_check = ComparisonCheck(self)
         self.checks: list[Check] = [
             self.tiering_check,
             self.raft_check,
             self.replica_check,
             ImageCheck(self),
             FileCheck(self),
+            self.comparison_check,
             HoleCheck(self),
             ConsumerCheck(self),
             RecordCheck(self),
@@ -303,6 +306,7 @@ class World:
             stack.enter_context(patch("broker.api.handlers.fetch_without_session.IDLE_FROM", 1))
             stack.enter_context(self.raft_check.listening())
             stack.enter_context(self.replica_check.listening())
+            stack.enter_context(self.comparison_check.listening())
             stack.enter_context(self.queue_check.listening())
             for check in (self.backup_check, self.proven_check):
                 if check is not None:
@@ -324,6 +328,9 @@ class World:
         await self.health.recover()
         for check in self.checks:
             check.finish()
+        if not self.register.violations:
+            self.checks = []  # They would all object to the planted record.
+            await self.comparison_check.plant_difference()
 
     def lacks(self) -> list[str]:
         """Returns the planned events that have not happened often enough yet."""

@@ -1,0 +1,206 @@
+"""Stores the differences that this broker has proven, and checks each again until it ends."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import closing, suppress
+from itertools import islice
+from typing import Final
+
+from msgspec.structs import replace
+
+from broker.repair.comparison.exchange import Exchange, NoComparisonError, Pace, build_query
+from broker.repair.comparison.messages import CompareReplicas, Query, QueryKind, Result
+from broker.repair.comparison.responder import RANGE_BYTES, Responder
+from broker.repair.comparison.rules import Proof, is_difference, update_hashes
+from broker.repair.comparison.search import Search
+from broker.repair.history import Difference, HistoryFile
+from broker.replication.replica import Replica
+from broker.replication.replica_manager import ReplicaManager
+from protocol.ids import TopicPartition
+
+Proofs = Mapping[Replica, Mapping[int, Proof]]
+"""By the other broker."""
+
+CHECKS_AT_ONCE: Final = 20
+"""A check reads up to three batches on each replica."""
+
+
+class Differences:
+    def __init__(
+        self,
+        manager: ReplicaManager,
+        responder: Responder,
+        history: HistoryFile,
+        on_change: Callable[[], None],
+        pace: Pace,
+    ) -> None:
+        self._manager = manager
+        self._responder = responder
+        self._history = history
+        self._on_change = on_change
+        self._pace = pace
+        self._own_id = manager.fetchers.settings.broker_id
+        self._suspects: dict[Replica, int] = {}
+        """The offsets at which another broker or a repair has seen a difference."""
+        self._checked_epochs: dict[str, int] = {}
+        """The partition epoch at each difference's last check."""
+        self._lock = asyncio.Lock()
+        self._is_unsaved = False
+
+    @property
+    def _stored(self) -> dict[str, Difference]:
+        """In the order of their next checks."""
+        return self._history.content.differences
+
+    def _find(self, replica: Replica) -> Difference | None:
+        known = self._stored.get(str(replica.topic_partition))
+        return known if known is not None and known.topic_id == replica.topic_id else None
+
+    def suspect(self, replica: Replica, offset: int) -> None:
+        if self._find(replica) is None:
+            self._suspects[replica] = offset
+
+    async def add(self, proofs: Proofs) -> None:
+        """Stores new differences, and asks the remaining replicas for their sides. A partition keeps the difference
+        that it has, because that may be with a broker that is unreachable now."""
+        if not proofs:
+            return
+        async with self._lock:
+            new = {each: self._describe(each, found) for each, found in proofs.items() if self._find(each) is None}
+            for difference in new.values():
+                self._set(difference)
+            await self._save()
+            await self._check(dict(islice(new.items(), CHECKS_AT_ONCE)))
+            await self._save()
+
+    async def check_some(self) -> None:
+        """Checks some of the differences, and of the suspected ones. Call this periodically."""
+        if not (self._stored or self._suspects or self._is_unsaved):
+            return
+        async with self._lock:
+            due = {}
+            for name in self._choose_due():
+                known = self._stored[name] = self._stored.pop(name)
+                self._checked_epochs[name] = self._find_partition_epoch(known)
+                if (replica := self._manager.find_by_id(known.topic_id, known.partition)) is not None:
+                    due[replica] = known
+                elif self._is_replica_gone(known):
+                    self._remove(known)
+            await self._check(due)
+            suspects = {each: self._suspects.pop(each) for each in list(islice(self._suspects, CHECKS_AT_ONCE))}
+            await self._check({each: self._new(each, at, {}) for each, at in suspects.items() if not self._find(each)})
+            await self._save()
+
+    def _choose_due(self) -> list[str]:
+        """Prefers the partitions that have changed, as their ISR does when a replica is copied again."""
+        epochs = self._checked_epochs
+        changed = (name for name, each in self._stored.items() if epochs.get(name) != self._find_partition_epoch(each))
+        return list(dict.fromkeys([*islice(changed, CHECKS_AT_ONCE), *islice(self._stored, CHECKS_AT_ONCE)]))
+
+    def _find_partition_epoch(self, known: Difference) -> int:
+        replica = self._manager.find_by_id(known.topic_id, known.partition)
+        return -1 if replica is None else replica.state.partition_epoch
+
+    def _is_replica_gone(self, known: Difference) -> bool:
+        """Whether this broker has deleted its replica. One that is offline, or not loaded yet, still counts."""
+        manager, name = self._manager, TopicPartition(known.topic, known.partition)
+        if manager.find(*name) is not None:
+            return True  # The topic was created again.
+        is_on_disk = name in manager.directories.logs or manager.offline_topic_id(name) == known.topic_id
+        return not is_on_disk and not manager.is_assigned(known.topic_id, known.partition)
+
+    def _new(self, replica: Replica, offset: int, hashes: dict[int, int]) -> Difference:
+        return Difference(*replica.topic_partition, replica.topic_id, offset, hashes, self._manager.clock.wall_ms())
+
+    def _describe(self, replica: Replica, proofs: Mapping[int, Proof]) -> Difference:
+        first = min(proofs.values())
+        others = {broker_id: each.other_hash for broker_id, each in proofs.items() if each.offset == first.offset}
+        return self._new(replica, first.offset, {self._own_id: first.own_hash, **others})
+
+    async def _check(self, due: Mapping[Replica, Difference]) -> None:
+        """Reads the record at each offset from all replicas. Where a difference ends, it looks at the next offsets."""
+        if not due:
+            return
+        results = await self._read_records(due)
+        ended = {}
+        for replica, known in due.items():
+            registration = self._manager.registration(replica)
+            if registration is None or replica.is_stopped:
+                continue
+            hashes = update_hashes(known.hashes, registration.replicas, known.offset, results[replica])
+            if is_difference(hashes, self._own_id):
+                self._set(replace(known, hashes=hashes))
+            elif known.hashes:
+                ended[replica] = known
+        later = await self._search_after(ended)
+        for replica, known in ended.items():
+            if replica in later:
+                self._set(replace(self._describe(replica, later[replica]), found_ms=known.found_ms))
+            else:
+                self._remove(known)
+
+    async def _read_records(self, due: Mapping[Replica, Difference]) -> dict[Replica, dict[int, Result]]:
+        queries = {
+            replica: build_query(
+                replica, QueryKind.DIFFERENT_RECORD if each.hashes else QueryKind.RECORDS, each.offset, each.offset + 1
+            )
+            for replica, each in due.items()
+        }
+        results: dict[Replica, dict[int, Result]] = {each: {} for each in due}
+
+        async def ask(broker_id: int, replicas: Sequence[Replica]) -> None:
+            with suppress(NoComparisonError):
+                found = await self._ask(broker_id, [queries[each] for each in replicas])
+                for replica, result in zip(replicas, found, strict=True):
+                    results[replica][broker_id] = result
+
+        await asyncio.gather(*(ask(*each) for each in self._group_by_broker(due).items()))
+        return results
+
+    async def _ask(self, broker_id: int, queries: list[Query]) -> list[Result]:
+        if broker_id == self._own_id:
+            return await self._responder.read(queries)
+        with closing(Exchange(self._manager, self._responder, broker_id)) as exchange:
+            return await exchange.ask(CompareReplicas(queries))
+
+    async def _search_after(self, ended: Mapping[Replica, Difference]) -> Proofs:
+        """Another history differs at many offsets, and retention or compaction may have removed only the first."""
+        proofs: dict[Replica, dict[int, Proof]] = defaultdict(dict)
+        for broker_id, replicas in self._group_by_broker(ended).items():
+            searches = {
+                each: Search([range(ended[each].offset + 1, each.log.high_watermark)], max_bytes=RANGE_BYTES)
+                for each in replicas
+                if broker_id != self._own_id
+            }
+            with closing(Exchange(self._manager, self._responder, broker_id)) as exchange:
+                await exchange.run(searches, self._pace)
+            for replica, search in searches.items():
+                if search.proof is not None:
+                    proofs[replica][broker_id] = search.proof
+        return proofs
+
+    def _group_by_broker(self, replicas: Iterable[Replica]) -> dict[int, list[Replica]]:
+        groups = defaultdict(list)
+        for replica in replicas:
+            if (registration := self._manager.registration(replica)) is not None:
+                for broker_id in registration.replicas:
+                    groups[broker_id].append(replica)
+        return groups
+
+    def _set(self, difference: Difference) -> None:
+        self._is_unsaved |= self._stored.get(difference.name) != difference
+        self._stored[difference.name] = difference
+
+    def _remove(self, difference: Difference) -> None:
+        self._is_unsaved = True
+        del self._stored[difference.name]
+        self._checked_epochs.pop(difference.name, None)
+
+    async def _save(self) -> None:
+        """A write that fails, as on a full disk, is repeated with the next check."""
+        if self._is_unsaved:
+            self._on_change()
+            self._is_unsaved = not await self._history.store()

@@ -1,0 +1,88 @@
+"""The call with which a broker asks for digests and record hashes, in the private API (`backup_api.py`).
+
+Brokers of different releases exchange it during an upgrade, so fields may only be added, last and with defaults. That
+also holds for the results from `storage/damage/`, whose hashes must never change.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum, StrEnum
+from typing import Annotated, Final, TypeAlias
+
+import msgspec
+
+from protocol.ids import Uuid
+from storage.damage.digests import LogDigests
+from storage.damage.range_reader import RangeDigest, RangeRecords, UnreadableRange
+
+QUERIES_MAX: Final = 200
+
+_Offset: TypeAlias = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
+
+
+class QueryKind(IntEnum):
+    KEPT_DIGESTS = 0
+    """The digests from the scrubber's last pass. This reads nothing."""
+    DIGEST = 1
+    RECORDS = 2
+    DIFFERENT_RECORD = 3
+    """Like RECORDS, for one offset at which the caller has a difference. The other broker then checks it too."""
+
+
+class Query(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    topic_id: Uuid
+    partition: int
+    leader_epoch: int
+    kind: QueryKind
+    start_offset: _Offset
+    end_offset: _Offset
+    """The caller knows that the records before it are committed."""
+
+
+class CompareReplicas(msgspec.Struct, frozen=True, tag=True, omit_defaults=True):
+    queries: Annotated[list[Query], msgspec.Meta(max_length=QUERIES_MAX)]
+    max_age_s: float = 0.0
+    """Older kept digests are of no use."""
+    scrub_rate: int | None = None
+    """Set by a requested pass that would wait for the digests of another at the same rate."""
+
+
+class Omission(StrEnum):
+    """Why offsets were not compared. Users read these texts, after the other broker's id."""
+
+    UNSUPPORTED = "it is Apache Kafka or an older release"
+    UNREACHABLE = "it does not respond"
+    REFUSED = "it refuses the request"
+    NOT_IN_SYNC = "a replica is not in sync"
+    NO_DIGESTS = "its own pass has not read them yet"
+    DELETED = "a replica no longer has them locally"
+    COMPACTED = "compaction has changed them"
+    DAMAGED = "a replica is damaged"
+    DIFFERENT = "the replicas differ"
+
+
+class NotInSync(msgspec.Struct, frozen=True, array_like=True, tag="not in sync", gc=False):
+    """The replica is absent, in another leader epoch, or may still have to truncate."""
+
+
+class TryLater(msgspec.Struct, frozen=True, array_like=True, tag="later", gc=False):
+    """The call has read enough, or the running pass will soon have the digests."""
+
+
+class Bounds(msgspec.Struct, frozen=True, array_like=True, tag="bounds", gc=False):
+    """The offsets that a replica can compare. It is the result of a query that starts outside them."""
+
+    start_offset: int
+    end_offset: int
+    log_end_offset: int
+
+
+class KeptDigests(msgspec.Struct, frozen=True, array_like=True, tag="kept", gc=False):
+    start_offset: int
+    clean_offset: int
+    """The cleaner's position, or 0."""
+    digests: LogDigests | None
+
+
+Result: TypeAlias = NotInSync | TryLater | Bounds | KeptDigests | RangeDigest | RangeRecords | UnreadableRange
+"""A reply is a list with one for each query."""

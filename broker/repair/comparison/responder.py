@@ -1,0 +1,165 @@
+"""Reads this broker's replicas for a comparison, and keeps the digests of the scrubber's last pass.
+
+The digests are only in memory, and about 8 bytes for each range. Stale ones can cause a needless read, but no alarm.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Final, NamedTuple
+from weakref import ref
+
+from broker.environment.time_slicing import group_by
+from broker.repair.comparison.messages import (
+    Bounds,
+    CompareReplicas,
+    KeptDigests,
+    NotInSync,
+    Query,
+    QueryKind,
+    Result,
+    TryLater,
+)
+from broker.repair.comparison.rules import ReplicaFacts, find_comparable_end
+from broker.replication.replica import Replica
+from broker.replication.replica_manager import ReplicaManager
+from protocol.ids import TopicPartition
+from storage.damage.digests import LogDigests
+from storage.damage.range_reader import RangeDigest, RangeRecords, read_digest, read_records
+from storage.log import Log
+
+RANGE_BYTES: Final = 4 << 20
+"""How much of a range the other broker reads at once. The caller allows more, so that its range ends at the same
+offset."""
+CALL_BYTES: Final = 16 << 20
+"""After this much, the remaining queries of a call have to be repeated."""
+QUERY_COST_BYTES: Final = 16 << 10
+RECORD_COST_BYTES: Final = 1 << 10
+
+
+def estimate_read_bytes(result: Result) -> int:
+    if isinstance(result, RangeDigest):
+        return QUERY_COST_BYTES + result.size
+    return QUERY_COST_BYTES + RECORD_COST_BYTES * len(result.records) if isinstance(result, RangeRecords) else 0
+
+
+class _Kept(NamedTuple):
+    digests: LogDigests
+    log: ref[Log]
+    truncations: int
+    read_s: float
+
+
+class _DiskRead(NamedTuple):
+    number: int
+    query: Query
+    log: Log
+    truncations: int
+    end_offset: int
+
+
+class RunningPass(NamedTuple):
+    """A pass that a user has requested."""
+
+    rate: int
+    will_read: Callable[[TopicPartition], bool]
+
+
+class Responder:
+    def __init__(self, manager: ReplicaManager) -> None:
+        self._manager = manager
+        self._kept: dict[TopicPartition, _Kept] = {}
+        self.running_pass: RunningPass | None = None
+
+    def keep(self, log: Log, truncations: int, digests: LogDigests) -> None:
+        self._kept[log.topic_partition] = _Kept(digests, ref(log), truncations, self._manager.clock.monotonic())
+
+    def forget_deleted_logs(self) -> None:
+        self._kept = {name: each for name, each in self._kept.items() if name in self._manager.by_name}
+
+    async def respond(self, call: CompareReplicas) -> list[Result]:
+        """Answers another broker."""
+        results = await self._read_all(call.queries, is_own=False)
+        for number, query in enumerate(call.queries):
+            if query.kind is QueryKind.KEPT_DIGESTS:
+                results[number] = self._find_kept(query, call)
+        return results
+
+    async def read(self, queries: Sequence[Query]) -> list[Result]:
+        """Answers this broker, below its own high watermarks."""
+        return await self._read_all(queries, is_own=True)
+
+    def is_comparable(self, replica: Replica) -> bool:
+        return not replica.is_stopped and self._find_end(replica, replica.state.leader_epoch, 0) is not None
+
+    def _find_end(self, replica: Replica, leader_epoch: int, committed_end: int) -> int | None:
+        state, log = replica.state, replica.log
+        has_matched = state.is_leader or self._manager.fetchers.has_matched_leader(replica)
+        facts = ReplicaFacts(
+            state.leader_epoch, has_matched, state.is_follower_in_isr, log.high_watermark, log.log_end_offset
+        )
+        return find_comparable_end(facts, leader_epoch, committed_end)
+
+    def _find(self, query: Query, *, is_own: bool) -> tuple[Log, Bounds] | None:
+        replica = self._manager.find_by_id(query.topic_id, query.partition)
+        if replica is None or replica.is_stopped or replica.log.failure is not None:
+            return None
+        log = replica.log
+        end_offset = self._find_end(replica, query.leader_epoch, 0 if is_own else query.end_offset)
+        return None if end_offset is None else (log, Bounds(log.local_start_offset, end_offset, log.log_end_offset))
+
+    def _find_kept(self, query: Query, call: CompareReplicas) -> Result:
+        found = self._find(query, is_own=False)
+        if found is None:
+            return NotInSync()
+        log, bounds = found
+        running = self.running_pass
+        if running is not None and running.rate == call.scrub_rate and running.will_read(log.topic_partition):
+            return TryLater()
+        kept = self._kept.get(log.topic_partition)
+        oldest_s = self._manager.clock.monotonic() - call.max_age_s
+        if kept is not None and (
+            kept.log() is not log or kept.truncations != log.truncations or kept.read_s < oldest_s
+        ):
+            kept = None
+        return KeptDigests(bounds.start_offset, log.first_dirty_offset or 0, None if kept is None else kept.digests)
+
+    async def _read_all(self, queries: Sequence[Query], *, is_own: bool) -> list[Result]:
+        results: list[Result] = [NotInSync()] * len(queries)
+        reads = []
+        for number, query in enumerate(queries):
+            if query.kind is not QueryKind.KEPT_DIGESTS and (found := self._find(query, is_own=is_own)) is not None:
+                log, bounds = found
+                end_offset = min(query.end_offset, bounds.end_offset)
+                results[number] = bounds
+                if bounds.start_offset <= query.start_offset < end_offset:
+                    reads.append(_DiskRead(number, query, log, log.truncations, end_offset))
+        for log_dir, of_directory in group_by(reads, lambda each: each.log.log_dir).items():
+            lane = self._manager.executor.lane(f"{log_dir}:scrub")
+            done = await lane.run(_read_logs, of_directory, RANGE_BYTES * (4 if is_own else 1))
+            for read, result in zip(of_directory, done, strict=True):
+                results[read.number] = result
+        for read in reads:
+            results[read.number] = self._check_unchanged(read, results[read.number], is_own=is_own)
+        return results
+
+    def _check_unchanged(self, read: _DiskRead, result: Result, *, is_own: bool) -> Result:
+        """Discards a result if an election, a truncation or a deletion has overtaken the read."""
+        found = self._find(read.query, is_own=is_own)
+        if found is None or found[0] is not read.log or read.log.truncations != read.truncations:
+            return NotInSync()
+        return found[1] if read.query.start_offset < found[1].start_offset else result
+
+
+def _read_logs(reads: Sequence[_DiskRead], range_bytes: int) -> list[Result]:
+    results: list[Result] = []
+    read_bytes = 0
+    for read in reads:
+        if read_bytes >= CALL_BYTES:
+            results.append(TryLater())
+        elif read.query.kind is QueryKind.DIGEST:
+            results.append(read_digest(read.log, read.query.start_offset, read.end_offset, range_bytes))
+        else:
+            results.append(read_records(read.log, read.query.start_offset, read.end_offset))
+        read_bytes += estimate_read_bytes(results[-1])
+    return results

@@ -1,0 +1,106 @@
+"""The decisions of the comparison, as pure functions."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from itertools import pairwise
+from typing import NamedTuple
+
+from broker.repair.comparison.messages import Bounds, Result
+from storage.damage.digests import DigestLookup, LogDigests
+from storage.damage.range_reader import RangeRecords, RecordHash
+
+
+class ReplicaFacts(NamedTuple):
+    leader_epoch: int
+    has_matched_leader: bool
+    """Whether it leads, or the leader of this epoch has accepted its log without a further truncation."""
+    is_in_isr: bool
+    high_watermark: int
+    log_end_offset: int
+
+
+class Proof(NamedTuple):
+    offset: int
+    own_hash: int
+    other_hash: int
+
+
+class DigestComparison(NamedTuple):
+    equal_bytes: int
+    different: list[range]
+    unknown: list[range]
+    """The offsets for which a side has no digest with the same boundaries."""
+    unknown_bytes: int
+    """An upper bound."""
+
+
+def find_comparable_end(replica: ReplicaFacts, leader_epoch: int, committed_end: int) -> int | None:
+    """Returns up to where the replica must have the same records as the leader of that epoch, or None if it need not.
+
+    A high watermark alone does not show that, since an unclean election or a loss replaces committed records. And a
+    follower learns it late, so the caller's `committed_end` counts too, but only for a log that matches the leader's.
+    """
+    if replica.leader_epoch != leader_epoch:
+        return None
+    if replica.has_matched_leader:
+        return min(max(replica.high_watermark, committed_end), replica.log_end_offset)
+    return replica.high_watermark if replica.is_in_isr else None
+
+
+def compare_digests(
+    own: LogDigests, sizes: Sequence[int], other: LogDigests | None, offsets: range
+) -> DigestComparison:
+    """Compares the offsets, which lie within `own`, between the boundaries that both sides have. `sizes` has the bytes
+    of each own range."""
+    here, there = DigestLookup(own), DigestLookup(other or LogDigests(0, 0, 0, b""))
+    shared = {each for each in here.numbers.keys() & there.numbers.keys() if offsets.start <= each <= offsets.stop}
+    equal_bytes = unknown_bytes = 0
+    different, unknown = [], []
+    for start, end in pairwise(sorted({offsets.start, offsets.stop, *shared})):
+        size = sum(sizes[own.number_of(start) : own.number_of(end - 1) + 1])
+        sums = {here.find_sum(start, end), there.find_sum(start, end)} if {start, end} <= shared else {None}
+        if None in sums:
+            unknown.append(range(start, end))
+            unknown_bytes += size
+        elif len(sums) == 1:
+            equal_bytes += size
+        else:
+            different.append(range(start, end))
+    return DigestComparison(equal_bytes, different, unknown, unknown_bytes)
+
+
+def find_proof(own: Sequence[RecordHash], other: Sequence[RecordHash]) -> Proof | None:
+    """Returns the first offset at which both replicas certainly have a record, and the two differ."""
+    others = {each.offset: each.hash for each in other if each.is_certain}
+    for record in own:
+        if record.is_certain and others.get(record.offset, record.hash) != record.hash:
+            return Proof(record.offset, record.hash, others[record.offset])
+    return None
+
+
+def update_hashes(
+    known: Mapping[int, int], replicas: Collection[int], offset: int, results: Mapping[int, Result]
+) -> dict[int, int]:
+    """Returns each broker's record at the offset of a difference, after a check. A broker keeps its known one unless it
+    shows another, or shows that it has none, or is no longer among the partition's `replicas`."""
+    hashes = dict(known)
+    for broker_id, result in results.items():
+        if _lacks_offset(result, offset):
+            hashes.pop(broker_id, None)
+        elif isinstance(result, RangeRecords):
+            record = result.records[0]
+            if record.is_certain or record.hash in known.values():
+                hashes[broker_id] = record.hash
+    return {broker_id: each for broker_id, each in sorted(hashes.items()) if broker_id in replicas}
+
+
+def _lacks_offset(result: Result, offset: int) -> bool:
+    if isinstance(result, Bounds):
+        return not result.start_offset <= offset < result.log_end_offset
+    return isinstance(result, RangeRecords) and not result.records
+
+
+def is_difference(hashes: Mapping[int, int], own_id: int) -> bool:
+    """A broker reports only a difference in which it has a side, because it could not check any other."""
+    return own_id in hashes and len(set(hashes.values())) > 1

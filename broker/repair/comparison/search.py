@@ -1,0 +1,106 @@
+"""Narrows ranges of one log down to the first offset with different records. Pure: `exchange.py` does the reading.
+
+Both sides read a range again, and send its digest. A range with different digests is halved until it is small, and then
+compared record by record.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final, NamedTuple
+
+from broker.repair.comparison.messages import Bounds, Omission, QueryKind, Result, TryLater
+from broker.repair.comparison.rules import Proof, find_proof
+from storage.damage.range_reader import RangeDigest, RangeRecords, UnreadableRange
+
+SMALL_RANGE_BYTES: Final = 16 << 10
+MISMATCHES_MAX: Final = 512
+"""Replicas that were compacted differently mismatch everywhere, and prove nothing."""
+FIRST_STEP_BACK: Final = 64
+
+
+class Read(NamedTuple):
+    kind: QueryKind
+    start_offset: int
+    end_offset: int
+
+
+class Search:
+    def __init__(self, ranges: Iterable[range], *, goes_back: bool = False, max_bytes: int | None = None) -> None:
+        """With `goes_back`, a proof is followed by a search before it, as far as the records keep differing. The search
+        ends after `max_bytes` of equal batches."""
+        ordered = sorted(ranges, key=lambda each: each.start, reverse=True)
+        self._reads = [Read(QueryKind.DIGEST, each.start, each.stop) for each in ordered if each]
+        """A stack, with the lowest offsets on top."""
+        self._step_back = FIRST_STEP_BACK if goes_back else 0
+        self._max_bytes = max_bytes
+        self._mismatches = 0
+        self.equal_bytes = 0
+        self.omissions: set[Omission] = set()
+        self.proof: Proof | None = None
+
+    @property
+    def next_read(self) -> Read | None:
+        return self._reads[-1] if self._reads else None
+
+    def give_up(self, reason: Omission) -> None:
+        self._reads.clear()
+        self.omissions.add(reason)
+
+    def take(self, own: Result, other: Result) -> None:
+        """Takes the results of `next_read`. The own one ends no later than the other."""
+        if isinstance(own, TryLater) or isinstance(other, TryLater):
+            return
+        read = self._reads.pop()
+        if isinstance(own, RangeDigest) and isinstance(other, RangeDigest):
+            self._continue_at(read, own.end_offset)
+            self._compare_digests(own, other)
+        elif isinstance(own, RangeRecords) and isinstance(other, RangeRecords):
+            self._continue_at(read, own.end_offset)
+            self._compare_records(own, other)
+        else:
+            self._skip(read, own if isinstance(other, RangeDigest | RangeRecords) else other)
+        if self._mismatches > MISMATCHES_MAX:
+            self.give_up(Omission.COMPACTED)
+        elif self._max_bytes is not None and self.equal_bytes >= self._max_bytes:
+            self._reads.clear()
+
+    def _continue_at(self, read: Read, offset: int) -> None:
+        if read.start_offset < offset < read.end_offset:
+            self._reads.append(read._replace(start_offset=offset))
+
+    def _skip(self, read: Read, result: Result) -> None:
+        if isinstance(result, UnreadableRange):
+            self.omissions.add(Omission.DAMAGED)
+            self._continue_at(read, result.end_offset)
+        elif isinstance(result, Bounds) and read.start_offset < result.start_offset:
+            self.omissions.add(Omission.DELETED)
+            self._continue_at(read, result.start_offset)
+        else:
+            self.give_up(Omission.NOT_IN_SYNC)
+
+    def _compare_digests(self, own: RangeDigest, other: RangeDigest) -> None:
+        start, end = own.start_offset, own.end_offset
+        if end < other.end_offset:
+            self._reads.append(Read(QueryKind.DIGEST, start, end))
+        elif own.sum == other.sum:
+            self.equal_bytes += own.size
+        elif max(own.size, other.size) <= SMALL_RANGE_BYTES or end - start == 1:
+            self._reads.append(Read(QueryKind.RECORDS, min(own.first_offset, other.first_offset), end))
+        else:
+            self._mismatches += 1
+            middle = (start + end) // 2
+            self._reads += [Read(QueryKind.DIGEST, middle, end), Read(QueryKind.DIGEST, start, middle)]
+
+    def _compare_records(self, own: RangeRecords, other: RangeRecords) -> None:
+        proof = find_proof(own.records, other.records)
+        if proof is None:
+            self._mismatches += 1
+            self.omissions.add(Omission.COMPACTED)
+            return
+        self.proof = proof
+        self._mismatches = 0
+        self.give_up(Omission.DIFFERENT)
+        if self._step_back and proof.offset:
+            self._reads.append(Read(QueryKind.DIGEST, max(proof.offset - self._step_back, 0), proof.offset))
+            self._step_back *= 2

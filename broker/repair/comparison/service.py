@@ -1,0 +1,122 @@
+"""Responds to other brokers, compares the followers that return, and has the known differences checked again."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from typing import Final
+
+import msgspec
+
+from broker.environment.time_slicing import group_by, slices
+from broker.repair.comparison.differences import Differences
+from broker.repair.comparison.exchange import Exchange, Pace
+from broker.repair.comparison.messages import QUERIES_MAX, CompareReplicas, Omission, QueryKind
+from broker.repair.comparison.responder import Responder
+from broker.repair.comparison.scrub_pass import PassComparison
+from broker.repair.comparison.search import Search
+from broker.repair.history import HistoryFile
+from broker.repair.service import RepairService
+from broker.replication.replica import Replica
+from broker.replication.replica_manager import ReplicaManager
+from common.backoff import exponential_delay
+from config.node_config import NodeConfig
+from protocol.errors import ApiError, ErrorCode
+from protocol.extensions.serialization import to_msgpack
+
+RETURN_INTERVAL_S: Final = 1.0
+RETRY_MAX_S: Final = 60.0
+BACKGROUND_BYTES_PER_S: Final = 32 << 20
+_RETRIED: Final = frozenset({Omission.UNREACHABLE, Omission.NOT_IN_SYNC})
+
+
+async def _pace_background(size: int) -> None:
+    await asyncio.sleep(size / BACKGROUND_BYTES_PER_S)
+
+
+class ComparisonService:
+    def __init__(
+        self, manager: ReplicaManager, repairs: RepairService, history: HistoryFile, config: Callable[[], NodeConfig]
+    ) -> None:
+        self._manager = manager
+        self._repairs = repairs
+        self._config = config
+        self.responder = Responder(manager)
+        self._differences = Differences(manager, self.responder, history, repairs.report, _pace_background)
+        self._failures = 0
+        self._retry_s = 0.0
+
+    async def handle(self, request: bytes) -> bytes:
+        """Answers another broker. Raises ApiError."""
+        try:
+            call = msgspec.msgpack.decode(request, type=CompareReplicas)
+        except msgspec.DecodeError as error:
+            raise ApiError(ErrorCode.INVALID_REQUEST, str(error)) from None
+        for query in call.queries:
+            replica = self._manager.find_by_id(query.topic_id, query.partition)
+            if query.kind is QueryKind.DIFFERENT_RECORD and replica is not None:
+                self._differences.suspect(replica, query.start_offset)
+        return to_msgpack(await self.responder.respond(call))
+
+    def begin_pass(self, pace: Pace, requested_rate: int | None) -> PassComparison:
+        self.responder.forget_deleted_logs()
+        interval_s = self._config().barnabas_scrub_interval_ms / 1000
+        return PassComparison(self._manager, self.responder, self._differences, pace, requested_rate, interval_s)
+
+    async def check_differences(self) -> None:
+        """Call this periodically."""
+        for replica, offset in self._repairs.differences.items():
+            self._differences.suspect(replica, offset)
+        await self._differences.check_some()
+
+    async def compare_returned(self) -> None:
+        """Compares the last batch that each returned follower has kept with its leader's, once that is committed. After
+        a return to another history, that batch is the likeliest to differ. Call this periodically."""
+        returned, clock = self._manager.returned_followers, self._manager.clock
+        if not returned or clock.monotonic() < self._retry_s:
+            return
+        due = []
+        for replica, end_offset in list(returned.items()):
+            log = replica.log
+            if replica.is_stopped or not log.local_start_offset < end_offset <= log.log_end_offset:
+                del returned[replica]
+            elif end_offset <= log.high_watermark and self.responder.is_comparable(replica):
+                due.append(replica)
+        is_complete = True
+        for broker_id, replicas in group_by(due, self._choose_peer).items():
+            if broker_id is not None:
+                is_complete &= await self._compare_last_batches(broker_id, replicas)
+        self._failures = 0 if is_complete else self._failures + 1
+        delay_s = 0 if is_complete else exponential_delay(RETURN_INTERVAL_S, RETRY_MAX_S, self._failures - 1)
+        self._retry_s = clock.monotonic() + delay_s
+
+    def _choose_peer(self, replica: Replica) -> int | None:
+        """Returns the leader. A replica that has become the leader itself takes an in-sync follower, if it has one."""
+        state, own_id = replica.state, self._manager.fetchers.settings.broker_id
+        if state.is_leader:
+            if len(state.replicas) == 1:
+                del self._manager.returned_followers[replica]
+            return next((each for each in state.isr if each != own_id), None)
+        return state.leader_id if state.leader_id >= 0 else None
+
+    async def _compare_last_batches(self, broker_id: int, replicas: Sequence[Replica]) -> bool:
+        """Returns False if some have to be tried again."""
+        returned = self._manager.returned_followers
+        is_complete = True
+        with closing(Exchange(self._manager, self.responder, broker_id)) as exchange:
+            for some in slices(replicas, QUERIES_MAX):
+                ends = {each: returned[each] for each in some}
+                searches = {each: Search([range(end - 1, end)], goes_back=True) for each, end in ends.items()}
+                await exchange.run(searches, _pace_background)
+                await self._differences.add(
+                    {key: {broker_id: each.proof} for key, each in searches.items() if each.proof}
+                )
+                for replica, search in searches.items():
+                    if search.proof is None and search.omissions & _RETRIED:
+                        is_complete = False
+                    elif returned[replica] == ends[replica]:
+                        del returned[replica]
+                if any(Omission.UNREACHABLE in each.omissions for each in searches.values()):
+                    return False
+        return is_complete

@@ -1,0 +1,126 @@
+"""Digests of a log's batches, for ranges of offsets that do not depend on its segments.
+
+A batch belongs to the range that has its last offset. A range's digest is the sum of a hash of each batch's last offset
+and checksum, so the digests of adjacent ranges add up to that of their union. Ranges are aligned to a power of two, so
+replicas that have chosen different widths still share boundaries. Leader epochs are left out, since no checksum covers
+them. `protocol/native/verify.c` computes the same sums.
+"""
+
+from __future__ import annotations
+
+from array import array
+from itertools import accumulate
+from struct import pack, unpack
+from typing import Final
+
+import msgspec
+
+from protocol.records.batch import RecordBatch
+
+RANGES_PER_LOG: Final = 64
+RANGE_BYTES_MIN: Final = 128 << 10
+"""A digest has 8 bytes, so this keeps the traffic far below 0.1 % of a log."""
+RANGE_BYTES_MAX: Final = 64 << 20
+"""A range that a scrub could not compare by its digest is read again."""
+WHOLE_LOG_SHIFT: Final = 63
+_MASK: Final = 2**64 - 1
+
+
+def hash_batch(last_offset: int, crc: int) -> int:
+    """Different checksums at one offset always give different hashes."""
+    value = (last_offset * 0x9E3779B97F4A7C15 & _MASK) ^ crc
+    value = (value ^ value >> 32) * 0xD6E8FEB86659FD93 & _MASK
+    return value ^ value >> 32
+
+
+def choose_shift(offsets: int, size: int) -> int:
+    """Returns the binary logarithm of the ranges' width, for a log with so many offsets and bytes."""
+    range_bytes = min(max(size // RANGES_PER_LOG, RANGE_BYTES_MIN), RANGE_BYTES_MAX)
+    return WHOLE_LOG_SHIFT if size <= range_bytes else (offsets * range_bytes // size).bit_length()
+
+
+def count_ranges(start_offset: int, end_offset: int, shift: int) -> int:
+    return (end_offset - 1 >> shift) - (start_offset >> shift) + 1 if start_offset < end_offset else 0
+
+
+class LogDigests(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The digests of consecutive ranges. The first and the last one may be shorter than `2 ** shift` offsets."""
+
+    start_offset: int
+    end_offset: int
+    shift: int
+    sums: bytes
+    """Eight bytes for each range."""
+    unknown: tuple[int, ...] = ()
+    """The numbers of the ranges that were damaged, or not read."""
+
+    def __post_init__(self) -> None:
+        is_valid = 0 <= self.shift <= WHOLE_LOG_SHIFT and 0 <= self.start_offset <= self.end_offset
+        if not is_valid or len(self.sums) != 8 * count_ranges(self.start_offset, self.end_offset, self.shift):
+            raise ValueError("the digests do not fit their offsets")
+
+    def number_of(self, offset: int) -> int:
+        return (offset >> self.shift) - (self.start_offset >> self.shift)
+
+    @property
+    def boundaries(self) -> list[int]:
+        """The first offset of each range, and the end offset."""
+        aligned = (self.start_offset >> self.shift) + 1 << self.shift
+        return sorted({self.start_offset, *range(aligned, self.end_offset, 1 << self.shift), self.end_offset})
+
+
+class DigestLookup:
+    """Adds up the digests between any two boundaries."""
+
+    def __init__(self, digests: LogDigests) -> None:
+        self.numbers = {offset: number for number, offset in enumerate(digests.boundaries)}
+        """The number of the range that begins at each boundary."""
+        self._totals = [0, *accumulate(unpack(f"<{len(digests.sums) // 8}Q", digests.sums))]
+        self._unknown = frozenset(digests.unknown)
+
+    def find_sum(self, start_offset: int, end_offset: int) -> int | None:
+        """Returns None if a part is unknown."""
+        first, end = self.numbers[start_offset], self.numbers[end_offset]
+        return self._totals[end] - self._totals[first] & _MASK if self._unknown.isdisjoint(range(first, end)) else None
+
+
+class DigestBuilder:
+    """Collects the digests and sizes of the ranges between two offsets, and ignores all other batches."""
+
+    def __init__(self, start_offset: int, end_offset: int, shift: int) -> None:
+        self.start_offset = start_offset
+        self.end_offset = max(start_offset, end_offset)
+        self.shift = shift
+        self.table = array("Q", bytes(16 * count_ranges(start_offset, end_offset, shift)))
+        """The digest and the bytes of each range."""
+        self._unknown: set[int] = set()
+
+    def _number_of(self, offset: int) -> int:
+        return (offset >> self.shift) - (self.start_offset >> self.shift)
+
+    def add(self, batch: RecordBatch) -> None:
+        if self.start_offset <= (offset := batch.last_offset) < self.end_offset:
+            slot = 2 * self._number_of(offset)
+            self.table[slot] = self.table[slot] + hash_batch(offset, batch.crc) & _MASK
+            self.table[slot + 1] += batch.size
+
+    def begin_part(self, start_offset: int, end_offset: int) -> DigestBuilder:
+        """Returns an empty builder for some of the offsets, so that a failed read leaves no trace in this one."""
+        return DigestBuilder(max(start_offset, self.start_offset), min(end_offset, self.end_offset), self.shift)
+
+    def add_part(self, part: DigestBuilder) -> None:
+        for slot, value in enumerate(part.table, 2 * self._number_of(part.start_offset)):
+            self.table[slot] = self.table[slot] + value & _MASK
+
+    def mark_unknown(self, start_offset: int, end_offset: int) -> None:
+        start_offset, end_offset = max(start_offset, self.start_offset), min(end_offset, self.end_offset)
+        if start_offset < end_offset:
+            self._unknown.update(range(self._number_of(start_offset), self._number_of(end_offset - 1) + 1))
+
+    @property
+    def sizes(self) -> array[int]:
+        return self.table[1::2]
+
+    def build(self) -> LogDigests:
+        sums = pack(f"<{len(self.table) // 2}Q", *self.table[::2])
+        return LogDigests(self.start_offset, self.end_offset, self.shift, sums, tuple(sorted(self._unknown)))

@@ -1,0 +1,169 @@
+"""Reads a range of a log from the disk again, as one digest or as a hash of each record. This works on any thread.
+
+The caller must check afterwards that the log was not truncated meanwhile. Damage is never evidence: a range ends before
+a segment that has any.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+from hashlib import blake2b
+from struct import pack
+from typing import Final
+
+import msgspec
+
+from protocol.errors import ApiError, DecodeError
+from protocol.records.batch import CURRENT_MAGIC, RecordBatch
+from protocol.records.record import Record, encode_record
+from storage.damage.batch_chain import BatchChain
+from storage.damage.digests import WHOLE_LOG_SHIFT, DigestBuilder
+from storage.damage.holes import Defect
+from storage.damage.uncached_file import open_uncached
+from storage.damage.verification import SegmentVerification
+from storage.files import BytesReader
+from storage.readable_log import ReadableLog, floor_of
+from storage.segment import Segment
+
+RECORDS_MAX: Final = 4096
+RECORD_READ_BYTES: Final = 1 << 20
+READ_BYTES_MAX: Final = 256 << 20
+"""Only a damaged index or length leads to more, since no batch is that large."""
+
+
+class RangeDigest(msgspec.Struct, frozen=True, array_like=True, tag="digest", gc=False):
+    start_offset: int
+    end_offset: int
+    sum: int
+    size: int
+    first_offset: int
+    """Where the first batch begins, if that is before the range. Otherwise the range's start."""
+
+
+class RecordHash(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    offset: int
+    hash: int
+    is_certain: bool
+    """Whether a neighbouring batch confirms the offset, which no checksum covers. Records of old formats are never
+    certain, because compaction converts them."""
+
+
+class RangeRecords(msgspec.Struct, frozen=True, array_like=True, tag="records", gc=False):
+    """All records between two offsets."""
+
+    start_offset: int
+    end_offset: int
+    records: list[RecordHash]
+
+
+class UnreadableRange(msgspec.Struct, frozen=True, array_like=True, tag="unreadable", gc=False):
+    end_offset: int
+    """Where reading may continue."""
+
+
+def read_digest(log: ReadableLog, start_offset: int, end_offset: int, max_bytes: int) -> RangeDigest | UnreadableRange:
+    """Returns the digest of the range. After about `max_bytes`, it ends early."""
+    digests = DigestBuilder(start_offset, end_offset, WHOLE_LOG_SHIFT)
+    first_offset = offset = start_offset
+    for segment, segment_end in _list_segments(log, start_offset, end_offset):
+        try:
+            data, read_end = _read(log, segment, offset, min(segment_end, end_offset), max_bytes)
+            part = digests.begin_part(offset, read_end)
+            check = SegmentVerification(BytesReader(data), len(data), segment.base_offset, None, log.leader_epochs)
+            check.collect_digests(part)
+            if check.run().holes:
+                raise DecodeError("a batch is damaged")
+        except (OSError, ApiError, DecodeError):
+            if offset == start_offset:
+                return UnreadableRange(segment_end)
+            break
+        digests.add_part(part)
+        if data:
+            first_offset = min(first_offset, max(int.from_bytes(data[:8]), segment.base_offset))
+        offset = read_end
+        max_bytes -= len(data)
+        if max_bytes <= 0 or offset < segment_end:
+            break
+    if offset == start_offset:
+        return UnreadableRange(end_offset)
+    return RangeDigest(start_offset, offset, digests.table[0], digests.table[1], first_offset)
+
+
+def read_records(log: ReadableLog, start_offset: int, end_offset: int) -> RangeRecords | UnreadableRange:
+    """Returns the hashes of the range's records. It ends early at RECORDS_MAX, or with a segment."""
+    for segment, segment_end in _list_segments(log, start_offset, end_offset):
+        with suppress(OSError, ApiError, DecodeError):
+            return _hash_records(log, segment, segment_end, start_offset, min(segment_end, end_offset))
+        return UnreadableRange(segment_end)
+    return UnreadableRange(end_offset)
+
+
+def hash_record(record: Record, *, is_control: bool) -> int:
+    """Covers what a consumer gets, and nothing that compaction or compression can change."""
+    content = encode_record(0, 0, record.key, record.value, record.headers)
+    return int.from_bytes(blake2b(pack(">q?", record.timestamp, is_control) + content, digest_size=8).digest())
+
+
+def _hash_records(
+    log: ReadableLog, segment: Segment, segment_end: int, start_offset: int, end_offset: int
+) -> RangeRecords:
+    # The batches before and after the range can confirm the offsets of those within it.
+    first, following = segment.find(start_offset), segment.find(end_offset)
+    before = max(min(start_offset, first.base_offset if first else start_offset) - 1, segment.base_offset)
+    after = following.last_offset + 1 if following else end_offset
+    previous = segment.find(before)
+    max_bytes = RECORD_READ_BYTES + sum(each.size for each in (previous, first) if each is not None)
+    data, read_end = _read(log, segment, before, after, max_bytes)
+    end_offset = min(end_offset, read_end)
+    found = list(BatchChain(BytesReader(data), len(data), segment.base_offset, None).with_holes())
+    batches = [each for each in found if isinstance(each, RecordBatch)]
+    if any(isinstance(each, Defect) for each in found) or end_offset <= start_offset:
+        raise DecodeError("a batch is damaged")
+    starts = [*(each.base_offset for each in batches[1:]), -1 if segment.is_active else segment_end]
+    ends = [segment.base_offset, *(each.next_offset for each in batches)]
+    records: list[RecordHash] = []
+    for batch, previous_end, next_start in zip(batches, ends, starts, strict=False):
+        if batch.next_offset <= start_offset or batch.base_offset >= end_offset:
+            continue
+        is_adjacent = batch.base_offset == previous_end or batch.next_offset == next_start
+        is_certain = is_adjacent and batch.magic == CURRENT_MAGIC
+        for record in (each for each in batch.records() if start_offset <= each.offset < end_offset):
+            if len(records) == RECORDS_MAX:
+                return RangeRecords(start_offset, record.offset, records)
+            records.append(RecordHash(record.offset, hash_record(record, is_control=batch.is_control), is_certain))
+    return RangeRecords(start_offset, end_offset, records)
+
+
+def _list_segments(log: ReadableLog, start_offset: int, end_offset: int) -> Iterator[tuple[Segment, int]]:
+    """Yields the segments of the range, each with its end. It yields none if retention has just passed the start."""
+    segments = log.segments
+    if segments[0].base_offset <= start_offset:
+        for number in range(floor_of(segments, start_offset), len(segments)):
+            yield segments[number], segments[number + 1].base_offset if number + 1 < len(segments) else end_offset
+
+
+def _read(log: ReadableLog, segment: Segment, start_offset: int, end_offset: int, max_bytes: int) -> tuple[bytes, int]:
+    """Returns the batches that end within the range, and the range's end, which is lower if there are too many."""
+    if segment.holes:
+        raise DecodeError("the segment has holes")
+    position = _find_position(segment, start_offset)
+    limit = segment.offset_index.upper_bound_offset(position + max_bytes)
+    if limit is not None and start_offset <= limit < end_offset:
+        end_offset = limit + 1
+    size = _find_position(segment, end_offset) - position
+    if not 0 <= size <= READ_BYTES_MAX:
+        raise DecodeError("the segment's index is damaged")
+    data = open_uncached(log.files, segment.path()).pread(size, position) if size else b""
+    segments = log.segments
+    # A segment's replacement has the same path.
+    if len(data) < size or segments[floor_of(segments, segment.base_offset)] is not segment:
+        raise DecodeError("the segment has changed")
+    return data, end_offset
+
+
+def _find_position(segment: Segment, offset: int) -> int:
+    """Unlike `Segment.position_of`, this leaves the positions that fetches rely on alone."""
+    size = segment.size
+    place = segment.find(offset)
+    return size if place is None else place.position
