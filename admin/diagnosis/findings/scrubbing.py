@@ -17,8 +17,9 @@ def find(snapshot: Snapshot) -> Iterator[Finding]:
         if (status := broker.scrub) is None:
             continue
         reasons = {each.reason for each in broker.safeguards}
-        if status.holes and reasons.isdisjoint((Reason.SEGMENT_DAMAGED, Reason.RECORDS_MISSING)):
-            text = f"broker {broker.id} is repairing {pluralize(status.holes, 'hole')} in its logs"
+        holes = status.holes - status.differences
+        if holes and reasons.isdisjoint((Reason.SEGMENT_DAMAGED, Reason.RECORDS_MISSING)):
+            text = f"broker {broker.id} is repairing {pluralize(holes, 'hole')} in its logs"
             yield Finding(kinds.REPAIR_RUNNING, Severity.WARNING, text, "wait, and ask again")
         if status.recent_repairs:
             text = f"broker {broker.id} has repaired {pluralize(status.recent_repairs, 'segment')} in the last day"

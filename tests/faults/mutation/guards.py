@@ -31,6 +31,13 @@ GUARDS = [
         ],
     ),
     (["broker/metadata/test_idle_end.py"], _of("broker.metadata.idle_end", "is_idle_end", "_changes_nothing")),
+    (
+        ["broker/repair/test_comparison_rules.py"],
+        [
+            *_of("broker.repair.comparison.rules", "find_comparable_end", "compare_digests", "find_proof"),
+            *_of("broker.repair.comparison.rules", "update_hashes", "_lacks_offset", "is_difference"),
+        ],
+    ),
     (["storage/damage/test_other_records.py"], _of("storage.damage.other_records", "check_same_records")),
     (
         ["fsck/history/test_decisions.py"],

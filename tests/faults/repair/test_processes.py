@@ -6,6 +6,7 @@ import pytest
 from confluent_kafka import Producer
 
 from config.authorizer import STANDARD
+from tests.faults.repair.other_records import with_other_value
 from tests.support.cluster import BROKER, COMBINED, Cluster, running_cluster
 from tests.support.kafka_commands import Commands
 from tests.support.metrics_page import scrape
@@ -67,6 +68,16 @@ def test_a_scrub_repairs_without_the_permission_to_read_and_reports_the_rest(tmp
         said = commands.run("doctor --table").out
         assert "broker 1 has repaired 2 segments" in said and "The last scrub ended" in said
 
+        path = segments(cluster.nodes[2])[0]
+        original = path.read_bytes()
+        path.write_bytes(with_other_value(original, 2))
+        assert scrub(commands) == (1, [("differs", 0, 0)] * 3)
+        assert "is repairing" not in commands.run("doctor").out
+        path.write_bytes(original)
+        wait_until(lambda: not scrub(commands)[0])
+        rows = commands.rows("cluster scrub --json")
+        assert [(row["compared_bytes"], row["not_compared_bytes"]) for row in rows] == [(len(whole), 0)] * 3
+
         for node in cluster.brokers:
             flip(node, 0)
         assert scrub(commands) == (1, [("damaged", 0, 1)] * 3)
@@ -89,6 +100,9 @@ def test_apache_kafka_gives_the_batches_and_starts_on_the_repaired_files(tmp_pat
         assert [each[0] for each in scrub(commands)[1]][1:] == ["unknown", "unknown"]
         wait_until(lambda: not commands.run("cluster scrub 1").code)
         assert content(first) == whole
+        [row] = commands.rows("cluster scrub 1 --json")
+        assert not row["compared_bytes"]
+        assert "broker 2: it is Apache Kafka or an older release" in row["not_compared_reasons"]
         third.start()
         first.stop()
         first.is_kafka = True

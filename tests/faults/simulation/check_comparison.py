@@ -4,6 +4,7 @@ import random
 from contextlib import contextmanager
 from unittest.mock import patch
 
+from broker.repair.comparison.differences import Differences
 from broker.repair.comparison.search import Search
 from tests.faults.repair.other_records import change_value
 from tests.faults.simulation.check import Check, all_replicas_of, running
@@ -14,10 +15,19 @@ SCHEDULED_SHARE = 0.2
 
 
 class ComparisonCheck(Check):
+    """It also serves `PowerWorld`."""
+
+    _is_planted = False
+
     @contextmanager
     def listening(self):
-        """Makes the ranges small enough for simulated logs, and counts the ranges that are read again."""
-        take, counts = Search.take, self.world.counts
+        """Sees every alarm, however short. It also makes the ranges small enough for simulated logs."""
+        take, store, counts = Search.take, Differences._set, self.world.counts
+
+        def storing(differences, difference):
+            if not self._is_planted:
+                self.violation(f"{differences._own_id} reports {difference.describe()}")
+            store(differences, difference)
 
         def taking(search, own, other):
             counts["reads that compare replicas"] += 1
@@ -27,6 +37,7 @@ class ComparisonCheck(Check):
             patch("storage.damage.digests.RANGE_BYTES_MIN", 4096),
             patch("broker.repair.comparison.search.SMALL_RANGE_BYTES", 1024),
             patch.object(Search, "take", taking),
+            patch.object(Differences, "_set", storing),
         ):
             yield
 
@@ -38,10 +49,6 @@ class ComparisonCheck(Check):
             for each in node.broker.repairs.list_differences()
         ]
 
-    def watch(self):
-        for machine, difference in self._list_differences():
-            self.violation(f"{machine} reports {difference}")
-
     async def plant_difference(self):
         """Changes a random record of a random replica, and expects exactly that to be reported. The other checks must
         have ended. If retention or compaction reaches the record first, it chooses another."""
@@ -49,6 +56,7 @@ class ComparisonCheck(Check):
         while (choice := self._choose_record(rng)) is not None:
             machine, replica, offset = choice
             self.world.say(f"{machine} gets another record at {offset} of {replica.topic_partition}")
+            self._is_planted = True
             change_value(machine.disk, replica.log, offset)
             if await self._expect_report(machine, replica, offset, is_requested=rng.random() >= SCHEDULED_SHARE):
                 self.world.counts["planted differences"] += 1
@@ -65,6 +73,7 @@ class ComparisonCheck(Check):
                 return False
             if world.loop.now > end_s:
                 self.violation(f"nobody reports {offset} of {replica.topic_partition} on {machine}")
+                break
             await world.sleep(0.1)
         for reporter, each in found:
             is_right = (each.topic, each.partition, each.offset) == (*replica.topic_partition, offset)

@@ -11,6 +11,7 @@ import traceback
 from itertools import count
 
 from protocol.messages.offset_fetch import OffsetFetchRequest, OffsetFetchResponse
+from tests.faults.simulation.check_comparison import ComparisonCheck
 from tests.faults.simulation.clients import last_epoch
 from tests.faults.simulation.group_client import OF_ONE_GROUP
 from tests.faults.simulation.plan import POWER
@@ -39,8 +40,12 @@ class PowerWorld:
         self.mode = MODES[seed % len(MODES)]
         settings = {"durable": DURABLE, "without syncs": WITHOUT_SYNCS}.get(self.mode, {})
         settings = settings | {"min.insync.replicas": str(min(self.size, rng.choice((1, 2, 2))))}
+        settings["barnabas.scrub.interval.ms"] = "5000"
         self.cluster = PowerCluster(self.size, settings, seed=seed, has_elr=rng.random() < 0.8)
         self.counts = self.cluster.counts
+        self.loop, self.brokers, self.sleep = self.cluster.loop, self.cluster.machines, asyncio.sleep
+        self._comparison_check = ComparisonCheck(self)
+        self._violations = []
         self._log = log
         self._hash = hashlib.blake2b(digest_size=8)
         self._is_stopping = False
@@ -54,16 +59,20 @@ class PowerWorld:
         self._transactions = {}
         """The outcome by value; FAIL until a commit is requested."""
 
-    def _say(self, text):
+    def say(self, text):
         line = f"{self.cluster.loop.now - 1000:9.3f} {text}"
         self._hash.update(line.encode())
         if self._log is not None:
             self._log(line)
 
+    def violation(self, text):
+        self._violations.append(text)
+
     def run(self):
-        violations, loop = [], self.cluster.loop
+        violations, loop = self._violations, self.cluster.loop
         try:
-            self.cluster.run(self._main)
+            with self._comparison_check.listening():
+                self.cluster.run(self._main)
         except (AssertionError, TimeoutError):
             violations.append(traceback.format_exc(limit=-3))
         self.counts["acknowledged"] = len(self._acknowledged)
@@ -73,7 +82,7 @@ class PowerWorld:
         )
 
     async def _main(self):
-        self._say(f"{self.size} nodes, {self.mode}")
+        self.say(f"{self.size} nodes, {self.mode}")
         if self.mode == "synced ledger":
             await self.cluster.configure(TOPIC_RESOURCE, LEDGER, {"flush.messages": 1})
             await asyncio.sleep(1)
@@ -92,6 +101,7 @@ class PowerWorld:
         if not self._may_adjust:
             assert not any(each.losses for each in self.cluster.all_partitions()), "a loss is stored"
             assert not self.counts["fencings"], "a producer was fenced although nothing was lost"
+        await self._comparison_check.plant_difference()
 
     async def _make_progress(self, writers):
         records, commits = len(self._acknowledged) + 5, self.counts["commits"] + 2
@@ -114,16 +124,16 @@ class PowerWorld:
             cluster.write_back(str(rng.choice(list(cluster.running[0].directories.logs))))
             await asyncio.sleep(rng.uniform(0, 0.1))
         self.counts["faults"] += 1
-        self._say(f"{'power failure' if loses_power else 'kill -9'} of {nodes}")
+        self.say(f"{'power failure' if loses_power else 'kill -9'} of {nodes}")
         await self._crash(nodes, loses_power)
         if len(nodes) == self.size and rng.random() < 0.3:
             await cluster.boot(*nodes)
             await asyncio.sleep(rng.uniform(0, 0.3))
-            self._say("again, during the recovery")
+            self.say("again, during the recovery")
             await self._crash(nodes, loses_power)
         await cluster.boot(*nodes, pause_s=rng.choice((0, 0, 1, 12)) if len(nodes) > 1 else 0)
         await cluster.until_healthy()
-        self._say(f"healthy: {cluster.adjustments}")
+        self.say(f"healthy: {cluster.adjustments}")
         assert not cluster.unclean_elections
 
     async def _crash(self, nodes, loses_power):
@@ -174,7 +184,7 @@ class PowerWorld:
                 if self._is_stopping:
                     return await self.cluster.transactional_producer(dialect, name)
             except (FencedError, MustAbortError) as error:
-                self._say(f"{name}: {error!r}")
+                self.say(f"{name}: {error!r}")
             self.counts["fencings"] += producer.is_fenced
 
     async def _run_transaction(self, producer, name, number):
@@ -189,7 +199,7 @@ class PowerWorld:
         outcome = await producer.end(is_commit=is_commit)
         if is_commit:
             self._transactions[value] = outcome
-        self._say(f"{value}: {'commit' if is_commit else 'abort'} {outcome}")
+        self.say(f"{value}: {'commit' if is_commit else 'abort'} {outcome}")
         return outcome is Outcome.OK
 
     # Checks.

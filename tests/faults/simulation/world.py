@@ -218,7 +218,6 @@ class World:
             self.replica_check,
             ImageCheck(self),
             FileCheck(self),
-            self.comparison_check,
             HoleCheck(self),
             ConsumerCheck(self),
             RecordCheck(self),

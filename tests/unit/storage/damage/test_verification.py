@@ -11,6 +11,7 @@ from protocol.records.control import EndTransactionMarker, encode_end_transactio
 from protocol.records.record import Record
 from storage.checkpoints import EpochEntry
 from storage.damage import verification
+from storage.damage.digests import DigestBuilder
 from storage.damage.uncached_file import open_uncached
 from storage.damage.unreadable import TolerantReader
 from storage.files import BytesReader, DiskFiles
@@ -45,8 +46,10 @@ def verify(data, end_offset, epochs, indexes, *, has_gaps=False):
         BytesReader(data), len(data), 100, end_offset, epochs, is_compacted=has_gaps
     )
     check.expect_indexes(*indexes)
+    check.collect_digests(digests := DigestBuilder(103, end_offset - 2, 3))
     check.run()
-    return check.holes, check.doubts, check.has_wrong_entries, check.aborted, check.open_transactions, check.next_offset
+    transactions = check.aborted, check.open_transactions
+    return check.holes, check.doubts, check.has_wrong_entries, transactions, check.next_offset, digests.table
 
 
 def test_every_changed_byte_is_found_in_its_batch():

@@ -1,0 +1,233 @@
+"""Replicas with other records at the same offsets are reported, and nothing else is."""
+
+import asyncio
+from unittest.mock import patch
+
+import pytest
+
+from broker.repair.comparison import responder
+from protocol.errors import ErrorCode
+from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
+from protocol.extensions.safeguards import Reason
+from protocol.ids import uuid_to_string
+from protocol.messages.delete_topics import DeleteTopicsRequest, DeleteTopicsResponse
+from tests.faults.repair.cluster import VALUES, on_cluster
+from tests.faults.repair.other_records import change_value
+from tests.faults.simulation.clients import TOPIC
+
+extended = pytest.mark.extended
+THIRD_DIFFERS = ((1, 2), (3,))
+
+
+def differences(cluster, *nodes):
+    """Returns the offset and the sides that each node reports."""
+    listed = (cluster.nodes[node].node.broker.repairs.list_differences() for node in nodes or cluster.nodes)
+    return [next(((each.offset, each.sides) for each in rows), None) for rows in listed]
+
+
+def status(cluster, node):
+    return cluster.nodes[node].node.broker.scrubber.status()
+
+
+def change(cluster, node, *offsets, log=None):
+    for offset in offsets:
+        change_value(cluster.nodes[node].disk, log or cluster.log(node), offset)
+
+
+async def scrub_one(cluster, node):
+    cluster.nodes[node].scrub()
+    await asyncio.sleep(0.1)
+    await cluster.until(lambda: not status(cluster, node).is_running)
+
+
+async def trim(cluster, offset):
+    cluster.nodes[cluster.partition(TOPIC).leader].node.broker.replicas.find(TOPIC, 0).delete_records(offset)
+    await cluster.write([b"after the trim"])
+    await asyncio.sleep(2)
+
+
+@on_cluster()
+async def test_a_difference_is_found_stored_and_ends_only_when_the_records_are_equal(cluster):
+    await cluster.fill()
+    with patch.object(responder, "read_digest", side_effect=AssertionError("equal logs are read once")):
+        await cluster.scrub()
+    size = cluster.log(1).size_bytes
+    assert [(status(cluster, each).compared_bytes, status(cluster, each).uncompared_bytes) for each in (1, 2, 3)] == [
+        (size, 0)
+    ] * 3
+
+    change(cluster, 3, 13, 20)
+    contents = [cluster.folder(each).content() for each in cluster.nodes]
+    await cluster.scrub()
+    assert differences(cluster) == [(13, THIRD_DIFFERS)] * 3
+    [found] = cluster.nodes[1].node.broker.repairs.list_differences()
+    topic_id = cluster.nodes[1].node.broker.replicas.find(TOPIC, 0).topic_id
+    assert (found.topic, found.partition, found.topic_id) == (TOPIC, 0, uuid_to_string(topic_id))
+    assert status(cluster, 1).differences == status(cluster, 1).holes == 1
+
+    log = cluster.log(3)
+    await cluster.stop(cluster.nodes[3])
+    await cluster.crash(1)
+    await cluster.boot(1)
+    await asyncio.sleep(12)
+    assert differences(cluster, 1, 2) == [(13, THIRD_DIFFERS)] * 2
+    assert Reason.REPLICAS_DIFFER in cluster.safeguards(1)
+    assert [cluster.folder(each).content() for each in cluster.nodes] == contents
+
+    change(cluster, 3, 13, log=log)
+    await cluster.boot(3)
+    await cluster.until(lambda: differences(cluster) == [(20, THIRD_DIFFERS)] * 3)
+    change(cluster, 3, 20)
+    await cluster.until(lambda: differences(cluster) == [None] * 3)
+    await cluster.until(lambda: not any(map(cluster.safeguards, cluster.nodes)))
+
+
+@on_cluster()
+async def test_a_returning_replica_is_compared_without_a_scrub(cluster):
+    await cluster.fill()
+    log = cluster.log(3)
+    await cluster.stop(cluster.nodes[3])
+    change(cluster, 3, *range(11, len(VALUES)), log=log)
+    await cluster.write([b"meanwhile"])
+    await cluster.boot(3)
+    await cluster.until(lambda: differences(cluster) == [(11, THIRD_DIFFERS)] * 3, 15)
+    assert not any(status(cluster, each).started_ms for each in cluster.nodes)
+
+
+@extended
+@on_cluster()
+async def test_a_scrub_of_one_broker_lets_the_others_read(cluster):
+    await cluster.set({})
+    await cluster.write(VALUES[:5])
+    await asyncio.sleep(2)
+    await cluster.scrub()
+    await asyncio.sleep(3)
+    change(cluster, 1, 3)
+    change(cluster, 2, 3)
+    await scrub_one(cluster, 3)
+    assert differences(cluster, 3) == [(3, THIRD_DIFFERS)]
+
+
+@extended
+@on_cluster(3, {"barnabas.scrub.interval.ms": "20000"})
+async def test_scheduled_passes_find_a_difference(cluster):
+    await cluster.fill()
+    change(cluster, 2, 4)
+    await cluster.until(lambda: differences(cluster) == [(4, ((1, 3), (2,)))] * 3, 60)
+
+
+@extended
+@on_cluster()
+async def test_a_difference_ends_with_its_records_or_its_topic(cluster):
+    await cluster.set({})
+    for start in (0, 5):
+        await cluster.write(VALUES[start : start + 5])
+    await asyncio.sleep(2)
+    change(cluster, 3, 1, 6)
+    await cluster.scrub()
+    await trim(cluster, 2)
+    await cluster.until(lambda: differences(cluster) == [(6, THIRD_DIFFERS)] * 3)
+    await trim(cluster, 7)
+    await cluster.until(lambda: differences(cluster) == [None] * 3)
+    await cluster.scrub()  # The batch still differs, but only before the log's start.
+    assert differences(cluster) == [None] * 3
+
+    change(cluster, 3, 8)
+    await cluster.scrub()
+    assert differences(cluster) == [(8, THIRD_DIFFERS)] * 3
+    await cluster.ask(DeleteTopicsRequest(topic_names=[TOPIC], timeout_ms=5000), 5, DeleteTopicsResponse)
+    await cluster.until(lambda: differences(cluster) == [None] * 3)
+
+
+@extended
+@on_cluster()
+async def test_holes_and_absent_replicas_are_not_compared(cluster):
+    await cluster.fill()
+    for node in cluster.nodes:
+        cluster.folder(node).flip(1)
+    await cluster.scrub()
+    found = status(cluster, 1)
+    assert 0 < found.compared_bytes <= cluster.log(1).size_bytes - cluster.log(1).segments[1].size
+    assert found.uncompared_bytes and "broker 2: a replica is damaged" in found.uncompared_reasons
+    await cluster.stop(cluster.nodes[3])
+    await cluster.scrub()
+    found = status(cluster, 1)
+    assert not found.compared_bytes and "broker 3: a replica is not in sync" in found.uncompared_reasons
+    assert differences(cluster, 1, 2) == [None] * 2
+
+
+@extended
+@on_cluster()
+async def test_compaction_is_no_difference_even_without_the_cleaners_position(cluster):
+    await cluster.set({"cleanup.policy": "compact"})
+    await cluster.nodes[3].node.broker.log_cleaner.stop()
+    for number, value in enumerate(VALUES):
+        assert not await cluster.put(b"%d" % (number % 3), value, (b"own %d" % number, None))
+    await cluster.until(lambda: all(cluster.log(each).first_dirty_offset for each in (1, 2)))
+    await asyncio.sleep(5)
+    assert cluster.folder(1).content() != cluster.folder(3).content()
+    await cluster.scrub()
+    found = status(cluster, 3)
+    assert found.compared_bytes and "broker 1: compaction has changed them" in found.uncompared_reasons
+    for node in (1, 2):
+        await cluster.nodes[node].node.broker.log_cleaner.stop()
+        cluster.log(node).first_dirty_offset = 0
+    await cluster.scrub()
+    assert differences(cluster) == [None] * 3
+    assert status(cluster, 3).uncompared_bytes
+
+    change(cluster, 3, 58)
+    await cluster.scrub()
+    assert differences(cluster) == [(58, THIRD_DIFFERS)] * 3
+
+
+@extended
+@on_cluster(3, {"min.insync.replicas": "1"})
+async def test_committed_records_that_an_unclean_election_replaces_are_no_difference(cluster):
+    await cluster.create("pair", [1, 2])
+    await cluster.set({"unclean.leader.election.enable": "true"}, "pair")
+    await cluster.produce("pair")
+    for stopped, running, size in ((2, 1, 100), (1, 2, 200)):
+        await cluster.stop(cluster.nodes[stopped])
+        if running == 2:
+            await cluster.boot(2)
+        await cluster.until(lambda isr=(running,): cluster.partition("pair").isr == isr)
+        await asyncio.sleep(1)
+        for _ in range(3):
+            await cluster.produce("pair", size=size)
+        assert cluster.log(running, "pair").high_watermark == 4
+    with patch("broker.repair.comparison.differences.Differences._set") as stored:
+        await cluster.boot(1)
+        for _ in range(10):
+            await cluster.scrub()
+        await cluster.until_healthy()
+        await asyncio.sleep(3)
+        await cluster.scrub()
+    assert not stored.called
+    assert (
+        cluster.folder(1, "pair").content() == cluster.folder(2, "pair").content() and status(cluster, 1).compared_bytes
+    )
+
+
+@extended
+@on_cluster()
+async def test_brokers_without_the_call_are_not_compared(cluster):
+    await cluster.write([b"value"])
+    await asyncio.sleep(2)
+    change(cluster, 3, 0)
+    with patch("broker.repair.comparison.exchange.PRIVATE_CLIENT_ID", "unknown to the other release"):
+        await cluster.scrub()
+    found = status(cluster, 1)
+    assert (found.compared_bytes, found.uncompared_bytes, found.holes) == (0, cluster.log(1).size_bytes, 0)
+    assert "broker 2: it is Apache Kafka or an older release" in found.uncompared_reasons
+
+
+@on_cluster(1)
+async def test_a_single_replica_is_not_compared_and_bad_calls_are_refused(cluster):
+    await cluster.write([b"value"])
+    await cluster.scrub()
+    found = status(cluster, 1)
+    assert (found.compared_bytes, found.uncompared_reasons) == (0, ("a partition has no other replica",))
+    for call, code in ((b"\x81\xa4type\xafCompareReplicas", "INVALID_REQUEST"), (b"garbage", "UNSUPPORTED_VERSION")):
+        response = await cluster.ask(BarnabasBackupRequest(call=call), 0, BarnabasBackupResponse, 1)
+        assert response.error_code == ErrorCode[code]
