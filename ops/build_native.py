@@ -28,7 +28,7 @@ def build_native(root: Path, target: Path | None = None) -> Path | None:
     compiler = shlex.split(chosen or sysconfig.get_config_var("CC") or "cc")
     if not chosen and shutil.which(compiler[0]) is None:
         compiler = ["cc"]  # The compiler that built Python may not be installed on this machine.
-    command = [*compiler, "-O2", "-fPIC", "-shared", "-fvisibility=hidden", "-Wall", "-Wextra"]
+    command = [*compiler, "-O2", "-fPIC", "-shared", "-pthread", "-fvisibility=hidden", "-Wall", "-Wextra"]
     command.append("-Werror=implicit-function-declaration")  # The default in newer compilers.
     if sys.platform == "darwin":
         command += ["-undefined", "dynamic_lookup"]

@@ -18,7 +18,7 @@ from typing import Any, Final, TypeVar, cast
 
 from protocol.extensions.node_health import DiskHealth
 from protocol.wire import Buffer
-from storage.files import File, Files
+from storage.files import DiskFile, File, Files
 
 T = TypeVar("T")
 
@@ -39,6 +39,8 @@ class DiskTimer:
         self._syncs: deque[tuple[float, float]] = deque(maxlen=SYNCS_KEPT)
         """When each sync ended, and its duration. A NamedTuple would cost every synced write another call."""
         self._longest = -math.inf, 0.0
+        self.oldest_native_sync_s: Callable[[], float] | None = None
+        """Returns the age of the oldest sync that runs outside Python. Whoever starts those also calls `add_sync`."""
 
     def time_write(self, write: Callable[[], T]) -> T:
         """A write may contain syncs. Each of them restarts its time."""
@@ -57,7 +59,9 @@ class DiskTimer:
         started_s = self._monotonic()
         self.time_write(sync)
         now_s = self._monotonic()
-        duration_s = now_s - started_s
+        self.add_sync(now_s, now_s - started_s)
+
+    def add_sync(self, now_s: float, duration_s: float) -> None:
         self._syncs.append((now_s, duration_s))
         if duration_s >= self._longest_s(now_s):
             self._longest = now_s, duration_s
@@ -70,7 +74,8 @@ class DiskTimer:
         """Ages are at most `responsive_s`, because a call may only seem to hang while the process does not run."""
         started, syncs = self._started_s.copy(), self._syncs.copy()
         now_s = self._monotonic()
-        pending_s = min(now_s - min(started.values(), default=now_s), responsive_s)
+        native_s = 0.0 if self.oldest_native_sync_s is None else self.oldest_native_sync_s()
+        pending_s = min(max(now_s - min(started.values(), default=now_s), native_s), responsive_s)
         last_ended_s, _ = syncs[-1] if syncs else (-math.inf, 0.0)
         stalled_s = min(pending_s, now_s - last_ended_s)
         recent = sorted(duration_s for ended_s, duration_s in syncs if now_s - ended_s < MEDIAN_WINDOW_S)
@@ -87,6 +92,14 @@ class DiskTimer:
 def with_timers(files: Files, timers: Mapping[str, DiskTimer]) -> Files:
     """Returns `files` with timed syncs in these directories, which are given by path."""
     return cast(Files, _TimedFiles(files, timers))
+
+
+def unwrap_timed_file(file: File | None) -> tuple[DiskFile, DiskTimer] | None:
+    """Returns the parts of a file whose `sync` is one timed system call. Any other file may do something else."""
+    timed: object = file
+    if type(timed) is _TimedFile and type(timed.file) is DiskFile:
+        return timed.file, timed.timer
+    return None
 
 
 class _TimedFiles:
@@ -136,11 +149,11 @@ class _TimedFiles:
 
 
 class _TimedFile:
-    __slots__ = ("__weakref__", "_file", "_timer", "fileno", "pread_nowait", "pwritev", "write_batch")
+    __slots__ = ("__weakref__", "file", "fileno", "pread_nowait", "pwritev", "timer", "write_batch")
 
     def __init__(self, file: File, timer: DiskTimer) -> None:
-        self._file = file
-        self._timer = timer
+        self.file = file
+        self.timer = timer
         # Every produce or fetch calls these, and `__getattr__` would be slow.
         self.fileno = file.fileno
         self.pread_nowait = file.pread_nowait
@@ -148,7 +161,7 @@ class _TimedFile:
         self.write_batch = file.write_batch
 
     def __getattr__(self, name: str) -> Any:
-        return getattr(self._file, name)
+        return getattr(self.file, name)
 
     def sync(self) -> None:
-        self._timer.time_sync(self._file.sync)
+        self.timer.time_sync(self.file.sync)

@@ -23,7 +23,7 @@ from typing import TypeVar
 from protocol.errors import StorageError
 from storage.checkpoints import LEADER_EPOCH_CHECKPOINT, encode_leader_epochs
 from storage.failures import DISK_FULL, storage_error
-from storage.files import Files
+from storage.files import File, Files
 from storage.leader_epochs import LeaderEpochs
 from storage.log_setup import topic_id_path
 from storage.open_segments import OpenSegments
@@ -77,9 +77,18 @@ class FlushJob:
         syncs_names = self._sync_directory or self._sync_parent
         return not (syncs_names or self._sync_topic_id or self._snapshots or self._unchecked or self.sealed)
 
+    def only_file(self) -> File | None:
+        """Returns the open file, if one `sync` of it does the same as `run`."""
+        if len(self._segments) != 1 or self._sync_removals or not self.only_syncs_batches:
+            return None
+        segment, is_sealed = self._segments[0]
+        return None if is_sealed else segment.warm_file()
+
     @property
     def sealed(self) -> list[Segment]:
         """The segments whose index files are up to date after `run`."""
+        if len(self._segments) == 1 and not self._segments[0][1]:
+            return []  # The fast path of synced writes.
         return [segment for segment, is_sealed in self._segments if is_sealed and segment not in self._left_out]
 
     def leave_out(self, segments: Iterable[Segment]) -> None:

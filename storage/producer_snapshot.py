@@ -156,6 +156,8 @@ class ProducerSnapshots:
 
     def take_unsynced(self) -> list[str]:
         """Returns the paths of the unsynced snapshots, which the caller must then sync."""
+        if not self._unsynced:
+            return []  # Each synced write comes here, and a log can have thousands of snapshots.
         paths = [self.path(offset) for offset in sorted(self._unsynced.intersection(self.offsets))]
         self._unsynced.clear()
         return paths

@@ -1,8 +1,8 @@
 /* The C extension: byte loops for which Python is too slow. It is optional; a node behaves the same without it.
  *
  * Each job has its own file. They are included below as one translation unit, so that the compiler inlines across them.
- * None keeps state between calls. The GIL is held while parsing, which takes microseconds, and released around file and
- * socket calls that may block. ops/build_native.py builds it against the limited API of Python 3.11.
+ * State is kept only in objects that Python owns. The GIL is held while parsing, which takes microseconds, and released
+ * around file and socket calls that may block. ops/build_native.py builds it against the limited API of Python 3.11.
  */
 #define _GNU_SOURCE
 #define PY_SSIZE_T_CLEAN
@@ -55,6 +55,7 @@ static int truncate_bytes(PyObject **bytes, Py_ssize_t size)
 #include "marking.c"
 #ifdef __linux__
 #include "page_cache.c"
+#include "sync_pool.c"
 #endif
 
 static PyMethodDef methods[] = {
@@ -62,6 +63,10 @@ static PyMethodDef methods[] = {
     {"send_cached", send_cached, METH_VARARGS, send_cached_doc},
     {"new_window", new_window, METH_NOARGS, new_window_doc},
     {"read_resident", read_resident, METH_VARARGS, read_resident_doc},
+    {"new_sync_pool", new_sync_pool, METH_VARARGS, new_sync_pool_doc},
+    {"start_sync", start_sync, METH_VARARGS, start_sync_doc},
+    {"take_syncs", take_syncs, METH_O, take_syncs_doc},
+    {"oldest_sync_s", oldest_sync_s, METH_O, oldest_sync_s_doc},
 #ifdef RWF_NOWAIT
     {"read_cached", read_cached, METH_VARARGS, read_cached_doc},
 #endif

@@ -4,6 +4,8 @@ A round takes all logs that wait, and hands them to the directory's thread at on
 covered by the next round (group commit). If syncs are slow, a round spreads over several threads and the next round
 does not wait for it, so that the disk can combine the syncs. A log is in one round at a time. A slow directory delays
 only its own logs. A failed sync is never retried: the directory goes offline.
+
+Most flushes are one sync of an open file. Those take a fast path (`sync_fast_path.py`), and wait for no other log.
 """
 
 from __future__ import annotations
@@ -15,6 +17,7 @@ from typing import TYPE_CHECKING, Final
 
 from broker.environment.counters import DurationHistogram
 from broker.environment.environment import Clock, Executor
+from broker.replication.directories.sync_fast_path import SyncFastPath
 from broker.replication.leader.delayed import DelayedProduce
 from protocol.errors import ErrorCode, StorageError
 from storage.failures import TransientStorageError
@@ -60,6 +63,7 @@ class Flusher:
         self._running: set[asyncio.Future[list[_Result]]] = set()
         self.durations = DurationHistogram()
         """How long syncs took, including their wait for the thread."""
+        self._fast_path = SyncFastPath(executor, clock, SYNC_THREADS, self._on_result)
 
     def request(self, replica: Replica, up_to: int | None = None) -> None:
         """Syncs the log up to `up_to`, or to its end, and then calls the replica's `on_sync`."""
@@ -71,8 +75,9 @@ class Flusher:
     async def finish(self) -> None:
         """Waits for the running flushes. Linux reports a failed sync only once, so a clean stop must know their
         results."""
-        while self._running:
-            await asyncio.wait(self._running)
+        while self._running or self._fast_path.is_busy:
+            await (asyncio.wait(self._running) if self._running else self._fast_path.wait_until_idle())
+        self._fast_path.close()
 
     def _schedule_round(self, queue: _DirectoryQueue) -> None:
         if not queue.is_scheduled and queue.waiting and queue.running_calls < (SYNC_THREADS if queue.is_slow else 1):
@@ -94,8 +99,10 @@ class Flusher:
                 replica.when_idle(partial(self._flush_alone, replica, up_to))
             elif log.is_flushing:
                 self._again.add(replica)
-            elif (job := log.flush_begin(up_to)) is not None:
+            elif (job := log.flush_begin(up_to)) is not None and not self._fast_path.try_start(replica, job):
                 (simple if job.only_syncs_batches else writing).append((replica, job))
+        if not (simple or writing):
+            return
         threads = len(simple) if queue.is_slow else int(len(simple) * queue.sync_s / THREAD_SHARE_S)
         if threads > 1 or queue.is_slow:
             for group in _split(simple, threads):
@@ -155,11 +162,16 @@ class Flusher:
         duration_s = self._clock.monotonic() - started_s
         for flushes, (errors, _) in zip(groups, results, strict=True):
             for (replica, job), error in zip(flushes, errors, strict=True):
-                self.durations.add(duration_s)
-                if error is None:
-                    replica.when_idle(partial(self._take_back, replica, job))
-                else:
-                    self._on_failed(replica, job, error)
+                self._on_result(replica, job, error, duration_s)
+
+    def _on_result(self, replica: Replica, job: FlushJob, error: Exception | None, duration_s: float) -> None:
+        self.durations.add(duration_s)
+        if error is not None:
+            self._on_failed(replica, job, error)
+        elif replica.writes is None:
+            self._take_back(replica, job)
+        else:
+            replica.when_idle(partial(self._take_back, replica, job))
 
     def _on_failed(self, replica: Replica, job: FlushJob, error: Exception) -> None:
         log = replica.log

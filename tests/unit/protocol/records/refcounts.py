@@ -61,6 +61,9 @@ def collect_calls(native, file, sender):
             calls.append(("write_fetched", (12, 1, 0, True, found)))
     if sys.platform == "linux":
         calls.append(("new_window", ()))
+        pool, _ = native.new_sync_pool(1)
+        calls += [("new_sync_pool", (1,)), ("start_sync", (pool, -1, 1000))]
+        calls += [("take_syncs", (pool,)), ("oldest_sync_s", (pool,))]
         for fd, size in (file, 10), (file, 100_000), (-1, 10):
             calls += [("read_cached", (fd, size, 0)), ("read_resident", (native.new_window(), fd, size, 0))]
             calls.append(("send_cached", (sender, b"head", fd, 0, size)))

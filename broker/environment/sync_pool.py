@@ -1,0 +1,69 @@
+"""Syncs open files on threads of the C extension, which never take the interpreter lock.
+
+With a Python thread, each sync waits twice for that lock, which makes up most of a slow write's time on a busy node.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from collections.abc import Callable
+from itertools import count
+from typing import Final, Generic, TypeVar
+
+from protocol.native import native as _native
+
+logger = logging.getLogger(__name__)
+
+T = TypeVar("T")
+
+HAS_SYNC_POOL: Final = hasattr(_native, "new_sync_pool")
+"""It needs the C extension and Linux."""
+
+
+class SyncPool(Generic[T]):
+    """Syncs start in order, and each gets a thread of its own while there are enough."""
+
+    def __init__(self, threads_max: int, on_synced: Callable[[T, int, float], None]) -> None:
+        """`on_synced` gets a sync's owner, its errno or 0, and its duration. Raises OSError if the process has no
+        descriptor or thread left."""
+        self._loop = asyncio.get_running_loop()
+        self._pool, self._event = _native.new_sync_pool(threads_max)
+        self._on_synced = on_synced
+        self._tokens = count()
+        self._owners: dict[int, T] = {}
+        self._is_idle = asyncio.Event()
+        self._loop.add_reader(self._event, self._take_results)
+
+    def start(self, descriptor: int, owner: T) -> None:
+        """`owner` must keep the descriptor open."""
+        token = next(self._tokens)
+        _native.start_sync(self._pool, descriptor, token)
+        self._owners[token] = owner
+
+    def oldest_s(self) -> float:
+        """Returns for how long the oldest running sync has run, without its wait for a thread."""
+        return _native.oldest_sync_s(self._pool)
+
+    @property
+    def is_busy(self) -> bool:
+        return bool(self._owners)
+
+    async def wait_until_idle(self) -> None:
+        while self._owners:
+            self._is_idle.clear()
+            await self._is_idle.wait()
+
+    def close(self) -> None:
+        """The threads end with the last reference to this pool."""
+        assert not self._owners
+        self._loop.remove_reader(self._event)
+
+    def _take_results(self) -> None:
+        for token, code, duration_s in _native.take_syncs(self._pool):
+            try:
+                self._on_synced(self._owners.pop(token), code, duration_s)
+            except Exception:  # The other results exist only in this list.
+                logger.exception("the result of a sync could not be applied")
+        if not self._owners:
+            self._is_idle.set()
