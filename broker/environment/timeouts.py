@@ -1,18 +1,25 @@
 """Timeouts that rarely expire, with one timer of the event loop for each duration instead of one for each request.
 
 Waiters with the same duration expire in the order of their arrival, so a dictionary keeps them sorted.
+
+A waiter that expires alone wakes the process and finds the CPU's caches cold, which takes more CPU time than the work
+itself. So timeouts that often do expire, such as those of long polls, can be delayed a little, to expire in groups.
 """
 
 from __future__ import annotations
 
 import asyncio
-from itertools import takewhile
+from itertools import islice, takewhile
 from typing import Final, Protocol, TypeAlias
 
 CHECK_INTERVAL_S: Final = 1.0
 """Clients choose the durations, so an empty queue must not stay for the whole of its own."""
 RESOLUTION_S: Final = 0.0005
 """uvloop rounds timers to milliseconds."""
+DELAY_SHARE_MAX: Final = 0.1
+"""A short timeout is delayed by no more than this share of it."""
+GROUP_SIZE_MAX: Final = 32
+"""A larger group would save little more, and other requests would wait behind it."""
 
 
 class Expiring(Protocol):
@@ -23,8 +30,10 @@ Deadlines: TypeAlias = dict[Expiring, float]
 
 
 class Timeouts:
-    def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
+    def __init__(self, loop: asyncio.AbstractEventLoop, delay_max_s: float = 0.0) -> None:
+        """The first waiter of a group expires up to `delay_max_s` late, with the last one that is due by then."""
         self._loop = loop
+        self._delay_max_s = delay_max_s
         self._queues: dict[int, Deadlines] = {}
 
     def add(self, waiter: Expiring, timeout_ms: int) -> Deadlines:
@@ -47,6 +56,16 @@ class Timeouts:
                     waiter.expire()
         finally:
             if queue:
-                self._set_timer(timeout_ms, next(iter(queue.values())) - now_s)
+                self._set_timer(timeout_ms, self._next_expiry_s(queue, timeout_ms) - now_s)
             else:
                 del self._queues[timeout_ms]
+
+    def _next_expiry_s(self, queue: Deadlines, timeout_ms: int) -> float:
+        """Returns the last deadline of the first group. So a waiter that is alone is not delayed."""
+        expiry_s = next(iter(queue.values()))
+        latest_s = expiry_s + min(self._delay_max_s, timeout_ms / 1000 * DELAY_SHARE_MAX)
+        for deadline_s in islice(queue.values(), GROUP_SIZE_MAX):
+            if deadline_s > latest_s:
+                break
+            expiry_s = deadline_s
+        return expiry_s

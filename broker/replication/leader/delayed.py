@@ -25,6 +25,8 @@ from broker.environment.timeouts import Timeouts
 from protocol.errors import ErrorCode
 
 FETCHES_COMPLETED_PER_SLICE: Final = 32
+LONG_POLL_DELAY_MAX_S: Final = 0.045
+"""A fetch that gets no records may end this late, together with others. With the timer's error, that is under 50 ms."""
 
 OnOutcome = Callable[[ErrorCode], None]
 """Called with the outcome for one partition."""
