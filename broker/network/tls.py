@@ -79,6 +79,7 @@ class TlsTransport(asyncio.BufferedProtocol):
         "_context",
         "_decrypt",
         "_early",
+        "_encrypt",
         "_encrypted_bytes",
         "_failure",
         "_has_begun",
@@ -117,7 +118,9 @@ class TlsTransport(asyncio.BufferedProtocol):
             self._incoming, self._outgoing, server_side=self._is_server, server_hostname=server_name
         )
         # librdkafka sends two TLS records for each Kafka record, so SSLObject's wrapper in Python is worth skipping.
-        self._decrypt: Callable[..., Any] = getattr(self._tls, "_sslobj", self._tls).read
+        unwrapped: Any = getattr(self._tls, "_sslobj", self._tls)
+        self._decrypt: Callable[..., Any] = unwrapped.read
+        self._encrypt: Callable[[Buffer], int] = unwrapped.write
         self._raw: asyncio.Transport | None = None
         self._is_secured = False
         self._is_paused = False
@@ -341,13 +344,13 @@ class TlsTransport(asyncio.BufferedProtocol):
             return
         try:
             if len(data) <= PIECE_BYTES:
-                self._tls.write(data)
+                self._encrypt(data)
                 self._raw.write(self._outgoing.read())
                 return
             pieces: list[bytes] = []
             view = memoryview(data)
             for start in range(0, len(view), PIECE_BYTES):
-                self._tls.write(view[start : start + PIECE_BYTES])
+                self._encrypt(view[start : start + PIECE_BYTES])
                 pieces.append(self._outgoing.read())
             self._raw.writelines(pieces)
         except ssl.SSLError as error:

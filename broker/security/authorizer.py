@@ -43,6 +43,8 @@ ANY_NAME: Final = "hardcode"
 """The name that Kafka uses to check whether an operation is allowed on any resource of a type."""
 DenialListener = Callable[[Origin, Operation, ResourceType, str], None]
 
+_NONE_REFUSED: Final[frozenset[str]] = frozenset()
+
 
 class Authorizer:
     def __init__(
@@ -138,6 +140,16 @@ class Authorizer:
         self, origin: Origin, operation: Operation, resource: ResourceType, names: Iterable[str], *, log: bool = True
     ) -> frozenset[str]:
         """Returns the names for which the sender is not authorized."""
+        names = list(names)
+        if len(names) <= FEW and not audit_logger.isEnabledFor(logging.DEBUG):
+            # The fast path: a client repeats the same few names in each of its commits and metadata requests.
+            principal, client_host, granted = origin.principal, origin.client_host, self._granted
+            for name in names:
+                if (principal, client_host, operation, resource, name) not in granted:
+                    break
+            else:
+                self.allowed += len(set(names))
+                return _NONE_REFUSED
         counts = Counter(names)
         if len(counts) > FEW and not audit_logger.isEnabledFor(logging.DEBUG):
             refused = self._refused_in_bulk(origin, operation, resource, counts.keys())

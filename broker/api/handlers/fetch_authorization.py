@@ -22,7 +22,8 @@ def identify_reader(session: FetchSession, params: FetchParams, context: Request
     """Wakes the idle partitions if the sender, the ACLs or the way of reading have changed. So only active partitions
     have to be authorized."""
     authorizer = context.node.authorizer
-    grants = None if authorizer is None else (authorizer.generation, context.principal, context.client_host)
+    connection = context.connection
+    grants = None if authorizer is None else (authorizer.generation, connection.principal, connection.client_host)
     reader = _WAY_OF_READING(params), grants
     if reader != session.reader:
         session.reader = reader

@@ -65,8 +65,8 @@ def try_fetch(handle: Handle, read: Read, frame: Frame, context: RequestContext)
             context.charges.is_exempt = True
         else:
             max_bytes = int(min(max_bytes, context.charges.fetch_max_bytes))
-    if max_bytes > node.config.fetch_max_bytes:
-        max_bytes = node.config.fetch_max_bytes
+    if max_bytes > (limit := node.dynamic_config.config.fetch_max_bytes):
+        max_bytes = limit
     if min_bytes > max_bytes:  # The fetch would wait for more bytes than its response may have.
         min_bytes = max_bytes
     is_committed, listener = isolation_level == READ_COMMITTED, context.connection.listener_name
@@ -82,13 +82,15 @@ def try_fetch(handle: Handle, read: Read, frame: Frame, context: RequestContext)
     if session is None:
         return None
     identify_reader(session, params, context)
-    if node.authorizer is not None and not _is_authorized(node.authorizer, session, params, context):
+    # A consumer's idle partitions are authorized already.
+    needs_check = replica_id >= 0 or bool(session.active)
+    if needs_check and node.authorizer is not None and not _is_authorized(node.authorizer, session, params, context):
         return None
     # No return of None from here on.
     context.is_from_follower = replica_id >= 0
     node.fetch_sessions.advance(session)
     manager = node.replicas
-    if not take_positions(manager, session, params, [*session.active.values()]):
+    if needs_check and not take_positions(manager, session, params, [*session.active.values()]):
         session.resolve_names(node.metadata.topic_name)
         return read(IncrementalContext(session, session.epoch), params, context, True)
     if session.active or max_wait_ms <= 0 or min_bytes <= 0 or not session.idle:
@@ -108,7 +110,8 @@ def _is_authorized(authorizer: Authorizer, session: FetchSession, params: FetchP
     else:
         operation, resource = Operation.READ, ResourceType.TOPIC
         names = {each.topic or "" for each in session.active.values()}
-    if "" in names or not authorizer.has_granted(context.principal, context.client_host, operation, names, resource):
+    peer = context.connection
+    if "" in names or not authorizer.has_granted(peer.principal, peer.client_host, operation, names, resource):
         return False
     authorizer.relied_on(names)
     return True
@@ -117,6 +120,14 @@ def _is_authorized(authorizer: Authorizer, session: FetchSession, params: FetchP
 def _respond_in_session(
     read: Read, session: FetchSession, epoch: int, params: FetchParams, context: RequestContext, is_first_read: bool
 ) -> Result:
+    if not (session.active or session.unsent or is_first_read) and session.epoch == epoch and context.charges is None:
+        # Most long polls of a large fleet end like this, without news.
+        session.waiting = None
+        session.reads += 1
+        context.codes = 1
+        return _native.write_fetched(
+            context.api_version, context.correlation_id, session.id, params.is_read_committed, []
+        )
     partitions, result = session.to_read(), None
     if session.epoch == epoch and len(partitions) <= READ_AT_ONCE:
         result = read_partitions(map(_ASKED, partitions), params, context)

@@ -193,6 +193,8 @@ class FetchSession:
 
     def to_read(self) -> list[FetchPartition]:
         """Returns the partitions that may have something for the response, in order."""
+        if len(self.active) == 1 and not self.unsent:
+            return [*self.active.values()]
         return sorted((self.active | self.unsent).values(), key=_RANK)
 
     def count_read(self) -> None:
