@@ -58,6 +58,7 @@ MACHINE_KEYS: Final = frozenset(
         # Its identity and its tasks
         "barnabas.apply.enable",
         "barnabas.apply.file",
+        "barnabas.initial.scram.users",
         "barnabas.log.level",
         "barnabas.migrated.cluster",
         "barnabas.migrated.metadata",

@@ -23,11 +23,23 @@ from config.checks import (
 from config.definition import ConfigError
 from config.directories import PATH_KEYS, choose_folders
 from config.keys import BROKER_KEYS
+from config.log_variables import LOG_LEVEL_KEY, read_log_levels
 from config.mistakes import hints, joined_folders, misspelt_folders, unknown_key_warning, value_warning
-from config.node_config import METRICS_PORT, NodeConfig
+from config.node_config import METRICS_PORT, PROTOCOL_MAP, NodeConfig
 from config.property_file import FileProperty, read_properties
-from config.single_node import COMPLETED_KEYS, DATA_DIRECTORY, single_node_settings
-from config.variables import LONE_NODE, SOURCE, Setting, listeners_for, read_environment, zookeeper_settings
+from config.sasl_variables import sasl_settings
+from config.scram_users import initial_scram_users
+from config.single_node import COMPLETED_KEYS, DATA_DIRECTORY, is_single_node, single_node_settings
+from config.variables import (
+    LONE_NODE,
+    SOURCE,
+    Setting,
+    applied_zookeeper_variables,
+    ignored_security_warnings,
+    listeners_for,
+    read_environment,
+    zookeeper_settings,
+)
 from config.zookeeper import CONNECT, MIGRATED_METADATA, ONLY_FOR_SERVE, zookeeper_keys
 
 
@@ -40,10 +52,13 @@ class UsesZooKeeperError(ConfigError):
     """The settings are for a ZooKeeper-based broker. Roles and quorum are unknown until the node has asked
     ZooKeeper."""
 
-    def __init__(self, given: Mapping[str, str], load: Callable[[Mapping[str, str]], LoadedConfig]) -> None:
+    def __init__(
+        self, given: Mapping[str, str], warnings: list[str], load: Callable[[Mapping[str, str]], LoadedConfig]
+    ) -> None:
         """`load` takes the complete settings in place of `given`, and raises ConfigError."""
         super().__init__(ONLY_FOR_SERVE)
         self.given = given
+        self.warnings = warnings
         self.load = load
 
 
@@ -64,6 +79,7 @@ def load_node_config(
     from processes.py, which override all others. `is_for_serving` adds warnings about keys without effect.
     """
     settings = _Settings()
+    ignored = frozenset(insecure_ignore)
     if file is not None:
         settings.add_file(file)
     if environ is not None:
@@ -80,19 +96,25 @@ def load_node_config(
             file = None
         elif settings.add_zookeeper(environ or {}, has_file=file is not None):
             settings.check_file()
-            ignored = frozenset(insecure_ignore)
-            raise UsesZooKeeperError(settings.texts, lambda texts: _load(settings, texts, ignored, is_for_serving))
+            settings.add_sasl_users(environ or {}, ignored)
+            raise UsesZooKeeperError(
+                settings.texts, settings.warnings, lambda texts: _load(settings, texts, ignored, is_for_serving)
+            )
     if file is None:
         settings.add_single_node()
     settings.check_file()
+    settings.add_sasl_users(environ or {}, ignored)
     settings.add_derived(derived)
-    return _load(settings, settings.texts, frozenset(insecure_ignore), is_for_serving)
+    return _load(settings, settings.texts, ignored, is_for_serving)
 
 
 def _load(settings: _Settings, texts: Mapping[str, str], ignored: frozenset[str], is_for_serving: bool) -> LoadedConfig:
     try:
         config = NodeConfig(texts, {key: settings.sources.get(key, BUILT_IN) for key in texts}, ignored)
         problems = relation_problems(config) + misspelt_folders(config) + joined_folders(config)
+        if settings.missing_logins and not is_single_node(config):
+            problems += settings.missing_logins
+        initial_scram_users(config)
         if problems:
             raise ConfigError("\n".join(problems))
     except ConfigError as error:
@@ -111,6 +133,9 @@ class _Settings:
         self.warnings: list[str] = []
         self.suspect_values: list[str] = []
         """Warnings about values in the file that may be read differently from how they look."""
+        self.missing_logins: list[str] = []
+        """Errors, unless the node is alone."""
+        self._applied_variables: set[str] = set()
         self._of_file: list[FileProperty] | None = None
         self._defaults: dict[str, str] = {}
 
@@ -129,6 +154,22 @@ class _Settings:
             self._set(key, value, source)
         self._defaults = from_environment.defaults
         self.warnings += from_environment.warnings
+        if LOG_LEVEL_KEY not in self.texts:
+            levels, warnings = read_log_levels(environ)
+            self.warnings += warnings
+            if levels is not None:
+                self._set(LOG_LEVEL_KEY, *levels)
+
+    def add_sasl_users(self, environ: Mapping[str, str], insecure_ignore: frozenset[str]) -> None:
+        """Needs the final listeners. It is the last step to read variables, so it reports those that none has used."""
+        if PROTOCOL_MAP not in insecure_ignore:
+            sasl = sasl_settings(environ, self.texts)
+            for key, (value, source) in sasl.settings.items():
+                self._set(key, value, source)
+            self._applied_variables |= sasl.applied
+            self.warnings += sasl.warnings
+            self.missing_logins = sasl.missing_logins
+        self.warnings += ignored_security_warnings(environ, self._applied_variables)
 
     def add_overrides(self, overrides: Iterable[str]) -> None:
         for override in overrides:
@@ -176,6 +217,7 @@ class _Settings:
             return False
         for key, (value, source) in found.items():
             self._set(key, value, source)
+        self._applied_variables |= applied_zookeeper_variables(found)
         # Unlike a node with default listeners, it has no gateway.
         self.sources.setdefault("listeners", f"by {CONNECT}")
         place = {} if "log.dir" in self.texts else {"log.dirs": DATA_DIRECTORY}

@@ -3,14 +3,15 @@
 The variables of Apache Kafka's images work here too, so that a Compose file needs no change: `KAFKA_LOG_DIRS`
 (apache/kafka, confluentinc/cp-kafka) and `KAFKA_CFG_LOG_DIRS` (bitnami/kafka) set `log.dirs`, and the host names and
 ports of older images become listeners. Many other variables start with KAFKA_: Kubernetes service links for a service
-named kafka, an application's client settings, JVM options. They are ignored, and likely typos get a warning. The
-scripts in ops/docker/ handle variables that run a command or are specific to one image.
+named kafka, an application's client settings, JVM options. They are ignored; likely typos and variables about security
+get a warning. sasl_variables.py and log_variables.py read those for users and log levels. The scripts in ops/docker/
+handle variables that run a command, name a file of one image, or lack the prefix.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
 from config.authorizer import ALLOW_EVERYONE, SUPER_USERS
@@ -27,6 +28,11 @@ CLUSTER_ID = "CLUSTER_ID"
 # Set if the image's own script started ZooKeeper beside this node: the node runs alone, regardless of
 # zookeeper.connect.
 LONE_NODE = "BARNABAS_LONE_NODE"
+
+# Set by the image's scripts: the names of the variables that they have turned into settings, and of those that they
+# have removed because the node starts from the user's file.
+APPLIED_VARIABLES = "BARNABAS_APPLIED_VARIABLES"
+REMOVED_VARIABLES = "BARNABAS_REMOVED_VARIABLES"
 
 # Variables whose names do not follow from their key.
 _SYNONYMS = {
@@ -67,6 +73,11 @@ _IGNORED_VARIABLE = re.compile(
     r"|BASE_DIR|CONF_DIR|CONF_FILE|DATA_DIR|DATA_DIRS|DEBUG|ENABLE_KRAFT|HOME|KRAFT_BOOTSTRAP_SCRAM_USERS"
     r"|MODE|OPTS|RESERVED_BROKER_MAX_ID|SKIP_KRAFT_STORAGE_INIT|VERSION|VOLUME_DIR"
     r")"
+)
+
+_ABOUT_SECURITY = re.compile(
+    r"_(ACLS?|AUTH[A-Z]*|CERTIFICATES?|CREDENTIALS?|JAAS|KERBEROS|PASSWORDS?|PRINCIPAL|SASL|SCRAM|SECRET|SECURITY|SSL"
+    r"|TLS|USERS?|ZOOKEEPER_PROTOCOL)(_|$)"
 )
 
 _WITH_ZOOKEEPER = re.compile(r"KAFKA_(CFG_)?(ZOOKEEPER_.*|PORT|RESERVED_BROKER_MAX_ID)")
@@ -115,7 +126,7 @@ def read_environment(environ: Mapping[str, str]) -> EnvironmentSettings:
     unknown: list[str] = []
     # Bitnami's come first: as in that image, the name without CFG_ wins.
     for name in sorted(variables, key=lambda name: (not name.startswith(BITNAMI_PREFIX), name)):
-        key = _SYNONYMS.get(name) or key_of_variable(name)
+        key = _SYNONYMS.get(name) or _key_of_sasl_listener(name) or key_of_variable(name)
         value = variables[name]
         known = find_key(key)
         if known is None and key not in (SUPER_USERS, ALLOW_EVERYONE):
@@ -128,7 +139,33 @@ def read_environment(environ: Mapping[str, str]) -> EnvironmentSettings:
     warnings: list[str] = []
     if unknown:
         warnings.append(f"environment variables that match no key are ignored: {', '.join(unknown)}")
+    if "-javaagent:" in environ.get(VARIABLE, ""):
+        warnings.append(f"the Java agent in {VARIABLE} is ignored: this node is no Java program")
     return EnvironmentSettings(settings, _BITNAMI_DEFAULTS if is_bitnami else {}, warnings)
+
+
+def ignored_security_warnings(environ: Mapping[str, str], applied: Collection[str]) -> list[str]:
+    """Names the variables about security that have no effect, except those that match no key and so have a warning.
+
+    `applied` has the variables that set keys although their names are no keys.
+    """
+    skipped = {
+        name
+        for name, value in environ.items()
+        if name.startswith(ENVIRONMENT_PREFIX)
+        and (name in _READ_ELSEWHERE or _IGNORED_VARIABLE.fullmatch(name))
+        and not name.startswith("KAFKA_REST_")
+        and value.strip() not in ("", "PLAINTEXT")
+        and not _is_service_link(name, value)
+    }
+    skipped -= {*applied, *environ.get(APPLIED_VARIABLES, "").split()}
+    removed = set(environ.get(REMOVED_VARIABLES, "").split())
+    found = {"": skipped, ", because the node starts from a file": removed}
+    return [
+        f"environment variables about security are ignored{reason}: {', '.join(about_security)}"
+        for reason, names in found.items()
+        if (about_security := sorted(filter(_ABOUT_SECURITY.search, names)))
+    ]
 
 
 def zookeeper_settings(environ: Mapping[str, str]) -> dict[str, Setting]:
@@ -138,6 +175,17 @@ def zookeeper_settings(environ: Mapping[str, str]) -> dict[str, Setting]:
         for name in sorted(environ, key=lambda name: (not name.startswith(BITNAMI_PREFIX), name))
         if _WITH_ZOOKEEPER.fullmatch(name) and environ[name].strip() and not _is_service_link(name, environ[name])
     }
+
+
+def applied_zookeeper_variables(settings: Mapping[str, Setting]) -> set[str]:
+    """Returns the variables behind `zookeeper_settings` that have an effect. bitnami/kafka's for TLS have none."""
+    protocol = settings["zookeeper.protocol"].value.upper() if "zookeeper.protocol" in settings else ""
+    unused = ["zookeeper.tls."]
+    if "SASL" not in protocol:
+        unused += ["zookeeper.user", "zookeeper.password"]
+    if "SSL" in protocol and "zookeeper.ssl.client.enable" not in settings:
+        unused.append("zookeeper.protocol")
+    return {each.source.rpartition(" ")[2] for key, each in settings.items() if not key.startswith(tuple(unused))}
 
 
 def cluster_id(environ: Mapping[str, str]) -> str | None:
@@ -188,6 +236,12 @@ def properties_in(environ: Mapping[str, str], prefix: str) -> dict[str, str]:
         for name, value in named.items()
         if not _JVM_VARIABLE.fullmatch(name) and not _is_service_link(f"{ENVIRONMENT_PREFIX}{name}", value)
     }
+
+
+def _key_of_sasl_listener(variable: str) -> str | None:
+    """In bitnami/kafka, the listener names SASL_PLAINTEXT and SASL_SSL keep their single underscore."""
+    key = re.sub(r"^(listener\.name\.sasl)\.(?=(plaintext|ssl)\.)", r"\1_", key_of_variable(variable))
+    return key if variable.startswith(BITNAMI_PREFIX) and find_key(key) is not None else None
 
 
 def _key_of(name: str) -> str:

@@ -16,13 +16,14 @@ format, Formatter, DynamicVoters (KIP-631, KIP-853).
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
 from broker.environment.environment import Random
 from broker.metadata.bootstrap import BOOTSTRAP_CHECKPOINT, BootstrapMetadata, encode_bootstrap
 from broker.metadata.image_records import VersionedRecord
 from config.node_config import NodeConfig
+from config.scram_users import SCRAM_USERS_KEY, initial_scram_users
 from protocol.errors import DecodeError
 from protocol.features import (
     FEATURES,
@@ -84,8 +85,10 @@ def format_directories(
     version = MetadataVersion(levels[METADATA_VERSION])
     bootstrap = BootstrapMetadata.of_levels(levels, "the format command")
     membership = MembershipAt(levels[KRAFT_VERSION], voters)
-    if options.add_scram:
-        bootstrap = bootstrap._replace(records=[*bootstrap.records, *_users(options.add_scram, version, random)])
+    passwords = initial_scram_users(config)
+    if options.add_scram or passwords:
+        users = _users(passwords, options.add_scram, version, random)
+        bootstrap = bootstrap._replace(records=[*bootstrap.records, *users])
     lines: dict[str, str] = {}
     for directory in sorted(unformatted, key=config.metadata_log_dir.__eq__):
         is_metadata = directory == config.metadata_log_dir
@@ -113,13 +116,19 @@ def _write_snapshot(files: Files, directory: str, content: bytes) -> None:
     files.write_atomically(f"{metadata_directory}/{file_name(BOOTSTRAP_SNAPSHOT_ID)}", content)
 
 
-def _users(texts: Sequence[str], version: MetadataVersion, random: Random) -> list[VersionedRecord]:
-    from broker.security.scram_arguments import ScramArgumentError, credential_record  # few clusters begin with users
+def _users(
+    passwords: Mapping[str, str], texts: Sequence[str], version: MetadataVersion, random: Random
+) -> list[VersionedRecord]:
+    """`passwords` are from the settings. `texts` are from --add-scram, and win for the same user."""
+    from broker.security.initial_users import credential_records  # few clusters begin with users
+    from broker.security.scram_arguments import ScramArgumentError, credential_record
 
     if not version.is_scram_supported:
-        raise FormatError(f"--add-scram needs metadata.version 3.5-IV2 or later, not {version}.")
+        origin = "--add-scram" if texts else f"SCRAM users ({SCRAM_USERS_KEY}): SCRAM"
+        raise FormatError(f"{origin} needs metadata.version 3.5-IV2 or later, not {version}.")
     try:
-        return [(credential_record(text, random.uuid()), 0) for text in texts]
+        records = [*credential_records(passwords, random), *(credential_record(text, random.uuid()) for text in texts)]
+        return [(record, 0) for record in records]
     except ScramArgumentError as error:
         raise FormatError(f"--add-scram: {error}") from None
 

@@ -1,0 +1,59 @@
+"""The users of `barnabas.initial.scram.users`: their records for a new cluster, and a check for an existing one."""
+
+from __future__ import annotations
+
+import hmac
+import logging
+from collections.abc import Iterator, Mapping
+
+from broker.environment.environment import Random
+from broker.metadata.image import MetadataImage
+from config.node_config import NodeConfig
+from config.scram_users import SCRAM_USERS_KEY, initial_scram_users
+from protocol.metadata.security import UserScramCredentialRecord
+from protocol.sasl.scram import MECHANISMS, MIN_ITERATIONS, as_text, keys_of, salted_password
+
+logger = logging.getLogger(__name__)
+
+
+def credential_records(passwords: Mapping[str, str], random: Random) -> Iterator[UserScramCredentialRecord]:
+    """Yields a record for each user and mechanism. The listeners decide which mechanisms are usable."""
+    for name, password in passwords.items():
+        for mechanism in MECHANISMS.values():
+            salt = as_text(random.uuid()).encode()
+            keys = keys_of(mechanism, salted_password(mechanism, password, salt, MIN_ITERATIONS))
+            yield UserScramCredentialRecord(
+                name=name,
+                mechanism=mechanism.type,
+                salt=salt,
+                stored_key=keys.stored_key,
+                server_key=keys.server_key,
+                iterations=MIN_ITERATIONS,
+            )
+
+
+def warn_of_other_passwords(config: NodeConfig, image: MetadataImage) -> None:
+    """Otherwise an operator who changes a password in the settings would believe that the old one is revoked.
+
+    It hashes each password, so call it off the event loop.
+    """
+    users = initial_scram_users(config)
+    count = sum(not _has_password(image, name, password) for name, password in users.items())
+    if count:
+        logger.warning(
+            "%s%s applies only to a new cluster, and %d of its users have another SCRAM password in this one, or none. "
+            "A changed KAFKA_CLIENT_PASSWORDS does not revoke the old password: use `barnabas user`",
+            SCRAM_USERS_KEY,
+            config.describe_source(SCRAM_USERS_KEY),
+            count,
+        )
+
+
+def _has_password(image: MetadataImage, name: str, password: str) -> bool:
+    matches = []
+    for mechanism in MECHANISMS.values():
+        credential = image.scram.credentials.get((mechanism.type, name))
+        if credential is not None:
+            keys = keys_of(mechanism, salted_password(mechanism, password, credential.salt, credential.iterations))
+            matches.append(hmac.compare_digest(keys.stored_key, credential.stored_key))
+    return bool(matches) and all(matches)

@@ -1,0 +1,33 @@
+"""The SCRAM users with which a new cluster begins, as a setting.
+
+Unlike `format --add-scram`, a setting also reaches the nodes that format themselves.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Final
+
+from config.definition import ConfigError
+from config.node_config import NodeConfig
+
+SCRAM_USERS_KEY: Final = "barnabas.initial.scram.users"
+
+
+def format_scram_users(passwords: Mapping[str, str]) -> str:
+    return json.dumps(dict(passwords))
+
+
+def initial_scram_users(config: NodeConfig) -> dict[str, str]:
+    """Returns the password of each user. Raises ConfigError, which contains no part of the value."""
+    try:
+        users = json.loads(config.barnabas_initial_scram_users or "{}")
+    except ValueError:
+        users = None
+    if not isinstance(users, dict) or not all(name and text and isinstance(text, str) for name, text in users.items()):
+        raise ConfigError(
+            f"{SCRAM_USERS_KEY}{config.describe_source(SCRAM_USERS_KEY)}: must be a JSON object of names and "
+            'passwords, such as {"alice": "secret"}'
+        )
+    return users
