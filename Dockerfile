@@ -1,7 +1,7 @@
-# The Barnabas image: `docker build -t barnabas .` It replaces apache/kafka, confluentinc/cp-kafka, bitnami/kafka and
-# wurstmeister/kafka: see docs/containers.md. Data is in /var/lib/barnabas/data, unless a setting or a mount selects
-# another directory. It runs unprivileged, also on a read-only root. Docker's Pythons are built with profile-guided
-# optimization, which saves a sixth of a node's CPU time.
+# The Barnabas image: `docker build -t barnabas .` It replaces apache/kafka, confluentinc/cp-kafka, bitnami/kafka,
+# debezium/kafka and wurstmeister/kafka: see docs/containers.md. Data is in /var/lib/barnabas/data, unless a setting or a
+# mount selects another directory. It runs unprivileged, also on a read-only root. Docker's Pythons are built with
+# profile-guided optimization, which saves a sixth of a node's CPU time.
 ARG PYTHON_IMAGE=python:3.11-slim-bookworm
 
 FROM ${PYTHON_IMAGE} AS build
@@ -24,11 +24,14 @@ RUN apt-get update \
     && apt-get install -y --no-install-recommends curl net-tools netcat-openbsd procps \
     && rm -rf /var/lib/apt/lists/* /var/cache/apt/*
 # Group 0 may write wherever the node does, for clusters that give every container a user of its own. Anyone may
-# write to the data directories, because a tmpfs there belongs to root and takes their mode.
+# write to the data directories, because a tmpfs there belongs to root and takes their mode. Files for apache/kafka
+# and cp-kafka name the same user and group appuser.
 RUN useradd --uid 1000 --user-group --no-create-home --home-dir /var/lib/barnabas --shell /bin/bash barnabas \
+    && groupadd --non-unique --gid 1000 appuser \
+    && useradd --non-unique --uid 1000 --gid 1000 --no-create-home --home-dir /var/lib/barnabas --shell /bin/bash appuser \
     && install -d -o barnabas -g 0 -m 775 /var/lib/barnabas /bitnami/kafka/config /mnt/shared /mnt/shared/config \
     && install -d -o barnabas -g 0 -m 777 /var/lib/barnabas/data /var/lib/kafka /var/lib/kafka/data /bitnami /bitnami/kafka \
-        /bitnami/kafka/data /kafka /tmp/kafka-logs /tmp/kraft-combined-logs /var/lib/barnabas-nodes
+        /bitnami/kafka/data /kafka /kafka/data /tmp/kafka-logs /tmp/kraft-combined-logs /var/lib/barnabas-nodes
 COPY --from=build /opt/barnabas /opt/barnabas
 COPY ops/docker/entrypoint.sh ops/docker/ready.py /opt/barnabas/docker/
 COPY ops/docker/files /

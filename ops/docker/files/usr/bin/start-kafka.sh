@@ -8,4 +8,5 @@ if [[ -z ${CUSTOM_INIT_SCRIPT-} ]]; then start_node; fi
 file=/opt/kafka/config/server.properties
 write_settings "$file"
 eval "$CUSTOM_INIT_SCRIPT"
+format_data_of_file "$file"
 exec /opt/kafka/bin/kafka-server-start.sh "$file"

@@ -24,6 +24,10 @@ ln -s /opt/kafka/bin /opt/bitnami/kafka/bin
 ln -s /opt/bitnami/scripts/kafka/entrypoint.sh /entrypoint.sh
 ln -s /opt/bitnami/scripts/kafka/run.sh /run.sh
 ln -s /opt/kafka/config/server.properties /opt/kafka/config/zookeeper.properties /etc/kafka/
+ln -s /opt/kafka/bin /kafka/bin
+mkdir /kafka/config
+ln -s /opt/kafka/config/consumer.properties /opt/kafka/config/producer.properties /kafka/config/
+ln -s redpanda /usr/bin/rpk
 # Tools edit and replace these files, and may run as any user.
 chown -R 1000:0 /opt/kafka /opt/bitnami /etc/kafka /etc/confluent
 chmod -R g=u /opt/kafka /opt/bitnami /etc/kafka /etc/confluent

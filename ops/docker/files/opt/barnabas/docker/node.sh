@@ -5,11 +5,15 @@
 
 # shellcheck source=volumes.sh
 . "${BASH_SOURCE[0]%/*}/volumes.sh"
+# shellcheck source=debezium.sh
+. "${BASH_SOURCE[0]%/*}/debezium.sh"
 
 # A file mounted by the user, as in apache/kafka. These scripts leave its settings alone; variables override them.
 MOUNTED_FILE=/mnt/shared/config/server.properties
 # The cluster id if the user gives none, as in apache/kafka. It is fixed so that several nodes form one cluster.
 DEFAULT_CLUSTER_ID=5L6g3nShT-eMCtK--X86sw
+# The first line of a file from `write_settings`. entrypoint.sh knows it too.
+WRITTEN_FROM_VARIABLES="# Written from the container's environment variables."
 
 say() { echo "barnabas: $*" >&2; }
 
@@ -51,6 +55,7 @@ become_service() {
 
 configure_node() {
     run_commands
+    read_debezium_variables
     if any_of KAFKA_{,CFG_}ZOOKEEPER_CONNECT; then
         if is_zookeeper_here "${KAFKA_ZOOKEEPER_CONNECT:-$KAFKA_CFG_ZOOKEEPER_CONNECT}"; then
             export BARNABAS_LONE_NODE=yes
@@ -59,7 +64,12 @@ configure_node() {
     choose_addresses
     choose_cluster
     choose_data
-    choose_stores
+    keep_node_id_of_data
+    choose_jaas_file
+    if [[ -z $(find_bitnami_file) ]]; then
+        read_password_files
+        choose_stores
+    fi
     check_data
     guard_lost_volume
     run_init_scripts
@@ -160,6 +170,8 @@ choose_data() {
         folder=/var/lib/kafka/data
     elif is_mounted /bitnami/kafka/data /bitnami/kafka /bitnami; then
         folder=/bitnami/kafka/data
+    elif is_mounted $DEBEZIUM_DATA; then
+        folder=$DEBEZIUM_DATA/${KAFKA_NODE_ID:-${KAFKA_BROKER_ID:-1}}
     elif is_mounted /kafka; then
         # The folder's name contains the container's host name, which changes, so prefer an existing folder.
         folder=$(find /kafka -maxdepth 1 -name 'kafka-logs-*' -print -quit 2> /dev/null || true)
@@ -236,6 +248,30 @@ guard_lost_volume() {
     fi
 }
 
+# The node warns of each variable about security that neither it nor a script has used: mark_applied NAME...
+mark_applied() {
+    export BARNABAS_APPLIED_VARIABLES="${BARNABAS_APPLIED_VARIABLES-} $*"
+}
+
+# In bitnami/kafka, a mounted JAAS file replaces the login modules from the variables.
+choose_jaas_file() {
+    local file
+    for file in {/bitnami,/opt/bitnami}/kafka/config/kafka_jaas.conf; do
+        if [[ -f $file && ${KAFKA_OPTS-} != *java.security.auth.login.config* ]]; then
+            export KAFKA_OPTS="${KAFKA_OPTS-} -Djava.security.auth.login.config=$file"
+        fi
+    done
+}
+
+# In bitnami/kafka, NAME_FILE names a file with the value of NAME, such as a Docker secret.
+read_password_files() {
+    local name
+    for name in KAFKA_CLIENT_{USERS,PASSWORDS} KAFKA_{INTER_BROKER,CONTROLLER}_{USER,PASSWORD} KAFKA_CERTIFICATE_PASSWORD; do
+        read_secret "$name" "${name}_FILE" ''
+        unset "${name}_FILE"
+    done
+}
+
 # Finds keys and certificates. In apache/kafka and cp-kafka, variables name files in a secrets folder, some of which
 # hold passwords. In bitnami/kafka the files have fixed names.
 choose_stores() {
@@ -243,14 +279,17 @@ choose_stores() {
     for store in KEYSTORE TRUSTSTORE; do
         name=KAFKA_SSL_${store}_FILENAME
         if any_of "$name"; then export "KAFKA_SSL_${store}_LOCATION=/etc/kafka/secrets/${!name}"; fi
-        read_secret "KAFKA_SSL_${store}_PASSWORD" "KAFKA_SSL_${store}_CREDENTIALS"
+        mark_applied "$name"
+        read_secret "KAFKA_SSL_${store}_PASSWORD" "KAFKA_SSL_${store}_CREDENTIALS" /etc/kafka/secrets/
     done
-    read_secret KAFKA_SSL_KEY_PASSWORD KAFKA_SSL_KEY_CREDENTIALS
+    read_secret KAFKA_SSL_KEY_PASSWORD KAFKA_SSL_KEY_CREDENTIALS /etc/kafka/secrets/
     [[ ${KAFKA_CFG_LISTENERS-}${KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP-} = *SSL* ]] || return 0
     for folder in {/bitnami,/opt/bitnami}/kafka/config/certs; do
         type=${KAFKA_TLS_TYPE:-JKS}
         suffix=${type,,}
         [[ -f $folder/kafka.keystore.$suffix ]] || continue
+        mark_applied KAFKA_TLS_{TYPE,TRUSTSTORE_FILE} KAFKA_CERTIFICATE_PASSWORD
+        any_of KAFKA_CFG_SSL_CLIENT_AUTH || mark_applied KAFKA_TLS_CLIENT_AUTH
         export KAFKA_CFG_SSL_KEYSTORE_TYPE=$type KAFKA_CFG_SSL_TRUSTSTORE_TYPE=$type
         export KAFKA_CFG_SSL_CLIENT_AUTH=${KAFKA_CFG_SSL_CLIENT_AUTH:-${KAFKA_TLS_CLIENT_AUTH:-required}}
         export KAFKA_CFG_SSL_TRUSTSTORE_LOCATION=$folder/${KAFKA_TLS_TRUSTSTORE_FILE:-kafka.truststore.$suffix}
@@ -267,15 +306,18 @@ choose_stores() {
     done
 }
 
-read_secret() { # read_secret VARIABLE VARIABLE_WITH_A_FILE
+read_secret() { # read_secret VARIABLE VARIABLE_WITH_A_FILE FOLDER/
     local file
     any_of "$2" || return 0
-    file=/etc/kafka/secrets/${!2}
+    file=$3${!2}
     if [[ ! -r $file ]]; then
         say "$2 names $file, which cannot be read"
         return 1
     fi
-    export "$1=$(< "$file")"
+    local text
+    text=$(< "$file")
+    export "$1=${text%$'\r'}"
+    mark_applied "$2"
 }
 
 # A volume that another image wrote may contain files that belong to another user.
@@ -322,29 +364,83 @@ is_zookeeper_here() { # is_zookeeper_here HOST:PORT,...
 write_settings() {
     local settings
     settings=$(barnabas properties)
-    echo "$settings" > "$1"
+    printf '%s\n' "$WRITTEN_FROM_VARIABLES" "$settings" > "$1"
+}
+
+# Prints the path of bitnami/kafka's server.properties, if there is one. Such a file replaces all other settings.
+find_bitnami_file() {
+    local file
+    for file in {/opt/bitnami/kafka,/bitnami/kafka}/config/server.properties; do
+        if [[ -f $file ]]; then
+            echo "$file"
+            return
+        fi
+    done
+}
+
+# Removes the variables that would override a file. If that is the user's own, they have had no effect, and the node names
+# those about security: remove_setting_variables FILE
+remove_setting_variables() {
+    local name removed=
+    for name in "${!KAFKA_@}"; do
+        case $name in
+            KAFKA_METRICS_* | KAFKA_CREATE_TOPICS* | KAFKA_KRAFT_CLUSTER_ID | KAFKA_CLUSTER_ID) ;;
+            KAFKA_OPTS | KAFKA_LOG4J_*) ;; # Apache Kafka reads these beside the file.
+            *)
+                ! any_of "$name" || removed+=" $name"
+                unset "$name"
+                ;;
+        esac
+    done
+    grep -Fqxs "$WRITTEN_FROM_VARIABLES" "$1" || export BARNABAS_REMOVED_VARIABLES=$removed
 }
 
 # Execs the node: start_node [ARGUMENT of barnabas serve]...
 start_node() {
     local file
-    for file in {/opt/bitnami/kafka,/bitnami/kafka}/config/server.properties; do
-        # In bitnami/kafka, such a file replaces all other settings.
-        [[ ! -f $file ]] || exec /opt/kafka/bin/kafka-server-start.sh "$file" "$@"
-    done
-    if [[ -f $MOUNTED_FILE ]]; then
-        set -- "$MOUNTED_FILE" "$@"
-    elif any_of STORAGE_FORMAT_ARGS KAFKA_INITIAL_CONTROLLERS; then
-        format_data
+    file=$(find_bitnami_file)
+    if [[ -n $file ]]; then
+        format_data_of_file "$file"
+        exec /opt/kafka/bin/kafka-server-start.sh "$file" "$@"
+    elif [[ -f $MOUNTED_FILE ]]; then
+        format_data "$MOUNTED_FILE"
+        exec barnabas serve "$MOUNTED_FILE" "$@"
     fi
+    format_data
     exec barnabas serve "$@"
 }
 
-# The initial voters of a dynamic quorum are set once, when the directories are formatted.
+# The feature levels, and the initial voters of a dynamic quorum, are set once, when the directories are formatted. Without
+# such options the node formats them itself: format_data [FILE]
 format_data() {
+    any_of STORAGE_FORMAT_ARGS KAFKA_INITIAL_CONTROLLERS || return 0
+    local settings id
     local -a flags
+    settings=$(barnabas properties "$@")
+    has_new_folder "$settings" || return 0
     read -r -a flags <<< "${STORAGE_FORMAT_ARGS-}"
     if any_of KAFKA_INITIAL_CONTROLLERS; then flags+=(--initial-controllers "$KAFKA_INITIAL_CONTROLLERS"); fi
-    barnabas format --ignore-formatted -t "${KAFKA_KRAFT_CLUSTER_ID:-$KAFKA_CLUSTER_ID}" \
-        -c <(barnabas properties) "${flags[@]}"
+    id=${CLUSTER_ID:-${KAFKA_KRAFT_CLUSTER_ID:-${KAFKA_CLUSTER_ID:-${CLUSTER_ID-$DEFAULT_CLUSTER_ID}}}}
+    if [[ -z $id ]]; then
+        say "a data folder is not formatted, and CLUSTER_ID is empty: set it to format the folder"
+        return 1
+    fi
+    barnabas format --ignore-formatted --cluster-id="$id" -c <(echo "$settings") "${flags[@]}"
+}
+
+# For a node that starts from this file alone: format_data_of_file FILE
+format_data_of_file() (
+    any_of STORAGE_FORMAT_ARGS KAFKA_INITIAL_CONTROLLERS || return 0
+    local controllers=${KAFKA_INITIAL_CONTROLLERS-}
+    remove_setting_variables "$1"
+    KAFKA_INITIAL_CONTROLLERS=$controllers format_data "$1"
+)
+
+has_new_folder() { # has_new_folder SETTINGS
+    local folder folders
+    folders=$(sed -En 's/^(log\.dirs?|metadata\.log\.dir)=//p' <<< "$1" | tr , '\n')
+    while read -r folder; do
+        [[ -e $folder/meta.properties ]] || return 0
+    done <<< "$folders"
+    return 1
 }

@@ -19,12 +19,7 @@ done
 if [[ -n $zookeeper ]] && is_zookeeper_here "$zookeeper"; then export BARNABAS_LONE_NODE=yes; fi
 
 choose_cluster
-for name in "${!KAFKA_@}"; do
-    case $name in
-        KAFKA_METRICS_* | KAFKA_CREATE_TOPICS* | KAFKA_KRAFT_CLUSTER_ID | KAFKA_CLUSTER_ID) ;;
-        *) unset "$name" ;;
-    esac
-done
+remove_setting_variables "$1"
 [[ -n $is_daemon ]] || exec barnabas serve "$@"
 output=${LOG_DIR:-/opt/kafka/logs}/kafkaServer.out
 mkdir -p "${output%/*}"
