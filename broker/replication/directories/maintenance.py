@@ -132,7 +132,8 @@ class LogMaintenance:
         also syncs recovered logs that await their check, before the page cache drops data that the disk may lack."""
         unsynced: dict[str, dict[Replica, int]] = {}
         for path, replicas in self._by_directory():
-            unsynced.setdefault(path, {}).update((each, each.log.unflushed_bytes) for each in replicas)
+            sizes = {each: each.log.unflushed_bytes for each in replicas if each.log.unflushed_messages > 0}
+            unsynced.setdefault(path, {}).update(sizes)
             await asyncio.sleep(0)
         await asyncio.gather(*(self._flush_largest_in(path, sizes) for path, sizes in unsynced.items()))
 

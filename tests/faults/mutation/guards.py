@@ -261,7 +261,7 @@ UNOBSERVABLE = {
     "SegmentReader._search_start: not position -> False": _SHORTCUT,
     "is_undelivered_vote: not isinstance(response, VoteResponse) -> False": "None names no partition either.",
     "find_oldest: header.is_full -> False": "A full point is its own base.",
-    "_snapshots: 0 -> False": "A leader always has the start offset of its epoch, and False is 0.",
+    "_find_changed: 0 -> False": "A leader always has the start offset of its epoch, and False is 0.",
     "ReplicaPublisher._has_unknown_topic: not self._directories.of(partition_log).had_clean_shutdown -> True": (
         "After a clean shutdown, a log opens with its recovery point at its end."
     ),

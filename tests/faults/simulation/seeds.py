@@ -133,7 +133,7 @@ CAUGHT_BY: Final = {
     "snapshots-pruned": 4,
     "deposed-leaders-write": 2,
     "cut-without-pause": 29,
-    "compacted-range-alone": 38,
+    "compacted-range-alone": 5,
     "expired-within-the-window": 1,
     "live-objects-deleted": 1,
     "epochs-not-raised": 1,
