@@ -98,7 +98,9 @@ def fill_cluster(cluster: Cluster, source: Path, partitions: int, *, is_replicat
                 path.unlink()
             for path in source.iterdir():
                 (folder / path.name).hardlink_to(path)
-    cluster.start()
+    cluster.spawn()
+    for node in cluster.brokers:
+        node.await_ready()
     commands = Commands(cluster.bootstrap)
     wait_until(lambda: not commands.run("cluster health").code)
     time.sleep(ROUND_S)  # The followers learn the high watermarks, and their last batches are compared.
@@ -124,8 +126,6 @@ def measure_comparison(segments: int, rounds: int) -> None:
             for cluster in clusters:
                 fill_cluster(cluster, source, partitions, is_replicated=cluster is clusters[1])
             results = [[measure_scrub(each) for each in clusters] for _ in range(rounds)]
-            for cluster in clusters:
-                cluster.kill()
         single, replicated = (
             [statistics.median(values) for values in zip(*each, strict=True)] for each in zip(*results, strict=True)
         )

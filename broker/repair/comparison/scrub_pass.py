@@ -14,6 +14,7 @@ from contextlib import closing
 from dataclasses import dataclass, field
 from typing import Final
 
+from broker.environment.time_slicing import TimeSlicer
 from broker.repair.comparison.differences import Differences
 from broker.repair.comparison.exchange import Exchange, NoComparisonError, Pace, build_query
 from broker.repair.comparison.messages import (
@@ -26,7 +27,7 @@ from broker.repair.comparison.messages import (
     TryLater,
 )
 from broker.repair.comparison.responder import Responder
-from broker.repair.comparison.rules import Proof, compare_digests
+from broker.repair.comparison.rules import DigestComparison, Proof, compare_digests
 from broker.repair.comparison.search import Search
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
@@ -173,7 +174,11 @@ class PassComparison:
         with closing(Exchange(self._manager, self._responder, broker_id)) as exchange:
             try:
                 kept = await self._ask_for_digests(exchange, logs)
-                searches = {each.replica: self._plan(each, kept[each]) for each in logs}
+                slicer = TimeSlicer(self._manager.clock)
+                searches = {}
+                for each in logs:
+                    searches[each.replica] = self._plan(each, kept[each])
+                    await slicer.pause()
             except NoComparisonError as error:
                 searches = {each.replica: _omit(error.reason) for each in logs}
             await exchange.run(searches, self._pace)
@@ -204,7 +209,11 @@ class PassComparison:
         local_start = max(log.local_start_offset, other.start_offset)
         clean_offset = max(log.first_dirty_offset or 0, other.clean_offset)
         start_offset = min(max(own.start_offset, local_start, clean_offset), own.end_offset)
-        found = compare_digests(own, scrubbed.digests.sizes, other.digests, range(start_offset, own.end_offset))
+        sizes = scrubbed.digests.sizes
+        if own == other.digests and start_offset == own.start_offset and not own.unknown:
+            found = DigestComparison(sum(sizes), [], [], 0)  # The fast path for a log without new records.
+        else:
+            found = compare_digests(own, sizes, other.digests, range(start_offset, own.end_offset))
         is_small = found.unknown_bytes <= max(SMALL_END_BYTES, scrubbed.size * SMALL_END_SHARE)
         reads_unknown = self._requested_rate is not None or (other.digests is not None and is_small)
         search = Search([*found.different, *(found.unknown if reads_unknown else ())])

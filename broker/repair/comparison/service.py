@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from broker.environment.time_slicing import group_by, slices
+from broker.environment.time_slicing import TimeSlicer, group_by, slices
 from broker.repair.comparison.differences import Differences
 from broker.repair.comparison.exchange import Exchange, Pace
 from broker.repair.comparison.messages import QUERIES_MAX, CompareReplicas, Omission, QueryKind
@@ -77,8 +77,10 @@ class ComparisonService:
         if not returned or clock.monotonic() < self._retry_s:
             return
         due = []
-        for replica, end_offset in list(returned.items()):
-            log = replica.log
+        slicer = TimeSlicer(clock)
+        for replica in list(returned):
+            await slicer.pause()
+            log, end_offset = replica.log, returned[replica]
             if replica.is_stopped or not log.local_start_offset < end_offset <= log.log_end_offset:
                 del returned[replica]
             elif end_offset <= log.high_watermark and self.responder.is_comparable(replica):
