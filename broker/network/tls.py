@@ -84,6 +84,7 @@ class TlsTransport(asyncio.BufferedProtocol):
         "_failure",
         "_has_begun",
         "_has_bytes",
+        "_has_session",
         "_held_bytes",
         "_incoming",
         "_input",
@@ -114,13 +115,9 @@ class TlsTransport(asyncio.BufferedProtocol):
         self._schedule = schedule
         self._is_server = server_name is None
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
-        self._tls = context.wrap_bio(
-            self._incoming, self._outgoing, server_side=self._is_server, server_hostname=server_name
-        )
-        # librdkafka sends two TLS records for each Kafka record, so SSLObject's wrapper in Python is worth skipping.
-        unwrapped: Any = getattr(self._tls, "_sslobj", self._tls)
-        self._decrypt: Callable[..., Any] = unwrapped.read
-        self._encrypt: Callable[[Buffer], int] = unwrapped.write
+        self._has_session = False
+        if server_name is not None:
+            self._create_session(server_name)
         self._raw: asyncio.Transport | None = None
         self._is_secured = False
         self._is_paused = False
@@ -201,6 +198,17 @@ class TlsTransport(asyncio.BufferedProtocol):
 
     # The handshake.
 
+    def _create_session(self, server_name: str | None) -> None:
+        """A server does this in its first step, so that a client that waits or gives up costs little."""
+        self._tls = self._context.wrap_bio(
+            self._incoming, self._outgoing, server_side=self._is_server, server_hostname=server_name
+        )
+        # librdkafka sends two TLS records for each Kafka record, so SSLObject's wrapper in Python is worth skipping.
+        unwrapped: Any = getattr(self._tls, "_sslobj", self._tls)
+        self._decrypt: Callable[..., Any] = unwrapped.read
+        self._encrypt: Callable[[Buffer], int] = unwrapped.write
+        self._has_session = True
+
     @property
     def _awaits_first_step(self) -> bool:
         """A client that leaves in this state has given up waiting for the server, which is no failed authentication."""
@@ -214,6 +222,8 @@ class TlsTransport(asyncio.BufferedProtocol):
         if sock is not None and (self._raw.is_closing() or has_peer_closed(sock.fileno())):
             self._raw.close()
             return
+        if not self._has_session:
+            self._create_session(None)
         try:
             self._tls.do_handshake()
         except ssl.SSLWantReadError:
@@ -405,6 +415,6 @@ class TlsTransport(asyncio.BufferedProtocol):
     def get_extra_info(self, name: str, default: Any = None) -> Any:
         if name == "sslcontext":
             return self._context
-        if name == "ssl_object":
+        if name == "ssl_object" and self._has_session:
             return self._tls
         return default if self._raw is None else self._raw.get_extra_info(name, default)

@@ -88,7 +88,7 @@ async def test_a_server_that_stops_closes_the_connections_of_a_batch(iterations)
 async def test_a_client_that_has_given_up_gets_no_handshake_and_is_no_failure(ending, monkeypatch):
     async with serving(security=TLS) as harness:
         steps = []
-        monkeypatch.setattr(TLS.tls().sslobject_class, "do_handshake", lambda _: steps.append(1))
+        monkeypatch.setattr(TLS.tls(), "wrap_bio", lambda *_, **__: steps.append(1))
         with ExitStack() as stack:
             for each in connect_all(stack, harness.port, 20):
                 each.sendall(HELLO + (b"\x15\x03\x03\x00\x02\x01\x00" if ending == "alert" else b""))
