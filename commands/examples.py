@@ -116,6 +116,8 @@ cluster can-stop 2 --wait --timeout 10m
 cluster dirs
 cluster elect
 cluster scrub --throttle 50MB
+cluster differences
+cluster keep-replica 1 orders:0 --dry-run
 cluster upgrade --dry-run
 cluster grow --dry-run
 cluster rebalance --dry-run

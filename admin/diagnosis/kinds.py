@@ -138,6 +138,8 @@ def _declare_safeguard(reason: Reason) -> Kind:
     """Its cause is in docs/safeguards.md, and its severity is with its remedy in `findings/safeguards.py`."""
     is_of_backup = reason in (Reason.BACKUP_EXPIRY_STOPPED, Reason.BACKUP_STORE_REPLACED)
     impact, headline = (Impact.RISK, "the backup is at risk") if is_of_backup else (Impact.UNKNOWN, "")
+    if reason is Reason.REPLICAS_DIFFER:
+        impact, headline = Impact.RISK, "replicas have different records"
     return _declare(
         reason.value,
         Area.SAFEGUARDS,

@@ -47,6 +47,7 @@ from protocol.extensions.log_recovery import IntactLogs
 from protocol.ids import TopicPartition, Uuid
 from storage.checkpoints import META_PROPERTIES
 from storage.directory import LogDirectory
+from storage.directory_names import parse_name
 from storage.mounts import is_other_file
 
 logger = logging.getLogger(__name__)
@@ -219,6 +220,9 @@ class RunStateFile:
         logs = self._directories.logs
         found = {name for name, log in logs.items() if log.missing is not None} | self._directories.corrupt.keys()
         found |= {name for name, log in logs.items() if log.is_end_unknown}
+        # A crash has come between a log and its new copy.
+        strays = filter(None, (parse_name(each.rpartition("/")[2]) for each in self._directories.stray_directories))
+        found |= {each.topic_partition for each in strays} - logs.keys()
         # As followers, these will be truncated.
         found |= {name for name, log in logs.items() if log.unconfirmed_tail and log.unconfirmed_tail.is_out_of_order}
         for directory in self._directories.online:

@@ -1,11 +1,16 @@
-"""Copies the log of a follower again, because its leader has removed tombstones or markers that the follower lacks.
+"""Copies the log of a follower again, beside the old one, and swaps the two.
 
-This happens after a follower's disk was returned to an old snapshot. If it simply caught up, it would keep deleted keys
-and open transactions forever. `broker/replication/removed_tombstones.py` finds such followers.
+| class                | reason                                                  | the follower   | the old log   |
+|----------------------|---------------------------------------------------------|----------------|---------------|
+| `LogRecopy`          | It lacks tombstones or markers that the leader removed. | is out of sync | is deleted    |
+| `DifferentLogRecopy` | The operator has chosen the leader's records.           | stays in sync  | becomes stray |
 
-The follower's normal fetching pauses during the copy, so it stays out of the ISR. An unclean election may still need
-its old log, so that stays until the copy is synced and has reached the leader's high watermark. The copy's folder is
-named like a deleted log, so any start, also of Apache Kafka, removes an unfinished copy.
+The first happens after a follower's disk was returned to an old snapshot. If it simply caught up, it would keep deleted
+keys and open transactions forever. `broker/replication/removed_tombstones.py` finds such followers.
+
+An election may still need the old log, so that stays until the copy is synced and has reached the leader's high
+watermark. The copy's folder is named like a deleted log, so any start, also of Apache Kafka, removes an unfinished
+copy.
 """
 
 from __future__ import annotations
@@ -17,6 +22,7 @@ from contextlib import closing
 from typing import Final
 
 from broker.repair.peers import FETCH_BYTES, NoSourceError, Peers, records_of
+from broker.replication.directories.kept_folders import report_kept_folders
 from broker.replication.replica import Replica
 from broker.replication.replica_manager import ReplicaManager
 from protocol.extensions.tags import Tag, decode_tag
@@ -27,6 +33,8 @@ from storage.log import Log
 logger = logging.getLogger(__name__)
 
 PAUSE_S: Final = 0.2
+JOIN_WAIT_S: Final = 10.0
+"""A follower whose log the leader accepts joins the ISR within this time, once it has passed the high watermark."""
 
 ReplaceLog = Callable[[Replica, Log, Callable[[], bool]], Awaitable[bool]]
 """`ReplicaPublisher.replace_log`."""
@@ -44,13 +52,14 @@ class LogRecopy:
         self._leader_epoch = replica.state.leader_epoch
         self._lane = manager.executor.lane(f"{replica.log.log_dir}:recopy")
         self._removed_end = 0
+        self.copied_bytes = 0
 
     def _is_wanted(self) -> bool:
         return not self._replica.is_stopped and self._replica.state.leader_epoch == self._leader_epoch
 
-    async def run(self) -> None:
-        """Copies the log, and replaces the old one with it. After NoSourceError, ApiError, StorageError or OSError, the
-        old log is unchanged."""
+    async def run(self) -> bool:
+        """Copies the log, and returns whether it has replaced the old one. After NoSourceError, ApiError, StorageError
+        or OSError, the old log is unchanged."""
         manager = self._manager
         await self._lane.run(check_space_for_copy, self._old.space, self._old.size_bytes)
         copy = await self._lane.run(manager.directories.begin_copy(self._old, manager.clock.wall_ms()))
@@ -66,9 +75,13 @@ class LogRecopy:
             logger.info("%s: the new copy has replaced the old log", self._replica.topic_partition)
         else:
             manager.directories.discard_copy(copy, manager.clock.wall_ms())
+        return is_replaced
+
+    async def _find_start(self, copy: Log, peers: Peers) -> int:
+        return await peers.find_log_start(self._leader_id, self._old.log_end_offset, self._leader_epoch)
 
     async def _fill(self, copy: Log, peers: Peers) -> None:
-        start_offset = await peers.find_log_start(self._leader_id, self._old.log_end_offset, self._leader_epoch)
+        start_offset = await self._find_start(copy, peers)
         max_bytes = min(FETCH_BYTES, copy.config.segment_bytes)
         while self._is_wanted():
             offset = max(start_offset, copy.log_end_offset)
@@ -79,6 +92,7 @@ class LogRecopy:
             elif removed_end > self._removed_end:
                 raise NoSourceError("the leader has removed further tombstones during the copy")
             await self._lane.run(self._append, copy, data, offset, self._manager.clock.wall_ms())
+            self.copied_bytes = copy.size_bytes
             if self._is_complete(copy, data.high_watermark):
                 return
             if copy.log_end_offset == offset:
@@ -111,8 +125,94 @@ class LogRecopy:
             raise
 
     async def _replace_and_record(self, copy: Log) -> bool:
-        is_replaced = await self._replace_log(self._replica, copy, self._is_wanted)
+        is_replaced = await self._replace_log(self._replica, copy, lambda: self._may_replace(copy))
         if is_replaced:
+            self._dispose_of_old_log()
             self._manager.removed_tombstones.record_copy(self._replica, self._removed_end)
             await self._lane.run(copy.files.sync_dir, copy.directory)  # It may have taken over a user's files.
         return is_replaced
+
+    def _may_replace(self, copy: Log) -> bool:
+        return self._is_wanted()
+
+    def _dispose_of_old_log(self) -> None:
+        self._manager.directories.delete_stray(self._old, self._manager.clock.wall_ms())
+
+
+class DifferentLogRecopy(LogRecopy):
+    """The follower keeps fetching into its old log, so the ISR does not shrink, and writes with acks=all continue.
+
+    The leader counts on every offset that this follower has reported, but serves the copy only committed ones. So the
+    fetching pauses at the end, and the copy takes the rest from the old log. That is right for the records that have
+    arrived since the copy began, because they are from the same leader and epoch."""
+
+    def __init__(self, manager: ReplicaManager, replica: Replica, replace_log: ReplaceLog, known_offset: int) -> None:
+        super().__init__(manager, replica, replace_log)
+        self._known_offset = known_offset
+        self._doubtful_end = self._old.log_end_offset
+        """The old log may have other records below this offset."""
+        self._waiting_since_s: float | None = None
+
+    async def _find_start(self, copy: Log, peers: Peers) -> int:
+        tier = self._manager.remote_tier
+        if tier is not None and copy.config.is_tiered:
+            remote = await tier.remote_prefix(self._replica, self._leader_id, self._leader_epoch, copy)
+            if remote is not None:
+                await self._lane.run(copy.restart_after_remote, remote, self._manager.clock.wall_ms())
+                return remote.end_offset
+        return await peers.find_log_start(self._leader_id, self._known_offset, self._leader_epoch)
+
+    def _is_complete(self, copy: Log, high_watermark: int) -> bool:
+        if copy.log_end_offset < max(high_watermark, self._removed_end):
+            return False
+        self._doubtful_end = min(self._doubtful_end, self._old.log_end_offset)
+        if copy.log_end_offset >= self._doubtful_end:
+            return True
+        # A log from another history can be longer than the leader's, and then never gets in sync.
+        now_s = self._manager.clock.monotonic()
+        if self._waiting_since_s is None:
+            self._waiting_since_s = now_s
+        return not self._is_counted_on() and now_s - self._waiting_since_s >= JOIN_WAIT_S
+
+    def _is_counted_on(self) -> bool:
+        known = self._manager.registration(self._replica)
+        return known is not None and self._replica.state.local_id in (*known.isr, *known.elr)
+
+    def _may_replace(self, copy: Log) -> bool:
+        return self._is_wanted() and (copy.log_end_offset >= self._old.log_end_offset or not self._needs_tail(copy))
+
+    def _needs_tail(self, copy: Log) -> bool:
+        return copy.log_end_offset >= self._doubtful_end or self._is_counted_on()
+
+    async def _replace(self, copy: Log) -> bool:
+        fetchers, replica = self._manager.fetchers, self._replica
+        try:
+            while self._is_wanted():
+                fetchers.stop(replica)
+                while replica.is_writing:
+                    await replica.change_log(lambda: None)
+                if copy.log_end_offset >= self._doubtful_end:
+                    await self._lane.run(self._append_tail, copy, self._manager.clock.wall_ms())
+                end_offset = self._old.log_end_offset
+                if await super()._replace(copy):
+                    return True
+                if self._old.log_end_offset == end_offset:
+                    break  # Otherwise a change of the metadata has resumed the fetching.
+            return False
+        finally:
+            if not replica.is_stopped:
+                fetchers.follow(replica)
+
+    def _append_tail(self, copy: Log, now_ms: int) -> None:
+        old, end_offset = self._old, self._old.log_end_offset
+        while (offset := copy.log_end_offset) < end_offset:
+            found = old.read(offset, min(FETCH_BYTES, copy.config.segment_bytes), max_offset=end_offset)
+            records = found.read()
+            if not records or found.first_offset < offset:
+                raise NoSourceError(f"the old log has no batch that begins at offset {offset}")
+            old.check_batches(found, records)
+            copy.append_as_follower(records, leader_epoch=self._leader_epoch, now_ms=now_ms)
+        copy.flush(now_ms)
+
+    def _dispose_of_old_log(self) -> None:
+        report_kept_folders(self._manager.directories, self._manager.safeguards)

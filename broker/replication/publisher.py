@@ -413,7 +413,7 @@ class ReplicaPublisher:
 
     async def replace_log(self, replica: Replica, copy: Log, is_wanted: Callable[[], bool]) -> bool:
         """Hosts a synced log from `LogDirectories.begin_copy` in place of a follower's, unless that is no longer
-        wanted. Changes of the metadata wait meanwhile. After a crash in between, the old log is a stray one."""
+        wanted. Changes of the metadata wait meanwhile. The old log becomes a stray one."""
         manager = self._manager
         name = replica.topic_partition
         async with self._lock:
@@ -430,7 +430,6 @@ class ReplicaPublisher:
             if copy.failure is not None:
                 return False
             self._host(_LocalPartition(name, replica.topic_id, registration), copy)
-            self._directories.delete_stray(old, self._clock.wall_ms())
             manager.checkpoints.write(copy.log_dir)
             return True
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 from broker.environment.file_range import FileRange
-from storage.log import RemotePrefix, TimestampAndOffset
+from storage.log import Log, RemotePrefix, TimestampAndOffset
 from storage.transaction_index import AbortedTransaction
 
 if TYPE_CHECKING:
@@ -99,7 +99,7 @@ class RemoteTier(Protocol):
         """Checks the copies of the segments that are past local retention, and then deletes those segments."""
         ...
 
-    async def remote_prefix(self, replica: Replica, leader_id: int, leader_epoch: int) -> RemotePrefix | None:
+    async def remote_prefix(self, replica: Replica, leader_id: int, leader_epoch: int, log: Log) -> RemotePrefix | None:
         """Returns the remote part after which a follower continues, or None if the leader has all records locally.
-        Raises ApiError or OSError."""
+        `log` is the replica's, or a new copy of it. Raises ApiError or OSError."""
         ...

@@ -21,7 +21,7 @@ from protocol.messages.list_offsets import ListOffsetsRequest, ListOffsetsRespon
 from protocol.messages.offset_for_leader_epoch import OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse
 from protocol.schema import Message
 from storage.checkpoints import decode_leader_epochs
-from storage.log import RemotePrefix
+from storage.log import Log, RemotePrefix
 from storage.producer_snapshot import decode_snapshot
 from storage.remote.errors import DamagedCopyError, StoreError
 from storage.remote.segment_format import SegmentIndexes
@@ -42,24 +42,24 @@ class FollowerStarts:
     def close(self) -> None:
         self._connections.close()
 
-    async def remote_prefix(self, replica: Replica, leader_id: int, leader_epoch: int) -> RemotePrefix | None:
+    async def remote_prefix(self, replica: Replica, leader_id: int, leader_epoch: int, log: Log) -> RemotePrefix | None:
         counters = self._context.counters[replica.topic_partition.topic]
         counters.follower_start_requests += 1
         leader = _Leader(self._connections.to(leader_id).send, self._context.config.node_id, replica, leader_epoch)
         try:
-            return await self._find_prefix(replica, leader)
+            return await self._find_prefix(replica, leader, log)
         except (StoreError, DecodeError, ApiError, OSError) as error:
             counters.follower_start_errors += 1
             code = error.code if isinstance(error, ApiError) else ErrorCode.KAFKA_STORAGE_ERROR
             raise ApiError(code, str(error)) from error
 
-    async def _find_prefix(self, replica: Replica, leader: _Leader) -> RemotePrefix | None:
+    async def _find_prefix(self, replica: Replica, leader: _Leader, log: Log) -> RemotePrefix | None:
         start_offset = await leader.offset(EARLIEST)
         next_offset = await leader.offset(EARLIEST_LOCAL)
         # The leader has no remote-only records that this follower lacks.
-        if next_offset <= max(start_offset, replica.log.log_end_offset):
+        if next_offset <= max(start_offset, log.log_end_offset):
             return None
-        if self._context.config.follower_fetch_last_tiered_offset_enable and not replica.log.size_bytes:
+        if self._context.config.follower_fetch_last_tiered_offset_enable and not log.size_bytes:
             next_offset = max(next_offset, await leader.offset(EARLIEST_PENDING_UPLOAD))
         segment, indexes = await self._segment_before(replica, leader, next_offset)
         epochs, producers = decode_leader_epochs(indexes.leader_epochs), decode_snapshot(indexes.producer_snapshot)

@@ -33,7 +33,7 @@ from broker.tiering.remote_parts import RemoteParts
 from broker.tiering.status import TieringStatus
 from broker.tiering.storage_manager import RemoteStorageManager
 from broker.tiering.store_identity import StoreIdentity
-from storage.log import RemotePrefix
+from storage.log import Log, RemotePrefix
 from storage.remote.segment_metadata import SegmentEvent, SegmentState
 
 logger = logging.getLogger(__name__)
@@ -89,8 +89,8 @@ class RemoteLogManager:
     def apply_local_retention(self, replica: Replica) -> None:
         self._local_retention.schedule(replica)
 
-    async def remote_prefix(self, replica: Replica, leader_id: int, leader_epoch: int) -> RemotePrefix | None:
-        return await self._follower_starts.remote_prefix(replica, leader_id, leader_epoch)
+    async def remote_prefix(self, replica: Replica, leader_id: int, leader_epoch: int, log: Log) -> RemotePrefix | None:
+        return await self._follower_starts.remote_prefix(replica, leader_id, leader_epoch, log)
 
     # Changes.
 

@@ -30,10 +30,16 @@ class BadCopyError(Exception):
     """The copy has new damage when it is read back."""
 
 
+def measure_space_for_copies(space: DiskSpace) -> int | None:
+    """Returns how many bytes copies may take, or None if the file system does not tell."""
+    total, free = space.measure()
+    return free - RESERVES_KEPT * space.reserved_bytes if total > 0 else None
+
+
 def check_space_for_copy(space: DiskSpace, size: int) -> None:
     """Raises DiskFullError if a copy of this size would leave producers too little space."""
-    total, free = space.measure()
-    if total > 0 and free - size < RESERVES_KEPT * space.reserved_bytes:
+    usable = measure_space_for_copies(space)
+    if usable is not None and size > usable:
         raise DiskFullError(space.path, "too little space is free for a repaired copy")
 
 

@@ -16,6 +16,7 @@ from admin.backup_status import STATUS_KEYS
 from admin.diagnosis import kinds
 from admin.diagnosis.finding import Finding, Severity, some
 from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.findings.differences import collect_reports
 from admin.diagnosis.snapshot import Snapshot
 from protocol.extensions.safeguards import Blockage, Reason, Safeguard
 
@@ -135,7 +136,9 @@ def _recover_records(case: Case) -> str:
 
 
 def _keep_one_history(case: Case) -> str:
+    """A repair has met the difference, and no comparison has found the sides."""
     return (
+        f"compare the replicas: `{case.command('cluster', 'scrub')}`. If doctor then names no sides, "
         'choose the node whose records to keep ("Two histories of metadata" in repair.md of the manual). '
         "Then stop all nodes, and run on each: barnabas keep-history NODE LOG_DIR"
     )
@@ -224,8 +227,11 @@ _OF_LATER_RELEASE: Final = (Severity.WARNING, lambda case: f"search the log of b
 
 def find(snapshot: Snapshot) -> Iterator[Finding]:
     by_reason: defaultdict[tuple[str, bool], list[tuple[int, Safeguard]]] = defaultdict(list)
+    with_sides = set(map(str, collect_reports(snapshot)))
     for broker in snapshot.brokers:
         for each in broker.safeguards:
+            if each.reason == Reason.REPLICAS_DIFFER and each.subject in with_sides:
+                continue  # `differences.py` reports it.
             if each.blockage is None and each.detail.startswith(_BLOCKED_IN_0_3):
                 each = replace(each, blockage=Blockage())
             by_reason[each.reason, each.blockage is not None].append((broker.id, each))

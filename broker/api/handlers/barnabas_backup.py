@@ -13,6 +13,7 @@ _Handler = Callable[[NodeServices, bytes], Awaitable[bytes]]
 
 _HANDLERS: Final[dict[str, _Handler]] = {
     "CompareReplicas": lambda node, call: node.comparison.handle(call),
+    "RecopyLog": lambda node, call: node.requested_copies.handle(call, has_backup=node.backup is not None),
 }
 """By the tag of the call. All other calls are the backup's."""
 

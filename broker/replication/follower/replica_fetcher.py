@@ -295,7 +295,7 @@ class ReplicaFetcher:
         replica, tier = _replica(state), self._manager.remote_tier
         assert tier is not None
         try:
-            remote = await tier.remote_prefix(replica, self.leader_id, state.leader_epoch)
+            remote = await tier.remote_prefix(replica, self.leader_id, state.leader_epoch, replica.log)
         except Exception as error:
             code = error.code if isinstance(error, ApiError) else ErrorCode.UNKNOWN_SERVER_ERROR
             cause = f"has records in remote storage that this follower cannot start after: {code.name}"

@@ -23,6 +23,7 @@ def add(parser: argparse.ArgumentParser) -> None:
         "--throttle", type=parse_size, metavar="SIZE", help="the maximum bytes per second for each broker, such as 50MB"
     )
 
+    _add_differences(actions)
     _add_can_stop(actions)
     add_balance_actions(actions, _run)
     _add_reassign(actions)
@@ -52,6 +53,20 @@ def add(parser: argparse.ArgumentParser) -> None:
         help="such as metadata.version=4.4 (default: all to the highest)",
     )
     upgrade.add_argument("--dry-run", action="store_true", help="only show the levels that would be raised")
+
+
+def _add_differences(actions: Actions) -> None:
+    differences = add_action(actions, "differences", _run, "print the records in which replicas differ (exit code 1)")
+    keep = add_action(
+        actions, "keep-replica", _run, "keep one side of replicas that differ, and set the other logs aside", asks=True
+    )
+    keep.add_argument("broker", metavar="BROKER", type=int, help="a broker of the side whose records are kept")
+    for each in (differences, keep):
+        add_names(each, "topic", "TOPIC or TOPIC:0,1 (default: all partitions that differ)", count="*")
+    differences.add_argument(
+        "-n", "--num", type=int, default=1, metavar="N", help="how many records of each side to print (default: 1)"
+    )
+    keep.add_argument("--dry-run", action="store_true", help="only check, and show the replicas that would be copied")
 
 
 def _add_can_stop(actions: Actions) -> None:
@@ -134,6 +149,10 @@ def _run(options: argparse.Namespace) -> int:
             from commands.clusters.operations.directories import run
         case "scrub":
             from commands.clusters.operations.scrub import run
+        case "differences":
+            from commands.clusters.operations.differences import run
+        case "keep-replica":
+            from commands.clusters.operations.keep_replica import run
         case "elect":
             from commands.clusters.operations.elect import run
         case "unregister":

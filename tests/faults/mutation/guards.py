@@ -47,6 +47,13 @@ GUARDS = [
             *_of("broker.node.discarded_logs", "select_discarded", "describe_missing_space"),
         ],
     ),
+    (
+        ["broker/replication/test_requested_copies.py", "admin/test_replica_sides.py"],
+        [
+            *_of("broker.repair.recopy", "DifferentLogRecopy._may_replace", "DifferentLogRecopy._is_counted_on"),
+            *_of("admin.replica_sides", "plan_keep"),
+        ],
+    ),
     (["storage/test_stale_swaps.py", "storage/test_recovery.py"], _of("storage.leftovers", "_is_short")),
     (
         ["broker/metadata/test_damage_rules.py"],

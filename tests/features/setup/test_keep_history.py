@@ -70,3 +70,32 @@ def test_a_generated_cluster_keeps_one_history(nodes, tmp_path):
     kill_services(tmp_path)
     for node in (first, third):
         node.run("fsck", node.folder / "data")
+
+
+@pytest.mark.long
+def test_the_history_of_a_joined_node_without_a_vote_can_be_kept(nodes, tmp_path):
+    first, second = nodes[:2]
+    first.init()
+    second.join(2, first)
+    first.run("service", "stop")
+    shutil.copytree(first.folder / "data", tmp_path / "snapshot")
+    start(first)
+    first.run("topic", "create", "orders", "-p", 1, "-r", 2)
+    first.run("produce", "orders", "<old>")
+    wait_until(lambda: read_stored(second, "orders-0"))
+    kill_services(tmp_path)
+    shutil.rmtree(first.folder / "data")
+    (tmp_path / "snapshot").rename(first.folder / "data")
+    start(first)
+    second.run("service", "start", code=None)
+    wait_until(lambda: second.pid is None)
+
+    command = shlex.split(re.search(r"`barnabas (keep-history 2 .*?)`", (second.folder / "node.log").read_text())[1])
+    first.run("service", "stop")
+    path = re.search(r"Copy (\S+) to one of the voters \(1\)", second.run(*command, "--yes").stdout)[1]
+    on_voter = (*command[:2], first.folder / "data", "--yes", "--metadata")
+    assert "copy it again" in first.run(*on_voter, first.file, code=2).stderr
+    first.run(*on_voter, shutil.copy(path, tmp_path))
+    start(first, second)
+    wait_until(lambda: read_stored(first, "orders-0") == [b"old"])
+    assert first.read_values("orders") == ["<old>"]

@@ -1,0 +1,43 @@
+"""Reports replicas with different records. It recommends no side: two reverted disks outnumber the intact one."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from admin.diagnosis import kinds
+from admin.diagnosis.finding import Finding, Severity, some
+from admin.diagnosis.findings.addresses import suggest_command
+from admin.diagnosis.snapshot import Snapshot
+from admin.replica_sides import Reports, describe_brokers, group_reports
+from protocol.extensions.node_status import DIFFERENCES
+from protocol.extensions.safeguards import Reason
+
+
+def collect_reports(snapshot: Snapshot) -> Reports:
+    return group_reports(row for broker in snapshot.brokers for row in broker.read_status(DIFFERENCES) or ())
+
+
+def find(snapshot: Snapshot) -> Iterator[Finding]:
+    reports = collect_reports(snapshot)
+    if not reports:
+        return
+    name, *others = reports
+    first = reports[name][0]
+    sides = sorted(first.sides)
+    records = ", another on ".join(map(describe_brokers, sides))
+    text = f"{name} has different records at offset {first.offset}: one on {records}"
+    argument = f"{name.topic}:{name.partition}"
+    show = suggest_command(snapshot, "cluster", "differences", names=(argument,))
+    choices = "; ".join(
+        f"for {describe_brokers(side)}, "
+        f"`{suggest_command(snapshot, 'cluster', 'keep-replica', names=(str(side[0]), argument))}`"
+        for side in sides
+    )
+    remedy = (
+        f"look at the records: `{show}`. The side with more brokers may be the wrong one. Then keep one side, which "
+        f"sets the other logs aside: {choices}"
+    )
+    if others:
+        text += f". Replicas also differ in {some(others)}"
+        remedy += f". Without {argument}, the commands apply to all these partitions"
+    yield Finding(kinds.SAFEGUARDS[Reason.REPLICAS_DIFFER], Severity.CRITICAL, text, remedy)

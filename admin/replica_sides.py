@@ -1,0 +1,104 @@
+"""Merges the brokers' reports of different replicas, and plans `barnabas cluster keep-replica`. Pure.
+
+A *side* is a group of brokers that have the same record at the offset of a difference.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from typing import Final, NamedTuple, TypeAlias
+
+from client.errors import ClientError
+from client.topics import Partition
+from protocol.extensions.replica_differences import ReplicaDifference
+from protocol.ids import TopicPartition
+from protocol.internal_topics import COORDINATOR_TOPICS, REMOTE_LOG_METADATA_TOPIC, SCHEMAS_TOPIC
+
+Reports: TypeAlias = dict[TopicPartition, list[ReplicaDifference]]
+"""The first report of each partition has the lowest offset, and of those the most brokers."""
+
+_READERS: Final = {
+    **dict.fromkeys(COORDINATOR_TOPICS, "Its coordinator loads the kept records by itself."),
+    SCHEMAS_TOPIC: "Restart each schema registry afterwards: it may have read the other records.",
+    REMOTE_LOG_METADATA_TOPIC: "Restart the brokers afterwards, one at a time: they may have read the other records.",
+}
+
+
+class CannotKeepError(ClientError):
+    """The chosen side of a partition cannot be kept at the moment."""
+
+
+class KeepPlan(NamedTuple):
+    offset: int
+    kept: list[int]
+    source: int
+    """The broker that leads during the copies."""
+    order: list[int]
+    """The replicas during the copies. The first is the source, so that no preferred election interrupts them."""
+    copied: list[int]
+    """The brokers that copy their logs again, in this order."""
+
+
+def group_reports(rows: Iterable[ReplicaDifference]) -> Reports:
+    reports: Reports = defaultdict(list)
+    for row in sorted(rows, key=lambda each: (each.offset, -sum(map(len, each.sides)), each.sides)):
+        reports[TopicPartition(row.topic, row.partition)].append(row)
+    return dict(sorted(reports.items()))
+
+
+def describe_brokers(ids: Sequence[int]) -> str:
+    *others, last = ids
+    return f"brokers {', '.join(map(str, others))} and {last}" if others else f"broker {last}"
+
+
+def find_side(reports: Sequence[ReplicaDifference], chosen: int) -> set[int]:
+    """Returns the brokers that a report shows as equal to the chosen one, and none as different."""
+    equal, different = set[int](), set[int]()
+    for side in (side for report in reports for side in report.sides):
+        (equal if chosen in side else different).update(side)
+    return equal - different | equal & {chosen}
+
+
+def plan_keep(
+    reports: Sequence[ReplicaDifference], partition: Partition, chosen: int, running: Collection[int]
+) -> KeepPlan:
+    """Raises CannotKeepError."""
+    replicas = partition.replicas
+    side = find_side(reports, chosen)
+    if chosen not in replicas:
+        raise CannotKeepError(f"broker {chosen} has no replica of it: choose among {describe_brokers(replicas)}")
+    if chosen not in side:
+        raise CannotKeepError(f"the replica of broker {chosen} has not been compared: choose a broker of one side")
+    if down := [each for each in replicas if each not in running]:
+        raise CannotKeepError(f"all its replicas must run: start {describe_brokers(down)}, or decommission a lost one")
+    kept = [each for each in replicas if each in side]
+    in_sync = [each for each in kept if each in partition.isr]
+    if not in_sync:
+        raise CannotKeepError(
+            f"the side of broker {chosen} is not in sync, so it may lack acknowledged records. Wait until it is. If it "
+            'never catches up, only `barnabas keep-history` can keep it ("Two histories of metadata" in repair.md)'
+        )
+    source = next(each for each in (partition.leader, chosen, *in_sync) if each in in_sync)
+    assert source is not None
+    # The difference ends with the last compared replica, and an interrupted command must find it until then.
+    compared = {each for report in reports for side in report.sides for each in side}
+    return KeepPlan(
+        offset=reports[0].offset,
+        kept=kept,
+        source=source,
+        order=[source, *(each for each in replicas if each != source)],
+        copied=sorted(set(replicas) - side, key=lambda each: (each in compared, each)),
+    )
+
+
+def describe_other_holders(topic: str, *, is_tiered: bool, has_backup: bool) -> Iterator[str]:
+    """Names what else may hold the records that are given up, since only replicas are copied again."""
+    yield f"{topic}: {_READERS.get(topic, 'Consumers may already have read the other records.')}"
+    if is_tiered:
+        yield (
+            f"{topic}: Segments in tiered storage stay as they are. If the other side has uploaded one, consumers get "
+            "its records once the local segment is deleted."
+        )
+    if has_backup:
+        yield "The backup may have the other records, also in its future points. Give it a new, empty URL afterwards."

@@ -1,0 +1,135 @@
+"""Runs the copies that `barnabas cluster keep-replica` requests (`recopy.py`), one at a time.
+
+Nothing is stored. After a restart, the old log or the complete copy is in place, and the command asks again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+import msgspec
+
+from broker.replication.replica import Replica
+from broker.replication.replica_manager import ReplicaManager
+from protocol.errors import ApiError, ErrorCode, StorageError
+from protocol.extensions.recopy_call import RecopyLog, RecopyReply, RecopyState
+from protocol.extensions.serialization import to_msgpack
+from protocol.ids import Uuid
+
+if TYPE_CHECKING:
+    from broker.repair.recopy import DifferentLogRecopy, ReplaceLog
+
+logger = logging.getLogger(__name__)
+
+COPY_PAUSE_S: Final = 0.05
+
+
+@dataclass
+class _Job:
+    call: RecopyLog
+    state: RecopyState = RecopyState.COPYING
+    recopy: DifferentLogRecopy | None = None
+    problem: str | None = None
+    stray_path: str | None = None
+
+
+class RequestedCopies:
+    def __init__(self, manager: ReplicaManager, replace_log: ReplaceLog) -> None:
+        self._manager = manager
+        self._replace_log = replace_log
+        self._jobs: dict[tuple[Uuid, int], _Job] = {}
+        """The last one of each replica."""
+        self._is_requested = asyncio.Event()
+
+    async def handle(self, data: bytes, *, has_backup: bool) -> bytes:
+        from storage.damage.segment_copy import measure_space_for_copies
+
+        try:
+            call = msgspec.msgpack.decode(data, type=RecopyLog)
+        except msgspec.DecodeError as error:
+            raise ApiError(ErrorCode.INVALID_REQUEST, str(error)) from None
+        key = call.topic_id, call.partition
+        replica = self._manager.by_id.get(key)
+        problem = self._find_obstacle(replica, call)
+        job = self._jobs.get(key)
+        if job is not None and (job.call.leader_id, job.call.leader_epoch) != (call.leader_id, call.leader_epoch):
+            job = None
+        if call.starts and problem is None and (job is None or job.state is RecopyState.FAILED):
+            job = self._jobs[key] = _Job(call)
+            self._is_requested.set()
+        reply = RecopyReply(problem=problem) if job is None else _describe(job)
+        if replica is not None:
+            log = replica.log
+            reply = msgspec.structs.replace(
+                reply,
+                log_dir=log.log_dir,
+                size_bytes=log.size_bytes,
+                usable_bytes=await self._manager.executor.run(measure_space_for_copies, log.space),
+                is_tiered=log.config.is_tiered,
+                has_backup=has_backup,
+            )
+        return to_msgpack(reply)
+
+    def _find_obstacle(self, replica: Replica | None, call: RecopyLog) -> str | None:
+        if replica is None:
+            return "its log is offline"
+        if (replica.state.leader_id, replica.state.leader_epoch) != (call.leader_id, call.leader_epoch):
+            return "the partition's leader has just changed"
+        if call.starts and replica.state.is_leader:
+            return "it leads the partition"
+        if replica.topic_partition in self._manager.moves:
+            return "its log is being moved to another directory"
+        if replica.log.config.is_start_frozen:
+            return "the topic is tiered, and this broker has no barnabas.tiered.url"
+        return None
+
+    async def copy_requested(self) -> None:
+        """Waits for requests, and runs them. Call this in a loop."""
+        await self._is_requested.wait()
+        self._is_requested.clear()
+        self._jobs = {
+            key: job
+            for key, job in self._jobs.items()
+            if key in self._manager.by_id or job.state is RecopyState.COPYING
+        }
+        for job in [each for each in self._jobs.values() if each.state is RecopyState.COPYING]:
+            try:
+                job.problem = await self._copy(job)
+            except Exception:
+                logger.exception("a requested copy failed")
+                job.problem = "an unexpected error, which the broker's log has"
+            job.state = RecopyState.DONE if job.problem is None else RecopyState.FAILED
+            job.recopy = None
+
+    async def _copy(self, job: _Job) -> str | None:
+        """Returns why the old log is still in place."""
+        from broker.repair.peers import NoSourceError  # Most nodes never need these.
+        from broker.repair.recopy import DifferentLogRecopy
+
+        call = job.call
+        replica = self._manager.by_id.get((call.topic_id, call.partition))
+        if (problem := self._find_obstacle(replica, call)) is not None:
+            return problem
+        assert replica is not None
+        name, old = replica.topic_partition, replica.log
+        logger.warning("%s is copied again from broker %d, whose records were chosen", name, call.leader_id)
+        job.recopy = DifferentLogRecopy(self._manager, replica, self._replace_log, call.offset)
+        try:
+            if not await job.recopy.run():
+                return "the partition's leader or the log's directory has changed"
+        except (NoSourceError, ApiError, StorageError, OSError) as error:
+            logger.warning("%s keeps its old log, because the copy has failed: %s", name, error)
+            if isinstance(error, StorageError):
+                self._manager.storage_failed(error)
+            return str(error)
+        job.stray_path = old.directory
+        logger.warning("%s: the earlier records of this replica stay in %s", name, old.directory)
+        return None
+
+
+def _describe(job: _Job) -> RecopyReply:
+    copied_bytes = 0 if job.recopy is None else job.recopy.copied_bytes
+    return RecopyReply(state=job.state, problem=job.problem, copied_bytes=copied_bytes, stray_path=job.stray_path)

@@ -1,0 +1,97 @@
+"""Requests about replicas with different records. Apache Kafka has no counterpart."""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+import msgspec
+
+from client.broker_status import ask_status
+from client.client import Client
+from client.cluster import brokers
+from client.errors import ClientError, UnreachableError, UnsupportedApiError, check
+from protocol.errors import DecodeError
+from protocol.extensions.backup_api import BarnabasBackupRequest, BarnabasBackupResponse
+from protocol.extensions.recopy_call import RecopyLog, RecopyReply
+from protocol.extensions.replica_differences import DIFFERENCES_KEY, ReplicaDifference
+from protocol.extensions.scrub_status import DEBUGGING_REPLICA_ID
+from protocol.extensions.serialization import to_msgpack
+from protocol.ids import TopicPartition
+from protocol.messages.fetch import FetchRequest, FetchResponse
+from protocol.records.batch import RecordBatch, iter_batches
+from protocol.records.record import Record
+
+FETCH_BYTES: Final = 1 << 20
+_FETCH_BY_NAME_VERSION: Final = 12
+
+
+class ReportedDifferences(NamedTuple):
+    rows: list[ReplicaDifference]
+    responding: list[int]
+    silent: list[int]
+    """The brokers that are down or unreachable. They may know further differences."""
+    older: list[int]
+    """The responding brokers that compare no replicas."""
+
+
+def describe_differences(client: Client) -> ReportedDifferences:
+    found = ReportedDifferences([], [], [], [])
+    for broker in brokers(client):
+        broker_id = broker.broker_id
+        try:
+            statuses = (
+                None if broker.is_fenced else ask_status(client, broker_id, DIFFERENCES_KEY, list[ReplicaDifference])
+            )
+        except UnreachableError:
+            statuses = None
+        (found.silent if statuses is None else found.responding).append(broker_id)
+        if statuses == []:
+            found.older.append(broker_id)
+        found.rows.extend(row for status in statuses or () for row in status)
+    return found
+
+
+def read_replica(
+    client: Client, broker: int, name: TopicPartition, offset: int, count: int
+) -> list[tuple[RecordBatch, Record]]:
+    """Returns up to `count` committed records of one replica, which need not lead. Markers count as records."""
+    found: list[tuple[RecordBatch, Record]] = []
+    while len(found) < count:
+        try:
+            batches = list(iter_batches(_fetch(client, broker, name, offset), partial_tail=True))
+            found += [(batch, each) for batch in batches for each in batch.records() if each.offset >= offset]
+        except DecodeError as error:
+            raise ClientError(f"its records from offset {offset} on are damaged: {error}") from None
+        if not batches or batches[-1].next_offset <= offset:
+            break
+        offset = batches[-1].next_offset
+    return found[:count]
+
+
+def _fetch(client: Client, broker: int, name: TopicPartition, offset: int) -> bytes:
+    wanted = FetchRequest.FetchPartition(partition=name.partition, fetch_offset=offset, partition_max_bytes=FETCH_BYTES)
+    topics = [FetchRequest.FetchTopic(topic=name.topic, partitions=[wanted])]
+    request = FetchRequest(replica_id=DEBUGGING_REPLICA_ID, topics=topics)
+    response = client.ask(request, FetchResponse, broker, newest=_FETCH_BY_NAME_VERSION)
+    check(response.error_code)
+    data = response.responses[0].partitions[0]
+    check(data.error_code, None, "read", topic=name.topic)
+    records = data.records or b""
+    assert isinstance(records, bytes | bytearray | memoryview)
+    return bytes(records)
+
+
+def call_recopy(client: Client, broker: int, call: RecopyLog) -> RecopyReply:
+    """The client's id must be PRIVATE_CLIENT_ID."""
+
+    def attempt() -> BarnabasBackupResponse:
+        response = client.ask(BarnabasBackupRequest(call=to_msgpack(call)), BarnabasBackupResponse, broker)
+        check(response.error_code, operation="cluster-action")
+        return response
+
+    try:
+        return msgspec.msgpack.decode(client.retry(attempt).reply, type=RecopyReply)
+    except UnsupportedApiError:
+        raise ClientError(f"broker {broker} is Apache Kafka or an older release: upgrade it first") from None
+    except msgspec.DecodeError as error:
+        raise ClientError(f"broker {broker} sends an invalid reply: {error}") from None

@@ -1,0 +1,46 @@
+"""The call of the private API with which `barnabas cluster keep-replica` makes a follower copy its log again.
+
+The command repeats the call to learn the progress. A copy belongs to one leader epoch, so an old or repeated call never
+copies from a leader that the operator has not chosen.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+import msgspec
+
+from protocol.ids import Uuid
+
+
+class RecopyLog(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+    topic_id: Uuid
+    partition: int
+    offset: int
+    """An offset that the leader has."""
+    leader_id: int
+    leader_epoch: int
+    starts: bool = False
+    """Whether to start a copy, unless one of this epoch runs or is done. Otherwise the call changes nothing."""
+
+
+class RecopyState(StrEnum):
+    IDLE = "idle"
+    COPYING = "copying"
+    DONE = "done"
+    FAILED = "failed"
+
+
+class RecopyReply(msgspec.Struct, frozen=True, kw_only=True):
+    state: str = RecopyState.IDLE
+    problem: str | None = None
+    """Why the copy has failed, or why none can start at the moment."""
+    log_dir: str = ""
+    size_bytes: int = 0
+    usable_bytes: int | None = None
+    """The space for copies in that directory; None if it is unknown."""
+    copied_bytes: int = 0
+    stray_path: str | None = None
+    """The old log, once the copy is done."""
+    is_tiered: bool = False
+    has_backup: bool = False
