@@ -7,7 +7,13 @@ caller acts: how far the high watermark may advance (`next_high_watermark`), whe
 Invariants: the high watermark is the minimum over the *maximal* ISR, that is, the committed ISR plus any replicas in a
 pending proposal (KIP-497). It advances only on fetches in this leader's epoch, and not while the ISR is smaller than
 min.insync.replicas (KIP-966). Shrinking is always safe; a replica is added only when it has reached the high watermark
-and the start of the leader's epoch. Counterpart: Partition, Replica, PartitionState.
+and the start of the leader's epoch.
+
+Under constant writes, a follower outside the ISR is always a fetch behind, and would never reach the high watermark.
+So that waits for it, but only for about one more fetch (`FollowerState.join_deadline_s`). Kafka waits for up to
+replica.lag.time.max.ms.
+
+Counterpart: Partition, Replica, PartitionState.
 """
 
 from __future__ import annotations
@@ -27,6 +33,10 @@ NEVER_S: Final = float("-inf")
 DISK_FULL_MAX_BYTES: Final = 0
 """A follower that had no space for a partition's records fetches it again with this limit. Any leader still returns one
 batch and the offsets; a Barnabas leader also stops waiting for the follower."""
+JOIN_WAIT_S: Final = 0.25
+"""For how long the high watermark waits for a follower outside the ISR, from the time when that was last caught up."""
+JOIN_WAIT_ROUNDS: Final = 3
+"""The same in fetch rounds, for a slower follower that keeps up: its last one, its next one, and one to spare."""
 
 
 @dataclass(slots=True, eq=False, repr=False)
@@ -39,6 +49,10 @@ class FollowerState:
     last_fetch_leader_end_offset: int = UNKNOWN_OFFSET
     last_fetch_s: float = NEVER_S
     last_caught_up_s: float = NEVER_S
+    round_s: float = 0.0
+    """The time between its last two fetches, if it has copied in between all that the leader had, and is still behind.
+    Otherwise 0."""
+    previous_round_s: float = 0.0
     broker_epoch: int | None = None
     out_since_s: float | None = None
     """When it left the ISR, for diagnostics; None if it is in the ISR or the time is unknown."""
@@ -49,6 +63,7 @@ class FollowerState:
         """Begins a leader epoch. A follower in the ISR counts as caught up just now, so that it is not thrown out
         before it could fetch. One outside counts as never caught up, so that it holds back nothing."""
         self.last_caught_up_s = now_s if is_in_sync else NEVER_S
+        self.round_s = 0.0
         if is_new_leader:
             self.log_start_offset = UNKNOWN_OFFSET
             self.log_end_offset = UNKNOWN_OFFSET
@@ -66,13 +81,28 @@ class FollowerState:
         # reads from where the leader ended then: else a follower of a busy leader would never count as caught up.
         if fetch_offset >= leader_end_offset:
             self.last_caught_up_s = now_s
-        elif fetch_offset >= self.last_fetch_leader_end_offset:
+            self.previous_round_s = self.round_s = 0.0
+        elif fetch_offset >= self.last_fetch_leader_end_offset and self.last_fetch_s != NEVER_S:
             self.last_caught_up_s = max(self.last_caught_up_s, self.last_fetch_s)
+            self.previous_round_s, self.round_s = self.round_s, now_s - self.last_fetch_s
+        elif fetch_offset != self.log_end_offset:  # A fetch may be recorded twice.
+            self.round_s = 0.0
         self.log_start_offset = log_start_offset
         self.log_end_offset = fetch_offset
         self.last_fetch_leader_end_offset = max(leader_end_offset, self.last_fetch_leader_end_offset)
         self.last_fetch_s = now_s
         self.broker_epoch = broker_epoch
+
+    def leave_isr(self) -> None:
+        """Forgets the times of its fetches, which say nothing about how far behind it is when it returns."""
+        self.last_caught_up_s = self.last_fetch_s = NEVER_S
+        self.round_s = 0.0
+
+    def join_deadline_s(self, wait_max_s: float) -> float:
+        """Returns until when the high watermark waits for it while it is outside the ISR. The shorter of two rounds
+        counts, because a single long one is an outage, which has left a backlog."""
+        wait_s = max(JOIN_WAIT_S, JOIN_WAIT_ROUNDS * min(self.round_s, self.previous_round_s))
+        return self.last_caught_up_s + min(wait_s, wait_max_s)
 
     def begin_join(self, now_s: float) -> None:
         """Gives a follower that joins the ISR the full lag time to reach the leader's end. It has only reached the high
@@ -235,12 +265,10 @@ class Partition:
         }
 
     def _set_isr(self, isr: tuple[int, ...]) -> None:
-        """Applies a committed ISR. A removed follower is not waited for until it has caught up again. Kafka keeps
-        waiting if it was removed for a reason other than lag, which blocks producers for up to replica.lag.time.max.ms.
-        """
+        """Applies a committed ISR. A removed follower is not waited for until it has caught up again."""
         for broker_id in self.isr:
             if broker_id not in isr and broker_id in self.followers:
-                self.followers[broker_id].last_caught_up_s = NEVER_S
+                self.followers[broker_id].leave_isr()
         self.isr = isr
         self.proposed_isr = None
 
@@ -264,11 +292,10 @@ class Partition:
             )
 
     def next_high_watermark(
-        self, own_end_offset: int, now_s: float, lag_max_s: float, is_eligible: IsEligible
+        self, own_end_offset: int, now_s: float, join_wait_max_s: float, is_eligible: IsEligible
     ) -> int | None:
         """Returns where the high watermark may rise to, or None while it must stand still. `own_end_offset` says how
-        far the leader's own log counts. A follower that is caught up and about to join the ISR is waited for, since it
-        would never get in otherwise."""
+        far the leader's own log counts."""
         if not self.has_enough_in_sync:
             return None
         high_watermark = own_end_offset
@@ -277,10 +304,21 @@ class Partition:
             if follower.log_end_offset >= high_watermark:
                 continue
             if follower.broker_id in maximal_isr or (
-                follower.is_caught_up(own_end_offset, now_s, lag_max_s) and is_eligible(follower)
+                now_s <= follower.join_deadline_s(join_wait_max_s) and is_eligible(follower)
             ):
                 high_watermark = follower.log_end_offset
         return high_watermark
+
+    def join_deadline_s(self, own_end_offset: int, now_s: float, join_wait_max_s: float) -> float | None:
+        """Returns when `next_high_watermark` can rise without another fetch, because a wait for a follower outside the
+        ISR ends."""
+        maximal_isr = self.maximal_isr
+        deadlines = [
+            each.join_deadline_s(join_wait_max_s)
+            for each in self.followers.values()
+            if each.broker_id not in maximal_isr and each.log_end_offset < own_end_offset
+        ]
+        return min((each for each in deadlines if each >= now_s), default=None)
 
     # Followers and the ISR.
 

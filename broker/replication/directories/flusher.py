@@ -6,6 +6,9 @@ does not wait for it, so that the disk can combine the syncs. A log is in one ro
 only its own logs. A failed sync is never retried: the directory goes offline.
 
 Most flushes are one sync of an open file. Those take a fast path (`sync_fast_path.py`), and wait for no other log.
+
+Followers that are catching up take turns in small rounds of their own, one round at a time. After a start there are
+thousands, each with several files to sync, and producers must not wait behind them.
 """
 
 from __future__ import annotations
@@ -13,6 +16,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Iterable
 from functools import partial
+from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from broker.environment.counters import DurationHistogram
@@ -32,6 +36,7 @@ THREAD_SHARE_S: Final = 0.002
 """A round gets one thread for each such time that its syncs would take one after another."""
 SLOW_SYNC_S: Final = 0.001
 """From this duration on, rounds overlap. With faster syncs, smaller rounds would cost more CPU time than they save."""
+CATCHING_UP_AT_ONCE: Final = SYNC_THREADS
 
 _Flush = tuple["Replica", FlushJob]
 _Result = tuple[list[Exception | None], float]
@@ -42,6 +47,9 @@ class _DirectoryQueue:
     def __init__(self, path: str) -> None:
         self.path = path
         self.waiting: dict[Replica, int | None] = {}
+        self.catching_up: dict[Replica, int | None] = {}
+        """The followers that wait for a round of their own."""
+        self.is_catch_up_running = False
         self.is_scheduled = False
         self.running_calls = 0
         self.sync_s = 0.0
@@ -90,18 +98,13 @@ class Flusher:
         simple: list[_Flush] = []
         writing: list[_Flush] = []
         for replica, up_to in waiting.items():
-            log = replica.log
-            if log.failure is not None or replica.is_stopped:
-                continue
-            if log.log_dir != queue.path:
-                self.request(replica, up_to)
-            elif replica.is_writing:
-                replica.when_idle(partial(self._flush_alone, replica, up_to))
-            elif log.is_flushing:
-                self._again.add(replica)
-            elif (job := log.flush_begin(up_to)) is not None and not self._fast_path.try_start(replica, job):
+            if replica.is_catching_up:
+                queue.catching_up[replica] = None if replica in queue.catching_up else up_to
+            elif (job := self._begin_flush(queue, replica, up_to)) is not None and not self._fast_path.try_start(
+                replica, job
+            ):
                 (simple if job.only_syncs_batches else writing).append((replica, job))
-        if not (simple or writing):
+        if not (simple or writing or queue.catching_up):
             return
         threads = len(simple) if queue.is_slow else int(len(simple) * queue.sync_s / THREAD_SHARE_S)
         if threads > 1 or queue.is_slow:
@@ -112,6 +115,34 @@ class Flusher:
         if writing:
             # These keep their order with the directory's other work, which may rename their folders.
             self._start(self._executor.lane(queue.path), _split(writing, SYNC_THREADS), queue)
+        if queue.catching_up and not queue.is_catch_up_running:
+            self._begin_catch_up_round(queue)
+
+    def _begin_catch_up_round(self, queue: _DirectoryQueue) -> None:
+        flushes: list[_Flush] = []
+        while queue.catching_up and len(flushes) < CATCHING_UP_AT_ONCE:
+            for replica in list(islice(queue.catching_up, CATCHING_UP_AT_ONCE - len(flushes))):
+                if (job := self._begin_flush(queue, replica, queue.catching_up.pop(replica))) is not None:
+                    flushes.append((replica, job))
+        queue.is_catch_up_running = bool(flushes)
+        if flushes:
+            call = self._start(self._executor.lane(queue.path), _split(flushes, SYNC_THREADS), None)
+            call.add_done_callback(lambda _: None if call.cancelled() else self._begin_catch_up_round(queue))
+
+    def _begin_flush(self, queue: _DirectoryQueue, replica: Replica, up_to: int | None) -> FlushJob | None:
+        """Returns None if the log needs no flush, or gets it later."""
+        log = replica.log
+        if log.failure is not None or replica.is_stopped:
+            return None
+        if log.log_dir != queue.path:
+            self.request(replica, up_to)
+        elif replica.is_writing:
+            replica.when_idle(partial(self._flush_alone, replica, up_to))
+        elif log.is_flushing:
+            self._again.add(replica)
+        else:
+            return log.flush_begin(up_to)
+        return None
 
     def _flush_alone(self, replica: Replica, up_to: int | None) -> None:
         """A busy log in a slow directory is idle only between two writes, so it cannot wait for a round."""
@@ -123,7 +154,9 @@ class Flusher:
         elif (job := log.flush_begin(up_to)) is not None:
             self._start(self._executor.lane(log.log_dir), [[(replica, job)]], None)
 
-    def _start(self, lane: Executor, groups: list[list[_Flush]], queue: _DirectoryQueue | None) -> None:
+    def _start(
+        self, lane: Executor, groups: list[list[_Flush]], queue: _DirectoryQueue | None
+    ) -> asyncio.Future[list[_Result]]:
         """Each group gets a thread."""
         if queue is not None:
             queue.running_calls += 1
@@ -131,6 +164,7 @@ class Flusher:
         future = lane.run_together([partial(self._run, each, synced_parents) for each in groups])
         self._running.add(future)
         future.add_done_callback(partial(self._on_flushed, groups, queue, self._clock.monotonic()))
+        return future
 
     def _run(self, flushes: list[_Flush], synced_parents: set[str]) -> _Result:
         started_s = self._clock.monotonic()

@@ -58,7 +58,7 @@ WAIT_GROWTH: Final = 0.1
 """How long a fetch may wait at the leader, as a part of the time since partitions were last added."""
 REMOTE_LOOKUPS_MAX: Final = 8
 SYNC_WAIT_S: Final = 1.0
-"""How long other partitions wait for those that are being synced."""
+"""The longest time that a fetch waits for syncs."""
 
 
 class ReplicaFetcher:
@@ -110,8 +110,12 @@ class ReplicaFetcher:
         self._fast.on_changed()
 
     def on_sync(self, replica: Replica) -> None:
-        if self.machine.synced((replica.topic_id, replica.topic_partition.partition)) and not self._fast.on_synced():
-            self._wake()
+        key = (replica.topic_id, replica.topic_partition.partition)
+        if self.machine.synced(key):
+            if not self._fast.on_synced():
+                self._wake()
+        elif self.machine.is_unsynced(key):
+            self._manager.request_flush(replica)  # The sync began before the last append, or a segment was rolled.
 
     def on_start_stored(self, replica: Replica) -> None:
         if self.machine.start_moved((replica.topic_id, replica.topic_partition.partition)):
@@ -212,13 +216,13 @@ class ReplicaFetcher:
         """Waits for the syncs that must precede the next fetch. Other partitions wait too instead of being fetched
         separately, because logs are synced together and usually quickly."""
         end_s = self._clock.monotonic() + SYNC_WAIT_S
-        while (waiting := self.machine.unsynced) and (left_s := end_s - self._clock.monotonic()) > 0:
-            for state in waiting:
-                replica = _replica(state)
-                if replica.settings.is_synced:
-                    self._manager.request_flush(replica)
-                else:
-                    self.machine.synced(state.key)
+        for state in self.machine.unsynced:
+            replica = _replica(state)
+            if not replica.settings.is_synced:
+                self.machine.synced(state.key)
+            elif not replica.log.is_flushing:
+                self._manager.request_flush(replica)
+        while self.machine.awaits_sync and (left_s := end_s - self._clock.monotonic()) > 0:
             await self._pause(left_s)
 
     # Requests to the leader.

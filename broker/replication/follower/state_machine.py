@@ -17,6 +17,9 @@ returns the last epoch and offset that they can have in common. The follower tru
 with its new last epoch, until the logs agree. A fetch offset tells the leader that everything below it is safe here, so
 a follower fetches from `own_end_offset`: with flush.messages=1, not beyond its synced records.
 
+Producers wait for the *awaited* partitions: those in the ISR, or about to join it. So a fetch waits only for their
+syncs, and lists them first. The others leave the session while they are being synced, and have a share of each request.
+
 After a crash, a tail that recovery could not confirm is fetched again first (storage/damage/unconfirmed_tail.py).
 
 Counterpart: AbstractFetcherThread, PartitionFetchState, OffsetTruncationState.
@@ -45,8 +48,11 @@ from storage.log_config import LogConfig
 FIRST_BACKOFF_S: Final = 0.02
 NO_EPOCH: Final = -1
 NAMED_AT_ONCE: Final = 80
-"""The most partitions listed in one request of a session, so that the thousands of an election block neither broker for
-long. The next request follows immediately with more."""
+"""The most partitions that one request adds to a session, so that the thousands of an election block neither broker for
+long. The next request follows immediately with more. New offsets of known partitions have no limit: producers wait for
+them, and the leader would send the same records again."""
+CATCHING_UP_SHARE: Final = 0.25
+"""The part of those places that awaited partitions cannot take from the others."""
 
 FetchKey = tuple[Uuid, int]
 """Topic id and partition."""
@@ -244,6 +250,7 @@ class FetchState:
         "failing_since_s",
         "failures",
         "has_matched",
+        "is_awaited",
         "is_disk_full",
         "is_returning",
         "key",
@@ -257,8 +264,11 @@ class FetchState:
         "unconfirmed",
     )
 
-    def __init__(self, replica: Follower, leader_epoch: int) -> None:
+    def __init__(self, replica: Follower, leader_epoch: int, *, is_awaited: bool) -> None:
         self.replica = replica
+        self.is_awaited = is_awaited
+        """Whether the leader's high watermark may wait for this replica. That begins before the metadata has it in the
+        ISR: with a fetch from the last known high watermark. It ends with a response that leaves a lag."""
         self.key: FetchKey = (replica.topic_id, replica.topic_partition.partition)
         self.leader_epoch = leader_epoch
         self.phase = FetchPhase.FETCHING
@@ -338,9 +348,10 @@ class FetcherStateMachine:
         """Partitions that need a truncation or an offset lookup."""
         self._lagging: dict[FetchKey, None] = {}
         """Partitions that a quota may hold back."""
+        self._compared: set[FetchKey] = set()
+        """Partitions whose comparison has dropped a high watermark. They leave the session for one request, because the
+        leader repeats it only for a new partition."""
         self.session = FollowerSession()
-        self._is_session_stale = False
-        """Whether a comparison has dropped a high watermark, which the leader sends again only in a new session."""
 
     def __len__(self) -> int:
         return len(self._states)
@@ -355,6 +366,10 @@ class FetcherStateMachine:
         state = self._states.get(key)
         return state is not None and state.leader_epoch == leader_epoch and state.has_matched
 
+    def is_awaited(self, key: FetchKey) -> bool:
+        state = self._states.get(key)
+        return state is not None and state.is_awaited
+
     # Which partitions.
 
     def add(self, replica: Follower, leader_epoch: int, *, is_in_sync: bool = False) -> bool:
@@ -365,7 +380,7 @@ class FetcherStateMachine:
         if known is not None and known.replica is replica and known.leader_epoch == leader_epoch:
             return False
         self.remove(key)
-        state = self._states[key] = FetchState(replica, leader_epoch)
+        state = self._states[key] = FetchState(replica, leader_epoch, is_awaited=is_in_sync)
         if not is_in_sync:
             state.is_returning = True
             self._lagging[key] = None
@@ -405,9 +420,22 @@ class FetcherStateMachine:
         """The partitions whose last records have to be on disk before they are fetched again."""
         return [self._states[key] for key in self._unsynced]
 
+    def is_unsynced(self, key: FetchKey) -> bool:
+        return key in self._unsynced
+
     @property
     def is_syncing(self) -> bool:
         return bool(self._unsynced)
+
+    @property
+    def awaits_sync(self) -> bool:
+        """Whether the next fetch is to wait for a sync: that of an awaited partition, or any if none is awaited."""
+        if not self._unsynced:
+            return False
+        states = self._states
+        return any(states[key].is_awaited for key in self._unsynced) or not any(
+            each.is_awaited for each in states.values()
+        )
 
     def synced(self, key: FetchKey) -> bool:
         """Records that more of the partition is on disk. Returns whether it is now to be fetched again."""
@@ -438,35 +466,32 @@ class FetcherStateMachine:
         """Returns the next request, as far as it concerns partitions, or None if there is nothing to fetch now."""
         self._end_pauses(now_s)
         self._hold_back(now_s)
-        if self._is_session_stale and not self._has_comparisons_due():
-            self._is_session_stale = False
-            self.session.failed()
         is_full = self.session.is_full
-        wanted: dict[FetchKey, PartitionRequest] = {}
+        asked = {} if is_full else self.session.asked
+        listed: list[FetchState] = []
+        new: list[FetchState] = []
         forgotten: list[FetchKey] = []
-        # Without a session, the leader fetches only the partitions that each request lists.
-        most = len(self._states) if self.session.is_refused else NAMED_AT_ONCE
-        keys = iter(list(self._states if is_full else self._changed))
-        for key in keys:
-            state = self._states.get(key)
-            if state is not None and self._is_ready(state):
-                wanted[key] = self._ask(state)
-                if len(wanted) == most:
-                    break
-            else:
+        for key in self._states if is_full else self._changed:
+            state, known = self._states.get(key), asked.get(key)
+            if known is not None and key in self._compared:
                 forgotten.append(key)
-        if not is_full:
-            forgotten = [key for key in forgotten if key in self.session.asked]
-            if not wanted and len(forgotten) == len(self.session.asked):
+            elif state is not None and self._is_ready(state):
+                (listed if known is not None and known.leader_epoch == state.leader_epoch else new).append(state)
+            elif known is not None:
+                forgotten.append(key)
+        if not (listed or new) and len(forgotten) == len(asked):
+            if self._compared.isdisjoint(forgotten):
                 return None
-        elif not wanted:
-            return None
-        self._changed = dict.fromkeys(keys)  # The partitions that did not fit.
+            self.session.failed()  # A session cannot be empty.
+            return self.next_fetch(now_s)
+        # Without a session, the leader fetches only the partitions that each request lists.
+        listed += new if self.session.is_refused or len(new) <= NAMED_AT_ONCE else _choose_first(new)
+        wanted = {state.key: self._ask(state) for state in listed}
+        self._changed = {state.key: None for state in new if state.key not in wanted}
+        if self._compared:
+            self._changed.update((key, None) for key in forgotten if key in self._compared)
+            self._compared.clear()
         return self.session.begin(wanted, forgotten)
-
-    def _has_comparisons_due(self) -> bool:
-        states = filter(None, map(self._states.get, self._changed))
-        return any(each.unconfirmed is not None and self._is_ready(each) for each in states)
 
     def _end_pauses(self, now_s: float) -> None:
         for key in [key for key in self._pausing if self._states[key].ready_s <= now_s]:
@@ -501,6 +526,7 @@ class FetcherStateMachine:
 
     def _ask(self, state: FetchState) -> PartitionRequest:
         log = state.replica.log
+        state.is_awaited |= state.lag == 0
         # More than a segment holds could not be appended at once.
         max_bytes = DISK_FULL_MAX_BYTES if state.is_disk_full else min(self._max_bytes, log.config.segment_bytes) or 1
         start_offset = state.replica.reported_log_start_offset
@@ -612,6 +638,7 @@ class FetcherStateMachine:
             return
         log = state.replica.log
         has_grown = log.log_end_offset != state.offset
+        state.is_awaited = high_watermark <= (log.log_end_offset if state.is_awaited else state.offset)
         if state.is_disk_full:
             self._changed[state.key] = None
         state.resume()
@@ -633,7 +660,8 @@ class FetcherStateMachine:
         if is_damaged:
             state.truncate(Truncation(state.offset))
         else:
-            state.unconfirmed, self._is_session_stale = None, True
+            state.unconfirmed = None
+            self._compared.add(state.key)
             state.resume()
         self._touch(state)
 
@@ -719,6 +747,14 @@ class FetcherStateMachine:
             state.failures += 1
             self._pausing[state.key] = None
             self._changed[state.key] = None
+
+
+def _choose_first(new: list[FetchState]) -> list[FetchState]:
+    """Returns the partitions to add to the session now, out of more than fit."""
+    awaited = [each for each in new if each.is_awaited]
+    others = [each for each in new if not each.is_awaited]
+    others = others[: max(NAMED_AT_ONCE - len(awaited), int(NAMED_AT_ONCE * CATCHING_UP_SHARE))]
+    return awaited[: NAMED_AT_ONCE - len(others)] + others
 
 
 def backoff_s(failures: int, max_s: float) -> float:

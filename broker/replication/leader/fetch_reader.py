@@ -3,7 +3,8 @@
 Partitions are read in order until the response is full. The first one with data returns at least one batch regardless
 of the limits (KIP-74), so a client always makes progress. Consumers read up to the high watermark or, with
 read_committed, up to the last stable offset, and get the aborted transactions below it. Followers read to the log end
-offset, and their fetch offset acknowledges everything before it.
+offset, and their fetch offset acknowledges everything before it. A follower's partitions outside the ISR get at most
+half of a response, so that their backlog does not delay the records that producers wait for.
 
 A fetch with a last fetched epoch learns where the logs diverged (KIP-595), and a client learns whether its leader epoch
 is too old or too new (KIP-320). Only indexes are read here; responses hold file ranges. If an index is not in memory, a
@@ -112,6 +113,7 @@ class DiskLookup(NamedTuple):
 class FetchResult:
     __slots__ = (
         "available",
+        "backlog_bytes",
         "cold",
         "failures",
         "is_urgent",
@@ -125,6 +127,8 @@ class FetchResult:
     def __init__(self, remaining_bytes: int) -> None:
         self.remaining_bytes = remaining_bytes
         """The remaining byte budget."""
+        self.backlog_bytes = remaining_bytes // 2
+        """The part of it that is left for a follower's partitions outside the ISR."""
         self.responses: PartitionResponses = []
         self.size = 0
         self.is_urgent = False
@@ -162,17 +166,13 @@ def read_all(
             found = None if requested.topic is None else find(requested.topic, requested.partition)
             if found is None or found.topic_id != requested.topic_id:
                 found = manager.replica_to_read(requested)  # raises the reason if there is none
-            replica = found
-            data, size = _read(
-                manager,
-                replica,
-                params,
-                requested,
-                min(requested.max_bytes, remaining_bytes),
-                min_one_batch,
-                is_first_read,
-                wait,
-            )
+            replica, budget = found, min(requested.max_bytes, remaining_bytes)
+            is_backlog = params.replica_id >= 0 and params.replica_id not in replica.state.maximal_isr
+            if is_backlog:
+                budget = min(budget, max(0, result.backlog_bytes))
+            data, size = _read(manager, replica, params, requested, budget, min_one_batch, is_first_read, wait)
+            if is_backlog:
+                result.backlog_bytes -= size
         except RemoteOffsetError:
             budget = min(requested.max_bytes, remaining_bytes)
             data, size = _read_remote(manager, replica, params, requested, budget, min_one_batch, result, wait)

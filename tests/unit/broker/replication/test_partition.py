@@ -7,7 +7,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from broker.metadata.partitions import PartitionRegistration
-from broker.replication.partition import FollowerState, Partition
+from broker.replication.partition import JOIN_WAIT_S, FollowerState, Partition
 from protocol.errors import ApiError, ErrorCode
 from protocol.ids import TopicPartition, Uuid
 
@@ -75,7 +75,42 @@ def test_a_replica_that_is_about_to_join_is_waited_for() -> None:
     fetch(made, 3, 9, 9, 1.0)
     assert high_watermark(made, 10, 1.0) == 9
     assert made.next_high_watermark(10, 1.0, LAG_S, lambda follower: False) == 10
-    assert high_watermark(made, 10, 1.0 + LAG_S + 1) == 10
+    assert made.join_deadline_s(10, 1.0, LAG_S) == 1.0 + JOIN_WAIT_S
+    assert high_watermark(made, 10, 1.1 + JOIN_WAIT_S) == 10
+    assert made.join_deadline_s(10, 1.1 + JOIN_WAIT_S, LAG_S) is None
+
+
+@pytest.mark.parametrize("removal", ["metadata", "proposal", "new epoch", "it was out already"])
+@pytest.mark.parametrize("away_s", [1.0, 10.0])
+def test_a_follower_that_returns_with_a_backlog_is_not_waited_for(removal, away_s) -> None:
+    made = partition(isr=(1, 2) if removal == "it was out already" else None)
+    for now_s in (0.0, 0.01, 0.02):
+        fetch(made, 3, round(now_s * 100), round(now_s * 100) + 1, now_s)
+    if removal == "metadata":
+        made.become_leader(registration(isr=(1, 2), partition_epoch=2), 3, 0.5)
+    elif removal == "new epoch":
+        made.become_leader(registration(isr=(1, 2), leader_epoch=2, partition_epoch=2), 3, 0.5)
+    elif removal == "proposal":
+        made.propose_isr((1, 2))
+        made.isr_committed((1, 2), 2)
+    fetch(made, 2, 1000, 1000, away_s)
+    for step in range(5):
+        fetch(made, 3, 3 + step, 1000, away_s + step)
+        assert high_watermark(made, 1000, away_s + step) == 1000
+
+
+def test_a_slow_follower_that_keeps_up_is_waited_for_about_one_more_fetch() -> None:
+    made = partition(isr=(1, 2))
+    fetch(made, 2, 100, 100, 0.0)
+    fetch(made, 3, 0, 10, 2.0)
+    fetch(made, 3, 10, 20, 4.0)
+    assert high_watermark(made, 100, 4.0) == 100, "one long round may have been an outage"
+    fetch(made, 3, 20, 30, 6.0)
+    assert high_watermark(made, 100, 8.5) == 20
+    assert high_watermark(made, 100, 10.5) == 100
+    assert made.next_high_watermark(100, 6.0, JOIN_WAIT_S, eligible) == 100, "as under a throttle"
+    fetch(made, 3, 25, 100, 8.0)
+    assert high_watermark(made, 100, 8.0) == 100, "it has fallen behind"
 
 
 def test_the_proposed_isr_counts() -> None:

@@ -630,7 +630,7 @@ async def test_brief_errors_of_different_partitions_do_not_add_up(cluster, caplo
         patch.setattr(fetcher.machine, "is_current", lambda _: True)
         for now_s in range(600, 630):
             if now_s % lasts_s == 0:
-                state = FetchState(cluster.replica(2, "t"), 0)
+                state = FetchState(cluster.replica(2, "t"), 0, is_awaited=True)
             fetcher.machine.pause(state, now_s)
             fetcher._log_partition_error(state, ErrorCode.UNKNOWN_TOPIC_ID)
     assert caplog.text.count("rejects fetches") == caplog.text.count("(for 10 s now)") == lines

@@ -11,6 +11,7 @@ from hypothesis import strategies as st
 from broker.replication.follower import state_machine
 from broker.replication.follower.state_machine import (
     FIRST_BACKOFF_S,
+    NAMED_AT_ONCE,
     FetchAction,
     FetcherStateMachine,
     FetchKey,
@@ -165,6 +166,83 @@ def test_very_many_partitions_are_named_in_turn(monkeypatch: pytest.MonkeyPatch)
     fetcher.failed()
     assert len(asked(fetcher.next_fetch(0.0))) == 2
     assert fetcher.has_news
+
+
+def join_session(fetcher, replicas):
+    by_key = {each.key: each for each in replicas}
+    while fetcher.has_news:
+        take(fetcher, answer(*(by_key[key] for key in asked(fetcher.next_fetch(0.0)))))
+
+
+def append_to(fetcher, replicas, *, high_watermark):
+    for state, _ in take(fetcher, answer(*replicas)):
+        state.replica.log.epochs.append(5)
+        fetcher.appended(state, high_watermark, 0.0)
+
+
+def test_hundreds_of_busy_partitions_are_confirmed_at_once_and_starve_no_new_one() -> None:
+    busy = [FakeReplica(partition=each) for each in range(300)]
+    fetcher = made(*busy)
+    join_session(fetcher, busy)
+    for each in range(10 * NAMED_AT_ONCE):
+        fetcher.add(FakeReplica(partition=each, topic=2), 5)
+    for _ in range(10):
+        append_to(fetcher, busy, high_watermark=0)
+        listed = asked(fetcher.next_fetch(0.0))
+        assert listed.keys() >= {each.key for each in busy} and len(listed) == len(busy) + NAMED_AT_ONCE
+    assert len(fetcher.session.asked) == len(fetcher)
+
+
+def test_new_partitions_in_the_isr_come_first_but_leave_a_share_to_the_others() -> None:
+    fetcher = made(*(FakeReplica(partition=each) for each in range(1000)))
+    in_sync = [FakeReplica(partition=each, topic=2) for each in range(1000)]
+    for replica in in_sync:
+        fetcher.add(replica, 5, is_in_sync=True)
+    listed = asked(fetcher.next_fetch(0.0))
+    assert (len(listed), sum(each.key in listed for each in in_sync)) == (80, 60)
+
+
+def test_a_fetch_waits_only_for_the_syncs_that_producers_wait_for() -> None:
+    joining, behind = replicas = FakeReplica(), FakeReplica(partition=1)
+    fetcher = made(*replicas)
+    join_session(fetcher, replicas)
+    joining.synced = behind.synced = 0
+    append_to(fetcher, [behind], high_watermark=100)
+    assert fetcher.awaits_sync, "nothing is more urgent"
+    append_to(fetcher, [joining], high_watermark=0)
+    assert fetcher.awaits_sync and fetcher.is_awaited(joining.key) and not fetcher.is_awaited(behind.key)
+    joining.synced = 1
+    assert fetcher.synced(joining.key) and not fetcher.awaits_sync
+    request = fetcher.next_fetch(0.0)
+    assert (set(asked(request)), forgotten(request)) == ({joining.key}, {behind.key})
+    take(fetcher, answer())
+    behind.synced = 1
+    assert fetcher.synced(behind.key)
+    assert asked(fetcher.next_fetch(0.0))[behind.key].fetch_offset == 1
+
+
+def test_a_partition_is_awaited_from_its_fetch_at_the_high_watermark_until_it_falls_behind() -> None:
+    replica = FakeReplica()
+    fetcher = made(replica)
+    awaited = []
+    for high_watermark in (1, 2, 100):
+        fetcher.next_fetch(0.0)
+        before = fetcher.is_awaited(replica.key)
+        append_to(fetcher, [replica], high_watermark=high_watermark)
+        awaited.append((before, fetcher.is_awaited(replica.key)))
+    assert awaited == [(False, False), (True, True), (True, False)]
+
+
+def test_a_compared_partition_enters_the_session_again_and_the_others_stay() -> None:
+    compared, _ = replicas = FakeReplica(), FakeReplica(partition=1)
+    fetcher = made(*replicas)
+    join_session(fetcher, replicas)
+    fetcher.compared(next(iter(fetcher)), is_damaged=False)
+    request = fetcher.next_fetch(0.0)
+    assert (asked(request), forgotten(request), fetcher.has_news) == ({}, {compared.key}, True)
+    take(fetcher, answer())
+    request = fetcher.next_fetch(0.0)
+    assert set(asked(request)) == {compared.key} and request.session_epoch == 2
 
 
 def test_without_a_session_all_are_named_each_time(monkeypatch: pytest.MonkeyPatch) -> None:
