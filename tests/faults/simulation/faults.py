@@ -27,6 +27,7 @@ from tests.faults.simulation.clients import TOPIC, Client, alter_configs_request
 from tests.faults.simulation.machine import Machine
 from tests.faults.simulation.object_store import StoreFaults
 from tests.faults.simulation.plan import (
+    BACKLOG_FAULTS,
     BACKUP_FAULTS,
     COMBINED_FAULTS,
     DIRECTORY_FAULTS,
@@ -64,7 +65,7 @@ HELP: Final = {
 ALL: Final = (
     *ALWAYS, *WITH_DIRECTORIES, *WITH_VOTERS, *WITH_POWER, *WITH_ELIGIBLE_LEADERS, *WITH_WORKERS, *LAST_REPLICA_FAULTS,
     *ELECTION_FAULTS, *BACKUP_FAULTS, *STORE_FAULTS, *COMBINED_FAULTS, *OBJECT_FAULTS, *TIERING_FAULTS,
-    *DIRECTORY_FAULTS, *UNRELIABLE_STORE_FAULTS, *SECTOR_FAULTS, *LASTING_NODE_FAULTS,
+    *DIRECTORY_FAULTS, *UNRELIABLE_STORE_FAULTS, *SECTOR_FAULTS, *LASTING_NODE_FAULTS, *BACKLOG_FAULTS,
 )  # fmt: skip
 SUPERVISE_S: Final = 0.25
 FAULTS_MAX: Final = 25

@@ -19,15 +19,14 @@ class LastingFaults(DiskFaults):
         return await self._strike_lastingly(lambda machine: self._close_port(machine, CLIENTS_PORT))
 
     async def _cut_off_from_nodes(self):
+        return await self._strike_lastingly(self._cut_off)
+
+    def _cut_off(self, machine):
         network = self._world.network
-
-        def cut_off(machine):
-            for other in self._others(machine, with_clients=False):
-                network.cut(machine.host, other, is_lasting=True)
-                network.cut(other, machine.host, is_lasting=True)
-            return network.heal
-
-        return await self._strike_lastingly(cut_off)
+        for other in self._others(machine, with_clients=False):
+            network.cut(machine.host, other, is_lasting=True)
+            network.cut(other, machine.host, is_lasting=True)
+        return network.heal
 
     def _close_port(self, machine, port):
         self._world.network.closed_ports.add((machine.host, port))

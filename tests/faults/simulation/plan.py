@@ -153,6 +153,12 @@ LASTING_NODE_FAULTS: Final = ("hang_syncs", "close_replication_port", "close_cli
 IMPAIRED_FLOOR: Final = {"acknowledged": 50, "faults": 2}
 IMPAIRED_PAUSE_MAX_S: Final = 3.0
 """`AvailabilityCheck` waits for a new record in each partition."""
+BACKLOGS: Final = range(13_000_000, 14_000_000)
+"""One node at a time misses records, and copies them slowly after its return."""
+BACKLOG_FAULTS: Final = ("return_after_kill", "return_after_stop", "return_after_cut")
+BACKLOG_FLOOR: Final = {"acknowledged": 50, "faults": 2, "long recoveries": 1}
+BACKLOG_PROPERTIES: Final = {"replica.lag.time.max.ms": "30000", "replica.fetch.max.bytes": "1"}
+BACKLOG_PAUSE_MAX_S: Final = 0.15
 CLIENTS_PORT: Final = 9092
 REPLICATION_PORT: Final = 9094
 SYNC_FAULTS: Final = (*("fail_sync",) * 5, "kill_leader", "isolate")
@@ -225,6 +231,8 @@ def is_encrypted(seed: int) -> bool:
 
 def _plan_of_range(seed: int, rng: random.Random) -> Plan:
     plan = draw_plan(rng)
+    if seed in BACKLOGS:
+        return _with_backlogs(plan, rng)
     if seed in IMPAIRED:
         return with_lasting_faults(plan, rng)
     if seed in BAD_DISKS and seed % 2:
@@ -328,6 +336,19 @@ def with_lasting_faults(plan: Plan, rng: random.Random) -> Plan:
     )
 
 
+def _with_backlogs(plan: Plan, rng: random.Random) -> Plan:
+    return replace(
+        with_lasting_faults(plan, rng),
+        partitions=2,
+        think_s=BACKLOG_PAUSE_MAX_S,
+        pause_max_s=BACKLOG_PAUSE_MAX_S,
+        transactors=0,
+        kinds=BACKLOG_FAULTS,
+        floor=BACKLOG_FLOOR,
+        properties={**plan.properties, **BACKLOG_PROPERTIES},
+    )
+
+
 def _with_repairs(plan: Plan, rng: random.Random) -> Plan:
     controllers, brokers = rng.choice((((1, 2, 3), (1, 2, 3)), ((1, 2, 3), (1, 2, 3)), ((1,), (2, 3))))
     return replace(
@@ -383,6 +404,8 @@ def _left_out(seed: int) -> tuple[str, ...]:
 
 def counts_for(seed: int) -> dict[str, int]:
     """Returns the minimum of each event for a run of this seed to count."""
+    if seed in BACKLOGS:
+        return BACKLOG_FLOOR
     if seed in IMPAIRED:
         return IMPAIRED_FLOOR
     if seed in POWER:

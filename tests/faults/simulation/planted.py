@@ -35,6 +35,7 @@ from tests.faults.simulation.planted_damage import DAMAGE_BUGS
 from tests.faults.simulation.planted_groups import GROUP_BUGS
 from tests.faults.simulation.planted_impairment import IMPAIRMENT_BUGS
 from tests.faults.simulation.planted_queues import QUEUE_BUGS
+from tests.faults.simulation.planted_recovery import RECOVERY_BUGS
 from tests.faults.simulation.planted_tiering import TIERING_BUGS
 from tests.faults.simulation.planted_transactions import TRANSACTION_BUGS
 from tests.faults.simulation.planting import CUTS, POWER, Bug
@@ -300,5 +301,6 @@ PLANTED: Final = {
         *TIERING_BUGS,
         *DAMAGE_BUGS,
         *IMPAIRMENT_BUGS,
+        *RECOVERY_BUGS,
     )
 }  # fmt: skip

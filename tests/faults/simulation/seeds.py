@@ -6,6 +6,7 @@ import random
 from typing import Final
 
 from tests.faults.simulation.plan import (
+    BACKLOGS,
     BACKUPS,
     BAD_DISKS,
     COMBINED,
@@ -30,7 +31,7 @@ SHORT: Final = (
     4, 10, 13, 3, 9, 16, 27, 31, 39, 2003725, FOCUSED[2], QUEUES[1], QUEUES[3], SCHEDULED[1], ELECTIONS[9],
     ELECTIONS[23], BACKUPS[0], BACKUPS[1], TIERED[2], TIERED[3], COMBINED[310], COMBINED[330], COMBINED[332],
     DAMAGED_BACKUPS[0], UNRELIABLE_STORES[1], REPAIRS[0], REPAIRS[1], BAD_DISKS[0], BAD_DISKS[1], IMPAIRED[0],
-    IMPAIRED[1], BACKUPS[ENCRYPTED], DAMAGED_BACKUPS[ENCRYPTED],
+    IMPAIRED[1], BACKUPS[ENCRYPTED], DAMAGED_BACKUPS[ENCRYPTED], BACKLOGS[0],
 )  # fmt: skip
 """In `make test-all`, and a few in `make test`. Together they have most faults and every size of a cluster."""
 FIXED: Final = (
@@ -50,6 +51,7 @@ FIXED: Final = (
     *REPAIRS[:40],
     *BAD_DISKS[:40],
     *IMPAIRED[:40],
+    *BACKLOGS[:20],
 )
 """In `make sim`."""
 
@@ -152,6 +154,7 @@ CAUGHT_BY: Final = {
     "trims-too-far": 1,
     "offsets-belong-to-names": 1,
     "impairment-overlooked": 1,
+    "backlog-awaited": 1,
 }
 """The seed that last caught each planted bug. A change to the order of events can require another seed, which `python
 -m tests.faults.simulation.search` finds."""

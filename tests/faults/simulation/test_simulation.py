@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from tests.faults.simulation.faults import ALL
-from tests.faults.simulation.lasting_faults import LastingFaults
 from tests.faults.simulation.planted import PLANTED
+from tests.faults.simulation.recovery_faults import RecoveryFaults
 from tests.faults.simulation.seeds import CAUGHT_BY, REGRESSIONS, SHORT, catch
 from tests.faults.simulation.world import World
 
@@ -66,7 +66,7 @@ def test_other_seed_other_trace() -> None:
 
 @pytest.mark.extended
 def test_every_fault_can_strike() -> None:
-    assert all(callable(getattr(LastingFaults, f"_{kind}")) for kind in ALL)
+    assert all(callable(getattr(RecoveryFaults, f"_{kind}")) for kind in ALL)
 
 
 @pytest.mark.extended

@@ -49,7 +49,6 @@ from tests.faults.simulation.committer import Committer
 from tests.faults.simulation.consumer_members import ConsumerMember
 from tests.faults.simulation.copiers import COPIES, CopierLineage
 from tests.faults.simulation.group_member import SESSION_S, GroupMember
-from tests.faults.simulation.lasting_faults import LastingFaults
 from tests.faults.simulation.loop import StuckError, VirtualLoop
 from tests.faults.simulation.machine import Machine, MachineRandom
 from tests.faults.simulation.members import Member
@@ -65,6 +64,7 @@ from tests.faults.simulation.plan import (
     plan_of,
 )
 from tests.faults.simulation.queue_history import QueueHistory
+from tests.faults.simulation.recovery_faults import RecoveryFaults
 from tests.faults.simulation.recreator import PipeliningRecreator, Recreator
 from tests.faults.simulation.register import Register, Violation
 from tests.faults.simulation.resumer import Resumer
@@ -243,7 +243,7 @@ class World:
             self.checks.append(self.proven_check)
             self.store.lasting_prefix = BACKUP_PREFIX if self.plan.is_backup_damage_lasting else None
         self.health = HealthCheck(self)
-        self.faults = LastingFaults(self)
+        self.faults = RecoveryFaults(self)
         self.loop.set_exception_handler(self._on_loop_error)
 
     # Events.
