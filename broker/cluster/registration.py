@@ -27,7 +27,6 @@ from broker.environment.report_guard import ReportGuard
 from broker.environment.retry import RetryBackoff
 from broker.metadata.delta import MetadataDelta
 from broker.metadata.image import MetadataImage
-from broker.metadata.part_deltas import ClusterDelta
 from broker.metadata.publishers import LoaderManifest
 from broker.metadata.registrations import BrokerRegistration, Endpoint
 from common.peer_errors import LOG_AFTER_S, PeerErrorLog
@@ -201,7 +200,8 @@ class BrokerLifecycle:
         self._reports_cordoned = (
             self._cordoned_directories is not None and image.features.metadata_version.is_cordoned_log_dirs_supported
         )
-        if delta.cluster_delta is not None and _has_broker_shutting_down(delta.cluster_delta):
+        has_changes = delta.cluster_delta is not None or delta.topics_delta is not None
+        if has_changes and _has_broker_shutting_down(image):
             self._wake.set()  # it is waiting for the other brokers to catch up
         if self._state is BrokerState.STARTING:
             own = image.cluster.brokers.get(self._identity.broker_id)
@@ -432,8 +432,8 @@ def _replaced_error(replacement: BrokerRegistration) -> ReplacedNodeError:
     return ReplacedNodeError(replacement.id, f"a broker with other log directories at {addresses}")
 
 
-def _has_broker_shutting_down(delta: ClusterDelta) -> bool:
-    return any(broker is not None and broker.in_controlled_shutdown for broker in delta.brokers.changes.values())
+def _has_broker_shutting_down(image: MetadataImage) -> bool:
+    return any(broker.in_controlled_shutdown and not broker.fenced for broker in image.cluster.brokers.values())
 
 
 class ControllerIdentity(NamedTuple):

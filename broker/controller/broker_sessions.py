@@ -13,6 +13,7 @@ from typing import Final
 
 from broker.controller import brokers, leadership
 from broker.controller.event_queue import Steps
+from broker.controller.gradual_handover import GradualHandovers
 from broker.controller.heartbeats import BrokerControlState, BrokerHeartbeats, BrokerIncarnation
 from broker.controller.impaired_brokers import ImpairedBrokers
 from broker.controller.reported_logs import ReportedLogs
@@ -56,6 +57,7 @@ class BrokerSessions:
         self._session_timeout_s = session_timeout_s
         self._local_incarnation = local_incarnation
         self._heartbeats = BrokerHeartbeats(session_timeout_s)
+        self._handovers = GradualHandovers()
         self._reports = ReportGuard(logger, clock.monotonic)
         self._claim_offset = -1
         self._registration_offsets: dict[int, int] = {}
@@ -76,6 +78,7 @@ class BrokerSessions:
         self._registration_offsets.clear()
         self.full_directories.clear()
         self.impaired.clear()
+        self._handovers = GradualHandovers()
         self.reported_logs = ReportedLogs(self._clock)
         self._heartbeats = BrokerHeartbeats(self._session_timeout_s)
 
@@ -152,7 +155,13 @@ class BrokerSessions:
             has_leaderships=leads,
             may_shut_down=request.want_shut_down and heartbeats.may_shut_down(broker, view.image.cluster),
         )
-        records = yield from brokers.heartbeat_records(view, request, current, following)
+        is_leaving = current is BrokerControlState.UNFENCED and following is BrokerControlState.CONTROLLED_SHUTDOWN
+        elections = None
+        if is_leaving and not (request.offline_log_dirs or broker.in_controlled_shutdown):
+            elections = yield from self._handovers.next_step(view, sender, self._clock.monotonic())
+        if elections is not None:
+            following = current
+        records = [*(elections or ()), *(yield from brokers.heartbeat_records(view, request, current, following))]
         heartbeats.set_metadata_offset(broker.id, broker.epoch, request.current_metadata_offset)
         if following is BrokerControlState.CONTROLLED_SHUTDOWN:
             last_offset = self._quorum.log_end_offset + len(records) - 1

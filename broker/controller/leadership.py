@@ -32,8 +32,11 @@ from protocol.extensions.node_health import Impairment
 from protocol.ids import Uuid
 from protocol.messages.elect_leaders import ElectLeadersRequest, ElectLeadersResponse
 
-# The most elections that one round of a periodic task makes.
+# The most unclean elections that one round of the periodic task makes.
 MAX_ELECTIONS_PER_ROUND = 1_000
+# The pace of elections that are not urgent. Their clients may have to log in at the new leaders.
+ELECTIONS_PER_STEP = 50
+ELECTIONS_PER_S = 250
 
 PREFERRED_ELECTION = 0
 UNCLEAN_ELECTION = 1
@@ -175,7 +178,7 @@ def impaired_broker_records(
     for topic, partition_id, partition in (yield from concerned_partitions(view.image, has_in_sync(broker_id))):
         yield
         needed = min(min_insync_replicas(topic.name), len(partition.replicas))
-        healthy = {each for each in partition.replicas if each != broker_id and _is_writable(view, partition, each)}
+        healthy = {each for each in partition.replicas if each != broker_id and is_writable(view, partition, each)}
         if not impairment.can_follow and len(healthy) < needed:
             continue  # Another leader would have to wait for this broker.
         is_leader = partition.leader == broker_id
@@ -193,7 +196,7 @@ def impaired_broker_records(
     return records
 
 
-def _is_writable(view: ControllerView, partition: PartitionRegistration, broker_id: int) -> bool:
+def is_writable(view: ControllerView, partition: PartitionRegistration, broker_id: int) -> bool:
     is_running = view.image.cluster.is_active(broker_id) and broker_id not in view.silent_brokers
     return is_running and not view.is_full(partition, broker_id)
 
@@ -256,7 +259,7 @@ def balance_leaders(view: ControllerView) -> Steps[ControllerResult[bool]]:
         yield
         if partition.has_preferred_leader:
             continue
-        if len(records) >= MAX_ELECTIONS_PER_ROUND:
+        if len(records) >= ELECTIONS_PER_STEP:
             return ControllerResult(records, True)
         change = PartitionChange(view, topic, partition_id, partition)
         change.election = ElectionType.PREFERRED

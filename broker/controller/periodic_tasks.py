@@ -132,7 +132,8 @@ class PeriodicTasks:
         if now_s >= self._next_balance_s:
             outcome = yield from leadership.balance_leaders(self._controller.view)
             interval_s = self._timing.leader_imbalance_check_interval_s or math.inf
-            self._next_balance_s = now_s + (0.0 if outcome.response else interval_s)
+            step_s = len(outcome.records) / leadership.ELECTIONS_PER_S
+            self._next_balance_s = now_s + (step_s if outcome.response else interval_s)
             yield from self._controller.append(outcome, "it is the preferred replica")
         if now_s >= self._next_unclean_election_s:
             outcome = yield from leadership.elect_unclean_leaders(self._controller.view)

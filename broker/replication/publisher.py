@@ -301,7 +301,11 @@ class ReplicaPublisher:
             missing = replica.log.missing
             if missing is not None and registration.has_leader and replica.log.log_end_offset < missing.end_offset:
                 replica.log.damage.clear_missing()  # It copies its lost end from the leader.
-            fetchers.follow(replica)
+            own = self._image.cluster.brokers.get(self._node_id)
+            if own is not None and own.in_controlled_shutdown and self._node_id not in registration.isr:
+                fetchers.stop(replica)  # It cannot return to the ISR, and each fetch would make the leader read it.
+            else:
+                fetchers.follow(replica)
 
     def _host_existing(self, wanted: _LocalPartition) -> bool:
         """Gives the partition its role if its log is here. Returns False if the log has to be created."""

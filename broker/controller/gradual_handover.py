@@ -1,0 +1,66 @@
+"""Moves the leaderships of a broker that wants to stop in small steps, before its controlled shutdown begins.
+
+If hundreds move at once, all their clients log in at the new leaders in the same moment, and writes wait in that queue.
+Each step is an ordinary election among in-sync replicas: the broker stays active and in every ISR meanwhile. The
+controlled shutdown then moves the rest, as it does for a broker with few leaderships.
+
+The steps follow the broker's heartbeats, which come every 50 ms now. The schedule is soft state, so a new controller
+begins another one. Kafka moves all leaderships at once.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from broker.controller.event_queue import Steps
+from broker.controller.heartbeats import BrokerIncarnation
+from broker.controller.leadership import ELECTIONS_PER_S, ELECTIONS_PER_STEP, concerned_partitions, is_writable
+from broker.controller.partition_change import PartitionChange
+from broker.controller.view import ControllerView
+from broker.metadata.image_records import VersionedRecord
+from broker.metadata.partitions import PartitionRegistration
+
+HANDOVER_MAX_S: Final = 3.0
+"""More leaderships move in larger steps, because a service manager waits only so long for a stop."""
+
+
+class _Schedule(NamedTuple):
+    epoch: int
+    end_s: float
+    per_s: float
+
+
+class GradualHandovers:
+    def __init__(self) -> None:
+        self._schedules: dict[int, _Schedule] = {}
+
+    def next_step(
+        self, view: ControllerView, broker: BrokerIncarnation, now_s: float
+    ) -> Steps[list[VersionedRecord] | None]:
+        """Returns the elections that are due, which may be none. Returns None once the shutdown is to begin."""
+        cluster = view.image.cluster
+        stopping = {broker.id} | {
+            key for key, each in self._schedules.items() if each.epoch == cluster.broker_epoch(key)
+        }
+
+        def successors(partition: PartitionRegistration) -> list[int]:
+            return [each for each in partition.isr if each not in stopping and is_writable(view, partition, each)]
+
+        movable = yield from concerned_partitions(
+            view.image, lambda partition: partition.leader == broker.id and bool(successors(partition))
+        )
+        schedule = self._schedules.get(broker.id)
+        if schedule is None or schedule.epoch != broker.epoch:
+            per_s = max(ELECTIONS_PER_S, len(movable) / HANDOVER_MAX_S)
+            duration_s = (len(movable) - ELECTIONS_PER_STEP) / per_s  # The first step is due at once.
+            schedule = self._schedules[broker.id] = _Schedule(broker.epoch, now_s + duration_s, per_s)
+        if not movable or now_s >= schedule.end_s:
+            return None
+        due = len(movable) - round((schedule.end_s - now_s) * schedule.per_s)
+        records = []
+        for topic, partition_id, partition in movable[: due if due >= ELECTIONS_PER_STEP else 0]:
+            change = PartitionChange(view, topic, partition_id, partition, successors(partition).__contains__)
+            if change.has_clean_candidate and (record := change.build()) is not None:
+                records.append(record)
+            yield
+        return records
