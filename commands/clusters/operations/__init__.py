@@ -17,7 +17,12 @@ def add(parser: argparse.ArgumentParser) -> None:
     directories = add_action(actions, "dirs", _run, "show how full the log directories are")
     directories.add_argument("brokers", metavar="BROKER", type=int, nargs="*", help="the brokers (default: all)")
 
-    scrub = add_action(actions, "scrub", _run, "read all segments now, and repair damage (exit code 1 if some stays)")
+    scrub = add_action(
+        actions,
+        "scrub",
+        _run,
+        "read all segments now, repair damage and compare replicas (exit code 1 if a problem stays)",
+    )
     scrub.add_argument("brokers", metavar="BROKER", type=int, nargs="*", help="the brokers (default: all)")
     scrub.add_argument(
         "--throttle", type=parse_size, metavar="SIZE", help="the maximum bytes per second for each broker, such as 50MB"
