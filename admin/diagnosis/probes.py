@@ -109,12 +109,12 @@ def _outcome(address: Address, settings: Settings, attempt: _Attempt) -> tuple[O
         return (Outcome.NO_LOGIN if plain.agreed and plain.error is None else Outcome.LOGIN_FAILS), said
     if attempt.agreed and protocol not in OVER_SASL:
         return Outcome.WANTS_LOGIN, said
+    if isinstance(error, TimeoutError):
+        return Outcome.SILENT, said
     if speaks_tls:
         return Outcome.TLS_FAILS, said
     if "HTTP" in said:
         return Outcome.HTTP, said
-    if isinstance(error, TimeoutError):
-        return Outcome.SILENT, said
     return Outcome.NOT_KAFKA, said
 
 

@@ -131,6 +131,19 @@ def test_probing_a_silent_program(monkeypatch: pytest.MonkeyPatch) -> None:
         assert outcome(address) is Outcome.SILENT
 
 
+def test_a_login_that_times_out_is_no_problem_of_certificates(monkeypatch: pytest.MonkeyPatch) -> None:
+    """In a storm of logins, the second handshake can succeed although the first has waited too long."""
+    monkeypatch.setattr(probes, "STEP_S", 0.1)
+    monkeypatch.setattr(probes, "_speaks_tls", lambda _: True)
+
+    def serve(connection: socket.socket) -> None:
+        while connection.recv(1000):
+            pass
+
+    with server(serve) as address:
+        assert outcome(address, settings_of({"security.protocol": "SSL", **Authority().trust})) is Outcome.SILENT
+
+
 def test_tls_where_the_client_has_none_and_the_reverse(tmp_path: Path) -> None:
     authority = Authority()
     ends = datetime(2040, 5, 1, tzinfo=UTC)
