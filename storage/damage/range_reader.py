@@ -110,6 +110,8 @@ def _hash_records(
 ) -> RangeRecords:
     # The batches before and after the range can confirm the offsets of those within it.
     first, following = segment.find(start_offset), segment.find(end_offset)
+    if following is not None and following.base_offset < end_offset:  # The range ends within this batch.
+        following = segment.find(following.last_offset + 1) or following
     before = max(min(start_offset, first.base_offset if first else start_offset) - 1, segment.base_offset)
     after = following.last_offset + 1 if following else end_offset
     previous = segment.find(before)
